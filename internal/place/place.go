@@ -30,6 +30,7 @@ type Peer struct {
 	Weight  int64 // what it owns is in proportion to this; 0: it owns only what nobody else can
 	Browser bool  // may vanish at any moment: no range is left to browsers alone
 	Keep    bool  // false: it is leaving, and is to hold nothing in the end
+	Standby bool  // it stays, but is to hold nothing either
 }
 
 func (p Peer) weight() int64 { return min(max(p.Weight, 0), maxWeight) }

@@ -55,7 +55,7 @@ func newDealer(ranges []Range, peers []Peer, backups int) *dealer {
 	}
 	staying := 0
 	for r, p := range peers {
-		if d.stays[r] = p.Keep; p.Keep {
+		if d.stays[r] = p.Keep && !p.Standby; d.stays[r] {
 			staying++
 			d.daemons = d.daemons || !p.Browser
 		}

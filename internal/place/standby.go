@@ -1,0 +1,70 @@
+package place
+
+import "slices"
+
+// Room says whether a peer of this weight has the memory to hold so many elements.
+type Room func(weight, elements int64) bool
+
+// StandBy returns peers with Standby set for as many of the slow ranks as the others can do without. Those that are
+// needed are taken from the front of slow.
+//
+// Daemons are needed until each range can have all its holders among daemons. A browser is never needed for that: a
+// run without daemons is over, whatever its browsers hold. Then anybody is needed until the others have room.
+func StandBy(ranges []Range, peers []Peer, backups int, slow []int, room Room) []Peer {
+	if len(slow) == 0 {
+		return peers
+	}
+	usual := Start(ranges, peers, backups).Held(ranges, len(peers))
+	peers = slices.Clone(peers)
+	daemons := 0
+	for r := range peers {
+		p := &peers[r]
+		if p.Standby = slices.Contains(slow, r); p.Keep && !p.Standby && !p.Browser {
+			daemons++
+		}
+	}
+	for _, r := range slow {
+		if p := &peers[r]; p.Keep && !p.Browser && (backups == All || daemons <= backups) {
+			p.Standby = false
+			daemons++
+		}
+	}
+	for _, r := range slow {
+		if peers[r].Standby && Fits(ranges, peers, backups, usual, room) {
+			break
+		}
+		peers[r].Standby = false
+	}
+	return peers
+}
+
+// Fits says whether each peer has room for its share, or holds as much anyway: usual has that, by rank.
+func Fits(ranges []Range, peers []Peer, backups int, usual []int64, room Room) bool {
+	for r, n := range Start(ranges, peers, backups).Held(ranges, len(peers)) {
+		if n > usual[r] && !room(peers[r].Weight, n+n/leave) { // loads may be off by so much
+			return false
+		}
+	}
+	return true
+}
+
+// Held is how many elements each of so many ranks holds, as owner or backup.
+func (m Map) Held(ranges []Range, peers int) []int64 {
+	held := make([]int64, peers)
+	for i := range m.Owner {
+		for r := range m.Holders(i) {
+			held[r] += ranges[i].size()
+		}
+	}
+	return held
+}
+
+// HoldsAny says whether rank is a holder of some range.
+func (m Map) HoldsAny(rank int) bool {
+	for i := range m.Owner {
+		if m.Holds(i, rank) {
+			return true
+		}
+	}
+	return false
+}
