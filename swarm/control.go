@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"shoal/swarm/member"
 	"shoal/swarm/wire"
 )
 
@@ -159,11 +160,18 @@ func (n *Node) answerHello(peer string, m *wire.Control) *wire.Control {
 	now := n.known.Load()
 	if why := n.refuseMember(now, peer, m); why != "" {
 		if n.addressed(m) && now.removed(m) {
-			return &wire.Control{Kind: wire.ControlGone, Index: now.applied, Reason: "the others went on without it"}
+			return now.gone(m.From)
 		}
 		return &wire.Control{Kind: wire.ControlRefused, Reason: why, From: n.id, Generation: now.generation}
 	}
 	return &wire.Control{Kind: wire.ControlAccept}
+}
+
+// gone tells somebody who was a member that it is none any more.
+func (r *roster) gone(id uint64) *wire.Control {
+	m := &wire.Control{Kind: wire.ControlGone, Index: r.applied, Generation: r.generation}
+	m.Reason, m.Have = member.WhyGone(r.bans, id, "the others went on without it")
+	return m
 }
 
 // removed says whether m is from somebody who was a member: this log knows all that its sender had applied when it wrote

@@ -21,6 +21,7 @@ const (
 	lingerRemoved    = 2 * time.Second
 	maxQueueBytes    = 16 << 20
 	maxQueueMessages = 4096
+	maxJoined        = 16 << 10 // bytes of messages that leave in one write, and wake the other side once
 )
 
 // controlLink sends control messages to one other member, on a stream that it opens and opens again. What can't be
@@ -172,7 +173,11 @@ func (l *controlLink) session(begun func()) error {
 	})
 	for {
 		queue, ending := l.take()
-		for _, b := range queue {
+		for len(queue) > 0 {
+			b := queue[0]
+			for queue = queue[1:]; len(queue) > 0 && len(b)+len(queue[0]) <= maxJoined; queue = queue[1:] {
+				b = append(b, queue[0]...)
+			}
 			if err := l.n.write(conn, b); err != nil {
 				return err
 			}

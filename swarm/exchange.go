@@ -37,7 +37,8 @@ func (k Kind) String() string {
 // Sink takes what members give as it arrives. Calls may come from several goroutines at once. Add is called once per
 // (kind, tag, source, chunk) after its checksum was verified, Done once per (kind, tag, source) after the last Add. offset
 // counts elements of 4 bytes from the start of what the source gives; data is valid during the call only. source is a
-// rank of the attempt's view. No call is made after the attempt has ended.
+// rank of the attempt's view. No call is made after the attempt has ended. An error is held against the source, unless
+// it wraps ErrAttempt.
 type Sink interface {
 	Add(kind Kind, tag, source, offset int, data []byte) error
 	Done(kind Kind, tag, source, count int) error
@@ -108,7 +109,7 @@ func (c *exchangeConfig) validate() error {
 // more, and return when its count is zero. What happens in between is copying, never I/O.
 //
 // [Note: ends] An attempt ends when the log says so (advance), when its own caller gives up, or when something is wrong
-// with it here (fail). The last two are nobody else's affair: the caller goes on to wait for what the log says.
+// with it here (fail). The caller then waits for what the log says. If a member's frame was wrong, the log is told.
 //
 // All methods may be called from several goroutines; begin and the collectives are meant for one.
 type exchange struct {
@@ -142,6 +143,14 @@ type attempt struct {
 	sums     []map[sumKey]*summand // by source
 	faults   []int                 // broken frames, by source
 	waits    map[collective]int    // how many wait for each
+	flights  []flight              // by receiver
+	offence  *offence              // that has ended it here
+}
+
+// offence is a frame that breaks the protocol.
+type offence struct {
+	fence, member uint64
+	what          string
 }
 
 // newExchange starts serving data streams. close ends its goroutines.
@@ -197,7 +206,8 @@ func (x *exchange) begin(ctx context.Context, fence uint64, members []uint64, si
 func (x *exchange) newAttempt(fence uint64, members []uint64, sink Sink) (*attempt, error) {
 	n := len(members)
 	a := &attempt{fence: fence, sink: sink, links: make([]*link, n), gathers: map[uint32]*gather{},
-		sums: make([]map[sumKey]*summand, n), faults: make([]int, n), waits: map[collective]int{}}
+		sums: make([]map[sumKey]*summand, n), faults: make([]int, n), waits: map[collective]int{},
+		flights: make([]flight, n)}
 	for r, id := range members {
 		a.sums[r] = map[sumKey]*summand{}
 		if id == x.cfg.Self {
@@ -263,6 +273,24 @@ func (x *exchange) fail(a *attempt, err error) {
 		x.cfg.Log.Warn("an attempt can't go on here", "fence", a.fence, "error", err)
 	}
 	x.end(a, err)
+}
+
+// accuse is fail because of what a rank has sent. The lock is held.
+func (x *exchange) accuse(a *attempt, rank int, does string, err error) {
+	if a.err == nil {
+		a.offence = &offence{a.fence, a.links[rank].to.ID, err.Error()}
+	}
+	x.fail(a, fmt.Errorf("%s %s: %w", a.name(rank), does, err))
+}
+
+// offence is the one that has ended the caller's attempt, or nil.
+func (x *exchange) offence() *offence {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.now == nil {
+		return nil
+	}
+	return x.now.offence
 }
 
 // drain waits until nobody is inside of a, which has ended. The lock is held, but not while waiting.

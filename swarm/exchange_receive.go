@@ -149,7 +149,7 @@ func (x *exchange) release(in *incoming, err error) {
 		return
 	}
 	if a.faults[rank]++; a.faults[rank] > maxFaults {
-		x.fail(a, fmt.Errorf("%s keeps sending broken frames: %w", a.name(rank), err))
+		x.accuse(a, rank, "keeps sending broken frames", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func (in *incoming) await(h *wire.Header) (a *attempt, rank int, v verdict, err 
 			}
 			got, known, err := a.progress(rank, h)
 			if err != nil {
-				x.fail(a, fmt.Errorf("%s breaks the protocol: %w", a.name(rank), err))
+				x.accuse(a, rank, "breaks the protocol", err)
 				return nil, 0, drop, nil
 			}
 			if known {
@@ -301,9 +301,12 @@ func (in *incoming) take(a *attempt, rank int, h *wire.Header) error {
 	err := in.deliver(a, rank, h, payload)
 	in.x.mu.Lock()
 	in.x.leave(a)
-	if err != nil {
-		in.x.fail(a, fmt.Errorf("from %s: %w", a.name(rank), err))
-	} else if a.err == nil {
+	switch {
+	case errors.Is(err, ErrAttempt):
+		in.x.end(a, err)
+	case err != nil:
+		in.x.accuse(a, rank, "sent what can't be used", err)
+	case a.err == nil:
 		in.advance(a, rank, h)
 	}
 	goesOn := a.err == nil

@@ -72,6 +72,9 @@ func (x *exchange) newOutgoing(l *link, class wire.Class, speed *codec.Link) *ou
 
 // put queues a piece. The lock is held.
 func (o *outgoing) put(p *piece) {
+	if o.class == wire.Gradients && len(o.queue) == 0 {
+		p.attempt.flights[p.rank].since = time.Now()
+	}
 	o.queue = append(o.queue, p)
 	o.wake.Broadcast()
 }
@@ -371,6 +374,9 @@ func (o *outgoing) acknowledge(h *wire.Header) {
 	}
 	p := o.queue[i]
 	o.queue = slices.Delete(o.queue, i, i+1)
+	if f := &p.attempt.flights[p.rank]; o.class == wire.Gradients && len(o.queue) == 0 {
+		*f = flight{before: f.total()}
+	}
 	o.next--
 	o.moved = true
 	p.sum.settle(p.rank)

@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"sync/atomic"
+	"time"
 
 	"shoal/swarm/codec"
 	"shoal/swarm/wire"
@@ -55,4 +56,29 @@ func (x *exchange) stats() linkStats {
 		s.add(l.count.read())
 	}
 	return s
+}
+
+// flight is for how long gradients were on their way to one member in an attempt: posted, and not acknowledged.
+type flight struct {
+	before time.Duration
+	since  time.Time // zero while none is
+}
+
+func (f flight) total() time.Duration {
+	if f.since.IsZero() {
+		return f.before
+	}
+	return f.before + time.Since(f.since)
+}
+
+// inFlight is that time in the caller's attempt, by rank.
+func (x *exchange) inFlight() (times []time.Duration) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.now != nil {
+		for _, f := range x.now.flights {
+			times = append(times, f.total())
+		}
+	}
+	return times
 }

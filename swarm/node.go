@@ -28,6 +28,9 @@ type (
 	EntryKind = member.EntryKind
 	Decision  = member.Decision
 	Saved     = member.Saved
+	Attempt   = member.Attempt
+	Blame     = member.Blame
+	Ban       = member.Ban
 )
 
 // Whether a member is an heir.
@@ -73,6 +76,10 @@ type Config struct {
 
 	// Decide says on the leader how an attempt ends; see member.Config. It must be a pure function.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
+	// Judge, Standby and Room are those of member.Config.
+	Judge   func(Attempt) Decision
+	Standby bool
+	Room    place.Room
 	// History, if set, is what this member tells others of the steps that they have missed, as they ask (see Node.History);
 	// at most 8 MiB. It may be called from any goroutine.
 	History func(ask []byte) []byte
@@ -107,6 +114,7 @@ type StoppedError struct {
 	Reason string // one line that names it
 	Local  bool   // this peer gave up by itself, for example because it can't reach anybody
 	Gone   bool   // the others have gone on without this peer; it may join again
+	Banned bool   // unless this is set: it was at fault
 }
 
 func (e *StoppedError) Error() string { return e.Reason }
@@ -181,6 +189,7 @@ type Node struct {
 // roster is what the loop tells the other goroutines.
 type roster struct {
 	members    map[uint64]Member
+	bans       []Ban
 	run        []byte
 	applied    uint64 // log index
 	generation uint64
@@ -203,7 +212,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("swarm: Config.Packing: %w", err)
 	}
-	mc := member.Config{Decide: cfg.Decide, Timing: cfg.Timing, LastResort: cfg.LastResort, Log: cfg.Log}
+	mc := member.Config{Decide: cfg.Decide, Judge: cfg.Judge, Standby: cfg.Standby, Room: cfg.Room,
+		Timing: cfg.Timing, LastResort: cfg.LastResort, Log: cfg.Log}
 	if cfg.Contact == nil {
 		mc.ID = newMemberID()
 		self := Member{ID: mc.ID, Peer: cfg.Transport.Self(), Addrs: addrsOf(cfg.Transport), Offer: cfg.Offer}

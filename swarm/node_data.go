@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Stats counts bytes since Start.
@@ -62,6 +63,9 @@ func (n *Node) AllGather(ctx context.Context, tag uint32, width int, mine []byte
 
 // Speed is how many bytes a second this member can send, as far as was measured, to all others together; 0 is unknown.
 func (n *Node) Speed() float64 { return n.exchange.speed() }
+
+// InFlight is, by rank, for how long gradients were on their way to that member in the current attempt.
+func (n *Node) InFlight() []time.Duration { return n.exchange.inFlight() }
 
 // Give gives parts[r] (elements of 4 bytes) to member r's sink, but for the own rank; empty parts are not sent. count, at
 // least 1, says how many microbatches are summed in them. wait blocks until everybody has what it was given; until then

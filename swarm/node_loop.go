@@ -57,6 +57,9 @@ func (n *Node) tick(since time.Duration) {
 	doing := n.doing.Load()
 	fence, ids := n.exchange.waiting(doing.reducing())
 	n.core.SetWaiting(fence, doing.name, doing.unit, ids)
+	if o := n.exchange.offence(); o != nil {
+		n.core.Accuse(o.fence, o.member, o.what)
+	}
 	n.core.SetUntimed(n.untimed.Load())
 	n.core.Tick()
 	if n.core.Untimed() {
@@ -147,7 +150,8 @@ func (n *Node) handle(e member.Event) {
 			n.cfg.OnStuck(e.Reason)
 		}
 	case member.Stopped:
-		n.fail(&StoppedError{Peer: e.Peer, Rank: e.Rank, Reason: text.Line(e.Reason), Local: e.Local, Gone: e.Gone})
+		n.fail(&StoppedError{Peer: e.Peer, Rank: e.Rank, Reason: text.Line(e.Reason), Local: e.Local, Gone: e.Gone,
+			Banned: e.Banned})
 	}
 }
 
@@ -187,7 +191,7 @@ func (n *Node) publish() {
 	for _, m := range members {
 		r.members[m.ID] = m
 	}
-	r.leader = r.members[lead]
+	r.leader, r.bans = r.members[lead], n.core.Bans()
 	n.known.Store(r)
 	if old != nil && old.generation != r.generation {
 		n.resetStreams(r.generation)

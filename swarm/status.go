@@ -24,6 +24,7 @@ type Status struct {
 	Phase      string   // what this member is doing
 	Unit       int      // and with which unit; -1: none
 	Faults     []Fault  // the last members that were lost or late, the newest last
+	Bans       []Ban    // who may not join, the newest last
 }
 
 // MemberStatus is one member of the run.
@@ -33,6 +34,7 @@ type MemberStatus struct {
 	Kind      string // "daemon", ...
 	Rank      int    // -1: not in the view
 	Voter     bool
+	Standby   bool  // holds nothing, since it would make steps longer
 	Data      bool  // has all of the run's data files
 	Owns      int64 // elements of the parameters
 	Holds     int64 // elements, as a backup
@@ -60,7 +62,7 @@ func (n *Node) Status() Status {
 func (n *Node) readLog(s *Status) {
 	c, v := n.core, n.core.View()
 	s.Generation, s.View, s.Fence, s.Applied, s.Stuck = member.Recoveries(c.Generation()), v.Number, c.Fence(), c.Applied(), n.stuck
-	s.Stalled = n.stalled()
+	s.Stalled, s.Bans = n.stalled(), c.Bans()
 	s.Promise, s.Redundancy, s.Wanted = c.Promise(), c.Redundancy(), c.Backups()
 	if s.Wanted == place.All {
 		s.Wanted = max(0, len(v.Members)-1)
@@ -71,6 +73,7 @@ func (n *Node) readLog(s *Status) {
 		rank := slices.IndexFunc(v.Members, func(o Member) bool { return o.ID == m.ID })
 		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data, Voter: slices.Contains(c.Voters(), m.ID)}
 		if rank >= 0 {
+			ms.Standby = c.StandsBy(m.ID)
 			ms.load(rank, v.Place, c.Ranges(), fills)
 			if work := c.Work(); rank < len(work) {
 				ms.Work = max(work[rank], -1) // what it was before concerns nobody outside

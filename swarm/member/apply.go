@@ -26,7 +26,7 @@ func (c *Core) applyRecord(index uint64, r *record) {
 	}
 	c.membersChanged(before.Members, r.Reason)
 	switch r.Kind {
-	case recordAdmit, recordLeave:
+	case recordAdmit, recordLeave, recordReadmit:
 	case recordStop:
 		c.endStop(index)
 	default:
@@ -61,7 +61,7 @@ func (c *Core) membersChanged(before []Member, why string) {
 // checkOut ends this member's part once it is no member any more, or leaving and the only one.
 func (c *Core) checkOut(why string) {
 	if _, ok := c.st.find(c.cfg.ID); !ok {
-		c.gone(c.log.applied, why)
+		c.gone(c.goneFor(c.cfg.ID, why))
 		return
 	}
 	c.leaveEmpty()
@@ -119,9 +119,9 @@ func (c *Core) restore(s *raftpb.Snapshot) {
 	c.jump(st)
 }
 
-// jump goes on with a state that entries have led to which this member hasn't seen. It can have missed one attempt's
-// Commit, Retry or Done at most, since those wait for its Ready, but any number of views and late attempts; so it gets one
-// entry that says all that matters (PROTOCOL.md 23).
+// jump goes on with a state that entries have led to which this member hasn't seen. Unless it stands by, it can have
+// missed one attempt's Commit, Retry or Done at most, since those wait for its Ready, but any number of views and late
+// attempts; so it gets one entry that says all that matters (PROTOCOL.md 23).
 func (c *Core) jump(st *state) {
 	before := c.st
 	c.st = st

@@ -448,7 +448,7 @@ func (s *cluster) check() {
 				s.t.Fatalf("member %d follows %d, whose admission it has not applied", a, lead)
 			}
 		}
-		if e := s.stopped(a); e != nil && strings.Contains(e.Reason, "broken") {
+		if e := s.stopped(a); e != nil && strings.Contains(e.Reason, "log is broken") {
 			s.t.Fatalf("member %d: %s", a, e.Reason)
 		}
 	}

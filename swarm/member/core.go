@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -13,7 +12,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// Message goes from one member to another; its kind is ControlRaft, ControlBeat, ControlReady or ControlGone.
+// Message goes from one member to another; its kind is ControlRaft or a later one.
 type Message = wire.Control
 
 // Config is what a Core is made from. Zero values of the numbers mean their defaults.
@@ -27,6 +26,13 @@ type Config struct {
 	// after a Restore), the current attempt's work and everybody's Ready, both in rank order, and says how the attempt ends.
 	// It must be a pure function and leave its arguments alone.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
+	// Judge, if set, is called in place of Decide, and is told more.
+	Judge func(Attempt) Decision
+
+	// Standby has slow members hold nothing where the others can do without them. Room says how much a member can hold;
+	// nil means any amount. Both must be the same on all members.
+	Standby bool
+	Room    place.Room
 
 	// LastResort is what a user can do once nobody is left who holds some part of the model.
 	LastResort string
@@ -88,6 +94,7 @@ type (
 		Reason string // one line that names it
 		Local  bool   // the log doesn't say so: it is broken, or this member is out
 		Gone   bool   // this member was taken out of the run, which goes on without it
+		Banned bool   // and it may not join again
 	}
 )
 
@@ -123,6 +130,7 @@ type Core struct {
 	pace     pace
 	stuck    stuck
 	election election
+	charges  []charge          // see accuse.go
 	faults   map[uint64]uint64 // log index of a fault -> tick when it was applied
 
 	over  bool   // Stopped was given, Done applied, or this member has left
@@ -146,6 +154,7 @@ type peer struct {
 	fence    uint64 // of ready
 	ready    []byte
 	hasReady bool
+	gone     *Message // its word that this member is out, unless it has sent a beat since
 }
 
 // waits says what a member is doing in an attempt, and whom it waits for.
@@ -196,7 +205,7 @@ func (c *Config) validate() error {
 	switch {
 	case !ValidID(c.ID):
 		return fmt.Errorf("member: id %#x is reserved", c.ID)
-	case c.Decide == nil:
+	case c.Decide == nil && c.Judge == nil:
 		return errors.New("member: Config.Decide is missing")
 	case c.Snapshot == nil && (c.Genesis.Peers < 1 || c.Genesis.Peers > MaxPeers):
 		return fmt.Errorf("member: a run of %d peers, must be 1 to %d", c.Genesis.Peers, MaxPeers)
@@ -208,6 +217,12 @@ func (c *Config) validate() error {
 		return fmt.Errorf("member: the run's description has %d bytes, at most %d", len(c.Genesis.Run), wire.MaxRun)
 	case c.Genesis.Saved != nil && c.Genesis.Saved.check() != nil:
 		return fmt.Errorf("member: %w", c.Genesis.Saved.check())
+	}
+	if decide := c.Decide; c.Judge == nil {
+		c.Judge = func(a Attempt) Decision { return decide(a.Run, a.Prev, a.Work, a.Readies) }
+	}
+	if c.Room == nil {
+		c.Room = func(_, _ int64) bool { return true }
 	}
 	if c.SnapshotEntries == 0 {
 		c.SnapshotEntries = 64
@@ -233,7 +248,7 @@ func (c *Core) Step(m *Message) {
 	}
 	switch {
 	case m.Kind == wire.ControlGone:
-		c.gone(m.Index, m.Reason)
+		c.stepGone(p, m)
 	case c.Removed(m.From):
 		c.sayGone(m.From, "it was taken out of the run, and may join again")
 	case m.Kind == wire.ControlRaft:
@@ -243,12 +258,16 @@ func (c *Core) Step(m *Message) {
 		p.takeReady(m.Fence, m.Body)
 	case m.Kind == wire.ControlBeat:
 		c.stepBeat(p, m)
+	case m.Kind == wire.ControlAccuse && len(m.IDs) == 1:
+		c.charge(m.Fence, m.From, m.IDs[0], m.Reason)
+	case m.Kind == wire.ControlReadmit:
+		c.lift(m.Peer)
 	}
 	c.settle()
 }
 
 func (c *Core) stepBeat(p *peer, m *Message) {
-	p.index = max(p.index, m.Index)
+	p.index, p.gone = max(p.index, m.Index), nil
 	c.snapshotArrived(m.From, m.Index)
 	p.waits, p.saved = waits{m.Fence, m.Phase, m.Unit, m.IDs}, m.Saved
 	if m.Untimed != p.untimed {
@@ -352,6 +371,7 @@ func (c *Core) beat() {
 	for _, m := range c.st.Members {
 		c.beatTo(m.ID)
 	}
+	c.repeatCharge()
 }
 
 func (c *Core) beatTo(id uint64) {
@@ -405,25 +425,6 @@ func (c *Core) Deserted() bool { return c.deserted }
 func (c *Core) Left() bool { return c.left }
 
 func (c *Core) depart() { c.over, c.left = true, true }
-
-// Removed says whether id was a member and is none any more: whoever hears from it, at a handshake too, should tell it so
-// by a ControlGone with Applied as its index.
-func (c *Core) Removed(id uint64) bool { return slices.Contains(c.st.Past, id) }
-
-func (c *Core) sayGone(id uint64, reason string) {
-	c.send(&Message{Kind: wire.ControlGone, To: id, Index: c.log.applied, Reason: text(reason)})
-}
-
-// gone takes in that this member is none any more, by the log up to index. What it has applied itself it knows better.
-func (c *Core) gone(index uint64, reason string) {
-	switch {
-	case index <= c.log.applied && !c.Removed(c.cfg.ID) || c.over:
-	case c.leaving != "":
-		c.depart()
-	default:
-		c.stop(Stopped{Rank: -1, Local: true, Gone: true, Reason: "this peer was taken out of the run: " + reason})
-	}
-}
 
 // Take returns what there is to send and to tell, and forgets it.
 func (c *Core) Take() Output {

@@ -42,6 +42,10 @@
 //	plan.go     what the leader's next entry says: who is in the view, who holds and is sent what
 //	voters.go   who votes and who leads
 //	late.go     how long attempts take, and what is done about those that hold the others up
+//	standby.go  slow members, which hold nothing and aren't waited for
+//	ban.go      members that are at fault: out for good
+//	accuse.go   who is at fault for a broken frame
+//	gone.go     whose word counts that this member is out
 //	alive.go    who is taken for alive
 //	slow.go     how slow everybody is, and what that does to time limits
 //	stuck.go    when the run can't go on

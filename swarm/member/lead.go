@@ -18,6 +18,10 @@ type leadership struct {
 	left     map[uint64]bool // proposed Leave for them
 	admits   map[uint64]bool // proposed Admit for them and must answer
 	confTick uint64          // when a configuration was proposed; 0: none is pending
+
+	lies    map[uint64]string // by member: what it has said that is wrong if this one still leads; see disprove
+	unfit   bool              // this member is at fault itself, and wants another one to lead
+	hearing hearing
 }
 
 func (c *Core) isLeader() bool {
@@ -35,7 +39,8 @@ func (c *Core) act() bool {
 		if c.tick-c.contact > c.limit(c.cfg.Timing.Suspect) { // it was alone: that nobody was heard says nothing
 			c.forgive()
 		}
-		c.lead = leadership{term: status.GetTerm(), since: c.tick, left: map[uint64]bool{}, admits: c.lead.admits}
+		c.lead = leadership{term: status.GetTerm(), since: c.tick, left: map[uint64]bool{}, admits: c.lead.admits,
+			lies: map[uint64]string{}}
 	}
 	switch {
 	case c.log.term != c.lead.term && !c.cfg.broken.early || status.LeadTransferee != raft.None:
@@ -53,7 +58,8 @@ func (c *Core) act() bool {
 	if !c.st.started() {
 		return c.dismiss() || c.reconfigure() || c.handOver() || c.start()
 	}
-	return c.dismiss() || c.bury() || c.decide() || c.overdue() || c.reconfigure() || c.handOver()
+	return c.dismiss() || c.bury() || c.banLiars() || c.tryCharges() || c.decide() || c.overdue() || c.reconfigure() ||
+		c.handOver()
 }
 
 func (c *Core) propose(r *record) bool {
@@ -176,7 +182,7 @@ func (c *Core) start() bool {
 			ids = append(ids, m.ID)
 		}
 	}
-	p := c.afresh(ids)
+	p := c.afresh(ids, false)
 	p.reason = "start"
 	return c.proposeNext(p.record(recordView))
 }
@@ -203,13 +209,23 @@ func (c *Core) bury() bool {
 	return c.proposeNext(p.record(recordView))
 }
 
-// decide proposes how the current attempt ends once every member of the view is done with it.
+// decide proposes how the current attempt ends once every member that has a part in it is done.
 func (c *Core) decide() bool {
-	readies := c.readies()
-	if c.busy() || len(readies) < len(c.st.ViewIDs) {
+	if c.busy() {
 		return false
 	}
-	d := c.cfg.Decide(c.st.Run, c.st.Payload, c.st.Work, readies)
+	readies := c.readies()
+	if len(readies) < len(c.st.ViewIDs) {
+		return false
+	}
+	d := c.cfg.Judge(Attempt{Run: c.st.Run, Prev: c.st.Payload, Work: c.st.Work, Readies: readies, View: c.View(),
+		Slow: c.st.slowRanks()})
+	if d.Wait {
+		return false
+	}
+	if d.Blame != nil {
+		return c.blame(d.Blame)
+	}
 	kind := d.Kind.record()
 	if err := checkWork(d.Work, len(c.st.ViewIDs)); d.Work != nil && err != nil {
 		return c.stopRun(0, "the leader's decision is wrong: "+err.Error())
@@ -229,8 +245,13 @@ func (c *Core) decide() bool {
 	if d.Work != nil {
 		p.work = d.Work
 	}
+	if d.Saved != nil && p.dispute { // the run has got past it
+		p.dispute = false
+		p.rethink()
+	}
 	switch kind {
 	case recordCommit:
+		p.setSlow(d.Slow)
 		p.regroup()
 		p.fill()
 	case recordRetry:
@@ -242,13 +263,19 @@ func (c *Core) decide() bool {
 }
 
 // readies are those of the first members of the view, by rank, up to one that isn't done with the current attempt.
+// Who is excused has nil.
 func (c *Core) readies() (list [][]byte) {
 	for _, id := range c.st.ViewIDs {
-		payload, ok := c.readyOf(id)
-		if !ok {
-			break
+		switch payload, ok := c.readyOf(id); {
+		case ok && payload == nil:
+			list = append(list, []byte{})
+		case ok:
+			list = append(list, payload)
+		case c.excused(id):
+			list = append(list, nil)
+		default:
+			return list
 		}
-		list = append(list, payload)
 	}
 	return list
 }

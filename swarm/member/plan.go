@@ -14,6 +14,8 @@ type plan struct {
 	have, want place.Map
 	work       []int64
 	fills      []place.Fill
+	slow       []uint64
+	dispute    bool
 	view       bool // a view begins
 	rewant     bool // the view stays, and want changes
 	reason     string
@@ -22,7 +24,8 @@ type plan struct {
 // planned is the plan that changes nothing; committed: the current attempt ends by a Commit, so its fills count and
 // whoever was late computes again.
 func (c *Core) planned(committed bool) *plan {
-	p := &plan{c: c, ids: c.st.ViewIDs, have: c.st.have, want: c.st.want, work: c.st.Work}
+	p := &plan{c: c, ids: c.st.ViewIDs, have: c.st.have, want: c.st.want, work: c.st.Work, slow: c.st.Slow,
+		dispute: c.st.Dispute}
 	if committed {
 		if len(c.st.fills) > 0 {
 			p.have = p.have.Apply(c.st.fills)
@@ -36,18 +39,20 @@ func (c *Core) planned(committed bool) *plan {
 }
 
 // afresh is the plan for a view of members that all make, or read, what they are to hold.
-func (c *Core) afresh(ids []uint64) *plan {
-	p := &plan{c: c, view: true, ids: ids, work: make([]int64, len(ids))}
-	peers := c.placePeers(ids)
-	p.have = place.Start(c.st.ranges, peers, c.st.Backups)
-	p.want = place.Want(c.st.ranges, peers, c.st.Backups, p.have)
+func (c *Core) afresh(ids []uint64, dispute bool) *plan {
+	p := &plan{c: c, view: true, ids: ids, work: make([]int64, len(ids)), dispute: dispute}
+	p.sizeUp(nil)
+	peers, backups := p.holders()
+	p.have = place.Start(c.st.ranges, peers, backups)
+	p.want = p.wanted()
 	return p
 }
 
 // record is the plan as an entry behind the current fence.
 func (p *plan) record(kind recordKind) *record {
 	st := p.c.st
-	r := &record{Kind: kind, Follows: st.Fence, Work: p.work, Fills: flatFills(p.fills)}
+	r := &record{Kind: kind, Follows: st.Fence, Work: p.work, Fills: flatFills(p.fills), Slow: p.slow,
+		Dispute: p.dispute}
 	if p.view {
 		r.Number, r.IDs, r.Reason = st.Number+1, p.ids, text(p.reason)
 		r.Have = encodeMap(p.have, len(p.ids))
@@ -66,6 +71,29 @@ func (c *Core) placePeers(ids []uint64) []place.Peer {
 		peers = append(peers, place.Peer{Weight: m.Offer.Weight, Browser: m.Offer.Kind != "daemon", Keep: c.farewell(id) == ""})
 	}
 	return peers
+}
+
+// holders says who may hold something, and how many backups a range is to have. In a dispute there are two if there is
+// room: should the holders differ again, the third one tells who is wrong.
+func (p *plan) holders() (peers []place.Peer, backups int) {
+	st, room := p.c.st, p.c.cfg.Room
+	peers, backups = p.c.placePeers(p.ids), st.Backups
+	if p.dispute && backups == 1 && place.Fits(st.ranges, peers, 2, make([]int64, len(peers)), room) {
+		return peers, 2
+	}
+	return place.StandBy(st.ranges, peers, backups, p.slowRanks(), room), backups
+}
+
+// wanted is where things should be.
+func (p *plan) wanted() place.Map {
+	peers, backups := p.holders()
+	return place.Want(p.c.st.ranges, peers, backups, p.have)
+}
+
+// rethink works that out anew, in a view that stays.
+func (p *plan) rethink() {
+	p.want = p.wanted()
+	p.rewant = !p.want.Equal(p.c.st.want)
 }
 
 // move changes the plan to a view of other members, unless that would lose a range; then it says so and does nothing.
@@ -88,8 +116,10 @@ func (p *plan) move(ids []uint64) bool {
 	if slices.Max(work) < 0 { // only those are left that were late
 		clear(work)
 	}
+	before := p.ids
 	p.ids, p.have, p.work, p.view = ids, have, work, true
-	p.want = place.Want(st.ranges, peers, st.Backups, have)
+	p.sizeUp(before)
+	p.want = p.wanted()
 	return true
 }
 
@@ -110,8 +140,8 @@ func (p *plan) regroup() {
 		p.move(append(ids, arrived...))
 		p.reason = p.c.regrouped(arrived, left)
 	case p.c.st.Number > 0 && len(place.Missing(p.have, p.want)) == 0 && !p.have.Equal(p.want):
-		p.have, p.view, p.reason = place.Settle(p.have, p.want), true, "rebalance"
-		p.want = place.Want(p.c.st.ranges, p.c.placePeers(p.ids), p.c.st.Backups, p.have)
+		p.have, p.view, p.reason = place.Settle(p.have, p.want), true, p.rebalanced()
+		p.want = p.wanted()
 	default:
 		p.emptyOut()
 	}
@@ -123,9 +153,7 @@ func (p *plan) emptyOut() {
 	for rank, peer := range peers {
 		for i := range p.want.Owner {
 			if !peer.Keep && p.want.Holds(i, rank) {
-				want := place.Want(p.c.st.ranges, peers, p.c.st.Backups, p.have)
-				p.rewant = !want.Equal(p.want)
-				p.want = want
+				p.rethink()
 				return
 			}
 		}

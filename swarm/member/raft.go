@@ -122,6 +122,9 @@ func (c *Core) stepRaft(m *Message) {
 		c.cfg.Log.Warn("dropped a message", "from", m.From, "err", err)
 		return
 	}
+	if c.usurps(rm) {
+		return
+	}
 	if err := c.rn.Step(rm); err != nil {
 		c.cfg.Log.Debug("log message had no effect", "from", m.From, "err", err)
 		return
@@ -132,6 +135,22 @@ func (c *Core) stepRaft(m *Message) {
 			c.contact = c.tick
 		}
 	}
+}
+
+// usurps says whether a message has a later term, or a leader's part, though its sender has no vote. Raft would follow
+// it. But a member that has lost touch with its leader listens to anybody: the voters may have changed without it.
+func (c *Core) usurps(m *raftpb.Message) bool {
+	from, term := m.GetFrom(), c.rn.BasicStatus().GetTerm()
+	adrift := c.election.open || c.tick-c.contact >= c.limit(c.cfg.Timing.Election)
+	if c.votes(from) || from == c.Leader() || m.GetTerm() < term || adrift {
+		return false
+	}
+	switch m.GetType() {
+	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow:
+		c.disprove(from, "claimed to lead the run, though it has no vote")
+		return true
+	}
+	return m.GetTerm() > term
 }
 
 // decodeRaft decodes a message and refuses those that only a process itself may step, or that cost far more memory

@@ -84,12 +84,34 @@ type Entry struct {
 	Restored uint64 // log index of the last Restore; 0: there was none. Whoever has missed that one learns of it by this
 }
 
+// Attempt is what the leader knows of the attempt that it ends. Lists are by rank. Nothing in it may be changed.
+type Attempt struct {
+	Run     []byte // the run's description
+	Prev    []byte // payload of the last Commit or Retry; nil at first, and after a Restore
+	Work    []int64
+	Readies [][]byte // nil for a member that stands by and isn't ready yet
+	View    View
+	Slow    []bool
+}
+
+// Blame says that members are at fault for an attempt that can't be decided.
+type Blame struct {
+	Ranks   []int  // one member, which is banned; or several, if nobody can tell which of them is wrong
+	What    string // they have done, to follow their names
+	Tainted bool   // committed steps may be wrong: the run goes back to a checkpoint
+}
+
 // Decision is what the leader makes of everybody's Ready.
 type Decision struct {
 	Kind    EntryKind // EntryCommit, EntryRetry, EntryDone or EntryStop
 	Payload []byte    // at most wire.MaxPayload
 	Work    []int64   // for the next attempt, as in Entry, by rank of the current view; nil: as it was
 	Saved   *Saved    // of a Commit or Retry: a checkpoint that is whole by it
+	Slow    []bool    // of a Commit, by rank: who would make steps longer by holding state; nil: as it was
+
+	// In place of all that:
+	Wait  bool // for a Ready that is missing
+	Blame *Blame
 }
 
 // View is a numbered, ordered list of members with what each one holds; their place in it is their rank.
@@ -100,6 +122,7 @@ type View struct {
 	Rank    int // one's own; -1 when one is not in it
 	Reason  string
 	Place   place.Map
+	Standby bool // this member holds nothing, and is to hold nothing, since it is slow
 }
 
 // Fault is a member's removal because it was lost or late.
@@ -123,7 +146,8 @@ const (
 	recordStop   recordKind = 7 // Reason, and ID when it is about a member; Follows may be 0: whatever the fence
 	recordLate   recordKind = 8 // follows a fence
 
-	recordRestore recordKind = 9 // Saved's Name, Lost, and a view part; follows a fence
+	recordRestore recordKind = 9  // Saved's Name, Lost, and a view part; follows a fence
+	recordReadmit recordKind = 10 // the peer of that Name is banned no more
 )
 
 // record is an entry of the log. All that follow a fence say what the attempt that begins does (Work, Fills).
@@ -147,6 +171,10 @@ type record struct {
 	Saved *Saved   `cbor:"13,keyasint,omitempty"` // that a Commit or Retry has made whole
 	Name  string   `cbor:"14,keyasint,omitempty"` // of the checkpoint that a Restore goes back to
 	Lost  []uint64 `cbor:"15,keyasint,omitempty"` // whom a Restore takes out; others of the view before stay members
+
+	Slow    []uint64 `cbor:"16,keyasint,omitempty"` // who is slow from now on; in all that follow a fence
+	Ban     uint64   `cbor:"17,keyasint,omitempty"` // whom this entry takes out for good
+	Dispute bool     `cbor:"18,keyasint,omitempty"` // see state; in all that follow a fence
 }
 
 func (r *record) encode() []byte {
@@ -163,7 +191,7 @@ func decodeRecord(b []byte) (*record, error) {
 		return nil, fmt.Errorf("log entry: %w", err)
 	}
 	switch {
-	case r.Kind < recordAdmit || r.Kind > recordRestore:
+	case r.Kind < recordAdmit || r.Kind > recordReadmit:
 		return nil, fmt.Errorf("log entry of unknown kind %d: this program is older than the run's", r.Kind)
 	case r.Kind == recordAdmit && r.Member == nil:
 		return nil, errors.New("log entry: admission of nobody")

@@ -98,22 +98,32 @@ func (c *Core) livingInView() []uint64 {
 
 // restoreWithout proposes that the run go back to a checkpoint, without those of the view that are lost.
 func (c *Core) restoreWithout(dead []Member) bool {
-	alive := append(c.livingInView(), c.arrived()...)
+	r := c.restoration(dead, c.nobodyHolds(c.unheld(dead), dead), c.st.Dispute)
+	return r != nil && c.proposeNext(r)
+}
+
+// restoration is the entry that takes the run back to a checkpoint, without some members; nil if nobody else can read
+// one.
+func (c *Core) restoration(without []Member, why string, dispute bool) *record {
+	var lost []uint64
+	for _, m := range without {
+		lost = append(lost, m.ID)
+	}
+	alive := slices.DeleteFunc(append(c.livingInView(), c.arrived()...), func(id uint64) bool {
+		return slices.Contains(lost, id)
+	})
 	saved, ids := c.st.newest(alive, c.reads)
 	if saved == nil {
-		return false
+		return nil
 	}
 	if c.cfg.broken.allRestore {
 		ids = alive
 	}
-	p := c.afresh(ids)
-	p.reason = c.nobodyHolds(c.unheld(dead), dead) + ": " + saved.goingBack()
+	p := c.afresh(ids, dispute)
+	p.reason = why + ": " + saved.goingBack()
 	r := p.record(recordRestore)
-	r.Name = saved.Name
-	for _, m := range dead {
-		r.Lost = append(r.Lost, m.ID)
-	}
-	return c.proposeNext(r)
+	r.Name, r.Lost = saved.Name, lost
+	return r
 }
 
 // startOver forgets how long attempts took, if the run has gone back to a checkpoint since the Restore at index before: who

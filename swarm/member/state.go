@@ -54,6 +54,11 @@ type state struct {
 	Saved    []Saved `cbor:"26,keyasint,omitempty"` // the last checkpoints that became whole, the newest last
 	Restored uint64  `cbor:"27,keyasint,omitempty"` // log index of the last Restore
 
+	Slow []uint64 `cbor:"28,keyasint,omitempty"` // members of the view that would make steps longer by holding state
+	Bans []Ban    `cbor:"29,keyasint,omitempty"` // the newest last
+	// Dispute says that the run has gone back since two holders differed, and has not got past that yet.
+	Dispute bool `cbor:"30,keyasint,omitempty"`
+
 	// Have, Want, Ranges and Fills as they are worked with; encode and decodeState convert them.
 	ranges     []place.Range
 	have, want place.Map
@@ -117,6 +122,8 @@ func (s *state) refuse(m Member) string {
 	switch {
 	case s.ended():
 		return Over
+	case s.banned(m.Peer) >= 0:
+		return s.Bans[s.banned(m.Peer)].refusal()
 	case same >= 0:
 		return fmt.Sprintf("peer %s is in the run already: a second process needs an identity of its own", m.Short())
 	case len(s.Members) >= MaxMembers:
@@ -133,10 +140,20 @@ func (s *state) refuse(m Member) string {
 
 // apply changes the state by the entry at index, and says whether it did.
 func (s *state) apply(index uint64, r *record) bool {
-	if s.ended() {
+	culprit, bans := s.find(r.Ban)
+	if s.ended() || !s.change(index, r) {
 		return false
 	}
+	if bans {
+		s.ban(culprit, r.Reason)
+	}
+	return true
+}
+
+func (s *state) change(index uint64, r *record) bool {
 	switch r.Kind {
+	case recordReadmit:
+		return s.readmit(r.Name)
 	case recordAdmit:
 		if s.refuse(*r.Member) != "" {
 			return false
@@ -229,7 +246,7 @@ func (s *state) next(r *record) (err error) {
 	if err := checkWork(r.Work, n); err != nil {
 		return err
 	}
-	s.Work = r.Work
+	s.Work, s.Slow, s.Dispute = r.Work, r.Slow, r.Dispute
 	s.fills, err = fillList(r.Fills, len(s.ranges), n)
 	return err
 }
@@ -277,6 +294,9 @@ func (s *state) checkMembers() error {
 		if _, ok := s.find(id); !ok || slices.Contains(s.ViewIDs[:i], id) {
 			return fmt.Errorf("the view has member %x that is none, or twice", id)
 		}
+	}
+	if len(s.Bans) > maxBans {
+		return fmt.Errorf("%d bans, at most %d", len(s.Bans), maxBans)
 	}
 	if len(s.Saved) > maxSaved {
 		return fmt.Errorf("%d checkpoints, at most %d", len(s.Saved), maxSaved)

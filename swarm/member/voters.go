@@ -75,7 +75,7 @@ func (c *Core) wantedVoters() []uint64 {
 	if now := c.conf.GetVoters(); n < len(now) && n < votersFor(len(fit)+soon) {
 		return now
 	}
-	if c.leaving != "" {
+	if c.leaving != "" || c.lead.unfit {
 		n = max(n, min(2, len(fit)))
 	}
 	return fit[:n]

@@ -17,7 +17,7 @@ import (
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
 	ControlProtocol = "/shoal/1/control"
-	ControlVersion  = 2
+	ControlVersion  = 3
 
 	// RelayProtocol is the protocol id of streams that a third member carries between two that can't reach each other.
 	RelayProtocol = "/shoal/1/relay"
@@ -55,7 +55,10 @@ const (
 	ControlRaft  ControlKind = 16 // Body: a raftpb.Message
 	ControlBeat  ControlKind = 17 // Fence, Index applied; Have: your Ready is here; Reason: why I am leaving; Phase, Unit, IDs: whom I wait for; Saved: the newest checkpoint that I can read; Untimed: see there
 	ControlReady ControlKind = 18 // Fence; Body: the payload
-	ControlGone  ControlKind = 19 // Index of the entry that removed you; Reason
+	ControlGone  ControlKind = 19 // Index of the entry that removed you; Reason; Have: you are banned
+
+	ControlAccuse  ControlKind = 20 // IDs: who has sent a frame that breaks the protocol in attempt Fence; Reason: how
+	ControlReadmit ControlKind = 21 // to the leader: Peer may join again
 )
 
 // Control is one control message; ControlKind says which fields each kind has.
@@ -97,6 +100,7 @@ type Offer struct {
 	Late        bool   `cbor:"9,keyasint,omitempty"`  // lacks the state that the run begins with: it is not in the first view
 	Data        bool   `cbor:"10,keyasint,omitempty"` // has all of the run's data files
 	Heir        Heir   `cbor:"11,keyasint,omitempty"` // takes the final parameters if nobody is left who wants them
+	Rate        int64  `cbor:"12,keyasint,omitempty"` // bytes a second that it can encrypt; 0: not measured
 }
 
 // Heir says whether a member takes the final parameters if nobody is left who wants them.

@@ -1,0 +1,110 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+
+	"shoal/swarm/wire"
+)
+
+// A member that gets a frame which breaks the protocol can't finish the attempt, and says from whom it came. Nobody else
+// has seen that frame, and the receiver may be the broken one. So:
+//
+//   - who is accused by two members is banned;
+//   - who alone accuses two members is banned itself;
+//   - after one member's word against another's the step is tried again, and the third time the sender is banned.
+//
+// All members keep the charges, since any voter may have to judge them.
+
+const (
+	chargeLife  = 6000 // ticks
+	chargeTimes = 3    // of one member against another
+	maxCharges  = chargeTimes * MaxMembers
+)
+
+// charge is that a member has got a broken frame from another one in an attempt.
+type charge struct {
+	fence, tick uint64
+	by, against uint64
+	what        string
+}
+
+// Accuse says that the attempt that fence names can't go on here, because of what member id has sent.
+func (c *Core) Accuse(fence, id uint64, what string) {
+	defer c.rescue()
+	if c.charge(fence, c.cfg.ID, id, text(what)) {
+		c.repeatCharge()
+		c.settle()
+	}
+}
+
+// charge keeps a member's first charge of the current attempt, and says whether this was it.
+func (c *Core) charge(fence, by, against uint64, what string) bool {
+	c.charges = slices.DeleteFunc(c.charges, func(o charge) bool {
+		return c.tick-o.tick > chargeLife || c.st.rank(o.by) < 0 || c.st.rank(o.against) < 0
+	})
+	again := slices.ContainsFunc(c.charges, func(o charge) bool { return o.fence == fence && o.by == by })
+	if again || fence != c.st.Fence || by == against || c.st.rank(by) < 0 || c.st.rank(against) < 0 {
+		return false
+	}
+	c.charges = append(c.charges, charge{fence, c.tick, by, against, what})
+	c.charges = c.charges[max(0, len(c.charges)-maxCharges):]
+	return true
+}
+
+// repeatCharge tells everybody of this member's charge, as long as its attempt lasts.
+func (c *Core) repeatCharge() {
+	for _, o := range c.charges {
+		if o.by != c.cfg.ID || o.fence != c.st.Fence {
+			continue
+		}
+		for _, id := range c.st.ViewIDs {
+			if id != c.cfg.ID {
+				c.send(&Message{Kind: wire.ControlAccuse, To: id, Fence: o.fence, IDs: []uint64{o.against}, Reason: o.what})
+			}
+		}
+	}
+}
+
+// tryCharges ends an attempt in which somebody was accused.
+func (c *Core) tryCharges() bool {
+	now := slices.DeleteFunc(slices.Clone(c.charges), func(o charge) bool { return o.fence != c.st.Fence })
+	if len(now) == 0 || c.busy() {
+		return false
+	}
+	for _, o := range now {
+		if c.count(func(x charge) bool { return x.against == o.against && x.by != o.by }) > 0 {
+			sender, _ := c.st.find(o.against)
+			return c.eject(sender, fmt.Sprintf("sent broken data to several members (%s)", o.what), false)
+		}
+	}
+	if !c.heardAll() {
+		return false
+	}
+	for _, o := range now {
+		sender, _ := c.st.find(o.against)
+		receiver, _ := c.st.find(o.by)
+		others := c.count(func(x charge) bool { return x.by == o.by && x.against != o.against }) > 0
+		often := c.count(func(x charge) bool { return x.by == o.by && x.against == o.against }) >= chargeTimes
+		switch {
+		case (others || often && c.needed(sender)) && !c.needed(receiver):
+			return c.eject(receiver, fmt.Sprintf("keeps getting broken data that nobody else gets (%s)", o.what), false)
+		case often:
+			return c.eject(sender, fmt.Sprintf("keeps sending broken data to rank %d (%s)", c.st.rank(o.by), o.what), false)
+		}
+	}
+	p := c.planned(false)
+	p.view, p.fills = true, c.st.fills
+	p.reason = fmt.Sprintf("%s got broken data from %s, so the step is tried again",
+		c.st.name(now[0].by), c.st.name(now[0].against))
+	return c.proposeNext(p.record(recordView))
+}
+
+func (c *Core) count(is func(charge) bool) (n int) {
+	for _, o := range c.charges {
+		if is(o) {
+			n++
+		}
+	}
+	return n
+}

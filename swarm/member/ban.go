@@ -1,0 +1,179 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/swarm/wire"
+)
+
+// A member that is shown to be at fault is banned: the entry that takes it out also has the log refuse its peer id,
+// until a member readmits it. Who is only lost or late may join again.
+
+// maxBans is how many the log remembers; beyond that the oldest ends.
+const maxBans = 256
+
+// Ban is a lasting refusal of a peer.
+type Ban struct {
+	Peer   string `cbor:"1,keyasint"`
+	ID     uint64 `cbor:"2,keyasint"` // of the member that it was
+	Reason string `cbor:"3,keyasint,omitempty"`
+}
+
+// refusal is what the peer's user reads.
+func (b Ban) refusal() string {
+	return b.Reason + "; test this device's memory; a member lifts the ban with shoal readmit " +
+		strings.TrimPrefix(Short(b.Peer), "…")
+}
+
+// banned is the place of a peer in Bans, or -1.
+func (s *state) banned(peer string) int {
+	return slices.IndexFunc(s.Bans, func(b Ban) bool { return b.Peer == peer })
+}
+
+func (s *state) ban(m Member, reason string) {
+	s.Bans = append(slices.Clip(s.Bans), Ban{Peer: m.Peer, ID: m.ID, Reason: reason})
+	s.Bans = s.Bans[max(0, len(s.Bans)-maxBans):]
+}
+
+func (s *state) readmit(peer string) bool {
+	i := s.banned(peer)
+	if i >= 0 {
+		s.Bans = slices.Delete(slices.Clone(s.Bans), i, i+1)
+	}
+	return i >= 0
+}
+
+// Bans lists the peers that may not join, the newest last. It is not to be changed.
+func (c *Core) Bans() []Ban { return c.st.Bans }
+
+// Readmit asks that a peer's ban be lifted. The question may be lost: ask again until Bans shows it.
+func (c *Core) Readmit(peer string) {
+	defer c.rescue()
+	if lead := c.Leader(); lead != 0 && lead != c.cfg.ID {
+		c.send(&Message{Kind: wire.ControlReadmit, To: lead, Peer: peer})
+	}
+	c.lift(peer)
+	c.settle()
+}
+
+func (c *Core) lift(peer string) {
+	if c.isLeader() && c.st.banned(peer) >= 0 {
+		c.propose(&record{Kind: recordReadmit, Name: peer})
+	}
+}
+
+// disprove has a leader ban a member that has said something which can only be true if another one leads by now. That
+// needs no witness: if it is true, this member's proposal is never committed.
+func (c *Core) disprove(id uint64, what string) {
+	if c.isLeader() && c.lead.term == c.rn.BasicStatus().GetTerm() && c.log.term == c.lead.term && c.peers[id] != nil {
+		c.lead.lies[id] = what
+	}
+}
+
+// banLiars proposes what disprove has found. A liar that alone holds a part of the model stays: it is ignored, and
+// does no harm.
+func (c *Core) banLiars() bool {
+	for _, m := range c.st.Members {
+		what := c.lead.lies[m.ID]
+		switch {
+		case what == "" || c.lead.left[m.ID] || c.busy():
+		case c.st.rank(m.ID) < 0:
+			c.lead.left[m.ID] = c.propose(&record{Kind: recordLeave, ID: m.ID, Ban: m.ID, Reason: c.sentence(m, what)})
+			return c.lead.left[m.ID]
+		case !c.needed(m):
+			return c.eject(m, what, false)
+		}
+	}
+	return false
+}
+
+func (c *Core) sentence(m Member, what string) string {
+	return text(fmt.Sprintf("%s is banned: it %s", c.st.place(m.ID), what))
+}
+
+// needed says whether the run loses steps, or ends, without a member of the view.
+func (c *Core) needed(m Member) bool { return c.onlyDaemon(m.ID) || c.unheld([]Member{m}) > 0 }
+
+func (c *Core) onlyDaemon(id uint64) bool {
+	return !slices.ContainsFunc(c.st.Members, func(m Member) bool {
+		return m.ID != id && m.Offer.Kind == "daemon" && c.st.rank(m.ID) >= 0 && c.farewell(m.ID) == ""
+	})
+}
+
+// blame acts on a decision that finds members at fault.
+func (c *Core) blame(b *Blame) bool {
+	view := c.View().Members
+	if len(b.Ranks) == 0 || slices.Min(b.Ranks) < 0 || slices.Max(b.Ranks) >= len(view) {
+		return c.stopRun(0, fmt.Sprintf("the leader's decision is wrong: it blames ranks %v of %d", b.Ranks, len(view)))
+	}
+	var who []Member
+	for _, r := range b.Ranks {
+		who = append(who, view[r])
+	}
+	if len(who) == 1 {
+		return c.eject(who[0], b.What, b.Tainted)
+	}
+	why := fmt.Sprintf("%s %s, and nobody can tell who is wrong", c.names(who), b.What)
+	if c.st.Dispute { // going back once more would lead here again
+		return c.stopRun(0, why+", for the second time: test the memory of these devices, and "+c.cfg.LastResort)
+	}
+	if !c.heardAll() {
+		return false
+	}
+	if r := c.restoration(nil, why, true); r != nil {
+		return c.proposeNext(r)
+	}
+	return c.stopRun(0, why+"; no peer has a whole checkpoint to go back to: "+c.cfg.LastResort)
+}
+
+// eject proposes that a member of the view be banned for what it has done. The run goes back to a checkpoint if
+// committed steps are tainted, or if nobody else holds some range. A leader that is at fault itself has another one
+// lead, which will find the same.
+func (c *Core) eject(m Member, what string, tainted bool) bool {
+	why := c.sentence(m, what)
+	switch {
+	case m.ID == c.cfg.ID && c.onlyDaemon(m.ID):
+		return c.stopRun(m.ID, why+"; no other daemon can keep the run's log: "+c.cfg.LastResort)
+	case m.ID == c.cfg.ID:
+		c.lead.unfit = true
+		return c.abdicate()
+	case !c.expendable(m.ID): // until the voters have changed
+		return false
+	}
+	p := c.planned(false)
+	p.dispute = p.dispute && !tainted
+	held := p.without([]Member{m})
+	var r *record
+	if (tainted || !held) && len(c.st.Saved) > 0 {
+		if !c.heardAll() {
+			return false
+		}
+		r = c.restoration([]Member{m}, why, false)
+	}
+	if r == nil && !held {
+		return c.stopRun(m.ID, why+"; nobody else holds its part of the model: "+c.cfg.LastResort)
+	}
+	if r == nil {
+		if p.reason = why; tainted {
+			p.reason += "; steps since the last audit may be wrong, and there is no checkpoint to go back to"
+		}
+		p.fill()
+		r = p.record(recordView)
+	}
+	r.Ban = m.ID
+	return c.proposeNext(r)
+}
+
+// hearing is since when the leader has been waiting for more news of an attempt.
+type hearing struct{ fence, since uint64 }
+
+// heardAll says whether everybody has had the time for a beat since this was first asked in the current attempt. Beats
+// tell which checkpoints members can read, and charges come with them.
+func (c *Core) heardAll() bool {
+	if c.lead.hearing.fence != c.st.Fence {
+		c.lead.hearing = hearing{c.st.Fence, c.tick}
+	}
+	return c.tick-c.lead.hearing.since > c.limit(c.cfg.Timing.Beat+1)
+}

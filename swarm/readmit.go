@@ -1,0 +1,24 @@
+package swarm
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// Readmit lifts the ban of a peer, and returns once the log has that.
+func (n *Node) Readmit(ctx context.Context, peer string) error {
+	again := time.NewTicker(n.cfg.Tick)
+	defer again.Stop()
+	for slices.ContainsFunc(n.known.Load().bans, func(b Ban) bool { return b.Peer == peer }) {
+		if !n.call(func() { n.core.Readmit(peer) }) {
+			return ErrClosed
+		}
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
