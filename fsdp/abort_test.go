@@ -193,16 +193,16 @@ func TestCheckpointInAnotherView(t *testing.T) {
 	}
 }
 
-// TestAudit: a holder whose numbers differ is named, and the run ends.
+// TestAudit: a holder whose numbers differ is named; of two, both are.
 func TestAudit(t *testing.T) {
 	for _, c := range []struct {
 		backups int
 		change  func(e *Engine)
 		want    []string
 	}{
-		{2, func(e *Engine) { spoil(e, e.units[1].own.v) }, []string{"differ", "rank 0 and 2 against rank 1", "rank 1 computes wrongly", "unit blocks.0"}},
-		{2, func(e *Engine) { spoil(e, e.units[1].backup.m) }, []string{"differ", "rank 1 computes wrongly"}},
-		{1, func(e *Engine) { spoil(e, e.units[1].own.p) }, []string{"differ", " against rank "}},
+		{2, func(e *Engine) { spoil(e, e.units[1].own.v) }, []string{"rank 1 differs from the other holders", "unit blocks.0"}},
+		{2, func(e *Engine) { spoil(e, e.units[1].backup.m) }, []string{"rank 1 differs from the other holders"}},
+		{1, func(e *Engine) { spoil(e, e.units[1].own.p) }, []string{"rank 1 and rank 2 differ"}},
 	} {
 		s := base(t)
 		s.weights, s.backups = []int64{1, 1, 1}, c.backups

@@ -10,6 +10,9 @@ import (
 // apply makes the entry that ended an attempt this member's state, and what it says of the next attempt. A member that
 // missed entries gets one that begins a view; its Payload tells whether the step that it was in was committed.
 func (e *Engine) apply(entry Entry) (done bool, err error) {
+	if entry.Kind == EntryView && entry.View != nil && entry.View.Rank < 0 {
+		return false, ErrLeft // whatever was committed since, this member had no part in it
+	}
 	ends := entry.Kind == EntryCommit || entry.Kind == EntryRetry || entry.Kind == EntryDone
 	var o *Outcome
 	if entry.Payload != nil || ends {
@@ -20,6 +23,8 @@ func (e *Engine) apply(entry Entry) (done bool, err error) {
 		case o.Step == e.step && o.Attempt == e.try:
 		case !ends && step == e.step && try == e.try:
 			o = nil // what began this attempt: the entry decides nothing
+		case !ends && o.Step >= e.step && entry.View != nil && !entry.View.holdsAny():
+			return false, ErrBehind
 		default:
 			return false, fmt.Errorf("fsdp: the log ends step %d, try %d, this member is at step %d, try %d", o.Step, o.Attempt, e.step, e.try)
 		}
@@ -57,6 +62,7 @@ func (e *Engine) decided(o *Outcome) (done bool, err error) {
 		e.res.hashed(o.Step, h)
 	}
 	e.cover, e.audit, e.saved, e.untold = nil, nil, nil, o.Kind == EntryCommit
+	e.checking = len(o.Notes.Claims) > 0
 	e.pausing = e.pausing || o.Kind != EntryDone && o.MemberRows != nil
 	switch o.Kind {
 	case EntryCommit:
@@ -138,6 +144,9 @@ func (e *Engine) follow(entry Entry, stepped bool) error {
 	}
 	if e.untold && (stepped || entry.View != nil) {
 		return e.pending()
+	}
+	if e.checking {
+		return e.makeAudit()
 	}
 	return nil
 }

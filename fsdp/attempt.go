@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"shoal/kernel"
 )
@@ -12,22 +13,26 @@ import (
 // attempt is a try at a step as this member sees it: when it ends, all that is waited for ends, and nothing of it stays.
 // It is the Sink of what arrives.
 type attempt struct {
-	e      *Engine
-	ctx    context.Context // ends with the attempt
-	cancel context.CancelCauseFunc
-	until  context.Context // Comm's, with which the attempt ends
-	stop   func() bool     // stops waiting for the attempt's end
-	want   int             // microbatches of the step
-	takes  []bool          // by rank: who computes in the current walk, and so takes what is gathered for it
-	units  []arrival
-	fills  []Fill // that have something to do
-	ahead  int64  // bytes that may be on their way where units are small
+	e       *Engine
+	ctx     context.Context // ends with the attempt
+	cancel  context.CancelCauseFunc
+	until   context.Context // Comm's, with which the attempt ends
+	stop    func() bool     // stops waiting for the attempt's end
+	want    int             // microbatches of the step
+	shares  []Share         // of these, by rank
+	start   time.Duration
+	takes   []bool // by rank: who computes in the current walk, and so takes what is gathered for it
+	lacking []bool // by rank: who of these needs the unit that is posted
+	units   []arrival
+	fills   []Fill // that have something to do
+	ahead   int64  // bytes that may be on their way where units are small
 
 	gate   sync.RWMutex // held by whoever is in Add or Done
 	closed bool
 
 	mu       sync.Mutex // guards what follows, and the counts in units
 	missing  int        // sums and fills that are not whole here
+	arrived  []int64    // see ready
 	whole    chan struct{}
 	news     chan struct{} // has one after a part became whole
 	backups  []lent        // sums on their way to backups
@@ -42,6 +47,8 @@ type attempt struct {
 // arrival is what has come of a unit's sums.
 type arrival struct {
 	counted int         // microbatches in own.acc
+	added   []int       // by rank: elements of its gradient that are here
+	copied  []int       // by rank: elements of its sums that are here
 	from    [][][]int32 // by rank: where the sums go that it forwards, piece by piece
 	got     []bool      // by rank: they are all here
 	to      [][]run     // by rank: what it gets of own.acc
@@ -74,14 +81,14 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.cfg.Comm.Speed()),
 		whole: make(chan struct{}), news: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
+	a.start, a.shares, a.arrived = e.now(), Deal(e.step, m, e.work), make([]int64, e.place.Size)
+	e.computed = 0
 	var err error
 	if a.fills, err = e.place.wanted(e.fills); err != nil {
 		return nil, err
 	}
 	for _, u := range e.units {
-		for _, h := range u.holdings() {
-			e.clear(h.acc)
-		}
+		e.clear(u.own.acc) // sums that others own are overwritten
 	}
 	if err := a.expectFills(); err != nil {
 		return nil, err
@@ -187,7 +194,7 @@ func (a *attempt) Add(kind Kind, tag, source, offset int, data []byte) error {
 	defer a.gate.RUnlock()
 	switch {
 	case a.closed:
-		return errClosed
+		return ErrClosed
 	case source < 0 || source >= a.e.place.Size || offset < 0 || len(data)%4 != 0:
 		return fmt.Errorf("fsdp: %d bytes for element %d from rank %d: there is no such part", len(data), offset, source)
 	}
@@ -208,7 +215,7 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 	defer a.gate.RUnlock()
 	switch {
 	case a.closed:
-		return errClosed
+		return ErrClosed
 	case source < 0 || source >= a.e.place.Size:
 		return fmt.Errorf("fsdp: all of rank %d's part: there is no such rank", source)
 	}
@@ -223,7 +230,8 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 	return fmt.Errorf("fsdp: something of unknown kind %d from rank %d", kind, source)
 }
 
-var errClosed = errors.New("fsdp: the attempt is over")
+// ErrClosed is what a Sink returns once its attempt is over. Any other error of it is the sender's fault.
+var ErrClosed = errors.New("fsdp: the attempt is over")
 
 // less counts one of the missing parts as whole. a.mu is held.
 func (a *attempt) less() {

@@ -5,14 +5,13 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 
 	"shoal/kernel"
 )
 
 // An audit compares what a range's holders have: each says a short hash of the parameters and AdamW's state, and the
-// leader compares them. They differ only if a member computes wrongly, and then a wrong owner has fed everybody: the run
-// ends, and goes on from the last checkpoint, which was audited.
+// leader compares them. They differ only if a member computes wrongly. Whether steps were computed with the wrong copy
+// matters, too: then only the last checkpoint, which was audited, is known to be right.
 
 const auditBytes = 8 // of a hash
 
@@ -54,55 +53,87 @@ func (e *Engine) auditRange(dev kernel.Device, k int) [sha256.Size]byte {
 	return sha256.Sum256(data)
 }
 
-// audited compares what the members say of the state before a step.
-func (d *Decider) audited(step int, members []ready) error {
-	said := make([]map[[auditBytes]byte][]int, len(d.Layout.Ranges)) // by range, then hash: ranks
-	for r := range members {
-		for b := members[r].Audit; len(b) > 0; {
-			k, n := binary.Uvarint(b)
-			if n <= 0 || k >= uint64(len(said)) || len(b) < n+auditBytes {
-				return fmt.Errorf("fsdp: rank %d's audit of step %d makes no sense", r, step)
-			}
-			if said[k] == nil {
-				said[k] = map[[auditBytes]byte][]int{}
-			}
-			hash := [auditBytes]byte(b[n:])
-			said[k][hash] = append(said[k][hash], r)
-			b = b[n+auditBytes:]
-		}
-	}
-	for k, hashes := range said {
-		if len(hashes) > 1 {
-			return fmt.Errorf("fsdp: before step %d the holders of %s differ: %s; go on from the last checkpoint", step, d.Layout.name(k), differ(hashes))
-		}
-	}
-	return nil
+// vote is what one holder says of a range.
+type vote struct {
+	rank int
+	hash [auditBytes]byte
 }
 
-// differ says in words who has what, and who is wrong if a majority shows it.
-func differ(hashes map[[auditBytes]byte][]int) string {
-	var groups [][]int
-	all := 0
-	for _, ranks := range hashes {
-		groups = append(groups, ranks)
-		all += len(ranks)
+// audited compares what the members say of the state before a step.
+func (d *Decider) audited(a *Attempt, step int, members []ready) error {
+	if !slices.ContainsFunc(members, func(m ready) bool { return len(m.Audit) > 0 }) {
+		return nil
 	}
-	slices.SortFunc(groups, func(a, b []int) int {
-		if len(a) != len(b) {
-			return len(b) - len(a)
-		}
-		return slices.Compare(a, b)
-	})
-	var parts, wrong []string
-	for i, ranks := range groups {
-		text := "rank " + strings.Trim(strings.ReplaceAll(fmt.Sprint(ranks), " ", " and "), "[]")
-		if parts = append(parts, text); i > 0 {
-			wrong = append(wrong, text)
+	said := make([][]vote, len(d.Layout.Ranges))
+	for r := range members {
+		least := uint64(0) // ranges ascend, so nobody votes twice
+		for b := members[r].Audit; len(b) > 0; {
+			k, n := binary.Uvarint(b)
+			if n <= 0 || k < least || k >= uint64(len(said)) || len(b) < n+auditBytes || !a.holds(int(k), r) {
+				return blame(r, "sent an audit after step %d that makes no sense", step)
+			}
+			said[k] = append(said[k], vote{r, [auditBytes]byte(b[n:])})
+			b, least = b[n+auditBytes:], k+1
 		}
 	}
-	text := strings.Join(parts, " against ")
-	if 2*len(groups[0]) > all {
-		text += ", so " + strings.Join(wrong, " and ") + " computes wrongly"
+	var differing []int
+	for k, votes := range said {
+		if len(suspects(votes)) > 0 {
+			differing = append(differing, k)
+		}
 	}
-	return text
+	if len(differing) == 0 {
+		return nil
+	}
+	return d.dispute(a, step, said, differing)
+}
+
+// suspects are the holders of a range whose hash is not that of most.
+func suspects(votes []vote) (ranks []int) {
+	for _, v := range votes {
+		same := 0
+		for _, o := range votes {
+			if o.hash == v.hash {
+				same++
+			}
+		}
+		if 2*same <= len(votes) {
+			ranks = append(ranks, v.rank)
+		}
+	}
+	return ranks
+}
+
+// dispute says who is wrong about the first of the ranges whose holders differ. Other ranges may tell: a member that
+// differs from two others is the odd one, too.
+func (d *Decider) dispute(a *Attempt, step int, said [][]vote, differing []int) *Blame {
+	first := differing[0]
+	ranks := suspects(said[first])
+	if len(ranks) < len(said[first]) { // outvoted, each of them
+		ranks = ranks[:1]
+	}
+	for _, k := range differing[1:] {
+		both := slices.DeleteFunc(suspects(said[k]), func(r int) bool { return !slices.Contains(ranks, r) })
+		if len(both) > 0 {
+			ranks = both
+		}
+	}
+	where := fmt.Sprintf("%s after step %d", d.Layout.name(first), step)
+	if len(ranks) > 1 {
+		return &Blame{Ranks: ranks, What: "differ in " + where, Tainted: true}
+	}
+	b := blame(ranks[0], "differs from the other holders in %s", where)
+	b.Tainted = slices.ContainsFunc(differing, func(k int) bool { return d.feeds(a, k, ranks[0]) })
+	return b
+}
+
+// feeds says whether steps are computed with a rank's copy of range k: it gives it to others, or has the whole unit.
+func (d *Decider) feeds(a *Attempt, k, rank int) bool {
+	u := &d.Layout.Units[d.Layout.Ranges[k].Unit]
+	for other := u.first; other < u.end; other++ {
+		if !a.holds(other, rank) {
+			return a.Owner[k] == rank
+		}
+	}
+	return true
 }

@@ -1,6 +1,9 @@
 package fsdp
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Comm is what the engine needs from the mesh: collectives among the members of the view, and the run's log. An attempt
 // (a try at a step) is named by its fence, the log index of the entry that began it. Each attempt belongs to one view, and
@@ -42,6 +45,13 @@ type Comm interface {
 	// Next blocks until the log holds the entry that ends the attempt. Where that takes the run back to a checkpoint it is
 	// ErrRestored.
 	Next(ctx context.Context) (Entry, error)
+}
+
+// TimedComm is a Comm that knows how long its links take. The leader finds slow ones by that.
+type TimedComm interface {
+	Comm
+	// InFlight is, by rank, for how long gradients and sums were on their way to that member in the current attempt.
+	InFlight() []time.Duration
 }
 
 // Kind says what is given to a Sink.
@@ -91,6 +101,7 @@ type View struct {
 	Owner     []int  // by range: the owner's rank
 	Backups   [][]int
 	Exporting bool   // some member wants the final parameters, see Config.Export
+	Standby   bool   // this one holds nothing, and is to hold nothing
 	Spared    bool   // this one doesn't need them: its Config.Export isn't called
 	NoFiles   []bool // by rank: who keeps no checkpoints, as browsers don't; nil: all keep them
 }

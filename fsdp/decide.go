@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -46,12 +47,17 @@ type ready struct {
 	Square  float64 // the same of all tensors, in floats
 	Counts  []int   // per unit: microbatches summed in what it owns; -1 if it owns nothing
 	Cost    int64   // microseconds of computing per microbatch; 0 if it computed none
+	Arrived []int64 // by rank: microseconds into the attempt at which its last gradient was here; 0 if none came
+	Sent    []int64 // by rank: microseconds in which gradients were on their way to it; nil if that isn't known
 	Cover   [][]Node
 	Audit   []byte     // see makeAudit
 	Saved   *savedPart // if a checkpoint was due before this attempt
 
 	Correct int64  // after the last step: held-out labels predicted right
 	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
+
+	absent bool  // it stands by, and was not waited for
+	stated int64 // Cost, before the leader has raised it by what others saw
 }
 
 // Outcome is the payload of a log entry that ends an attempt: everything the update needs, so that nobody computes a
@@ -83,6 +89,17 @@ type Outcome struct {
 	EvalCount  int64
 	Correct    int64
 	MemberRows [][]byte // in rank order, at the end; before it, see [Note: pausing]
+
+	Notes notes // for the next decision; members don't read them
+}
+
+// notes are what one decision leaves to the next. They name members by id, since ranks change.
+type notes struct {
+	_       struct{} `cbor:",toarray"`
+	Base    []int16  // the exponents with which the step began, once a retry has raised them
+	Claims  []claim  // that the next attempt checks
+	Size    int      // of the view in which they were made
+	Streaks []streak
 }
 
 var decoding = func() cbor.DecMode {
@@ -114,6 +131,9 @@ func (o *Outcome) check(n int) error {
 		return fmt.Errorf("fsdp: outcome in the log of step %d with a checkpoint of step %d", o.Step, o.Saved.Position.Step)
 	case o.Kind == EntryDone:
 		return nil
+	case o.Notes.Base != nil && len(o.Notes.Base) != n,
+		slices.ContainsFunc(o.Notes.Claims, func(c claim) bool { return c.Tensor < 0 || c.Tensor >= n }):
+		return errors.New("fsdp: outcome in the log with notes about another model")
 	case len(o.Next) != n || o.Kind == EntryCommit && len(o.Used) != n:
 		return fmt.Errorf("fsdp: outcome in the log with %d and %d exponents, the model has %d tensors", len(o.Used), len(o.Next), n)
 	}
@@ -159,34 +179,71 @@ func (d *Decider) next(prev *Outcome) (step, attempt, updates, bad int, exps []i
 	}
 }
 
-// Decide is the leader's answer when every member of the view is ready: a pure function of the last outcome (nil
-// before the first), the work of the attempt and the members' payloads, both in rank order. next is the work of the next
-// attempt. An error ends the run.
+// Decide is Judge for members that have no names and are believed. next is the work of the next attempt. An error ends
+// the run.
 func (d *Decider) Decide(prev []byte, work []int64, readies [][]byte) (kind EntryKind, payload []byte, next []int64, err error) {
-	var last *Outcome
-	if prev != nil {
-		if last, err = DecodeOutcome(prev); err != nil {
-			return 0, nil, nil, err
-		}
-		if err := last.check(len(d.Layout.Tensors)); err != nil {
-			return 0, nil, nil, err
-		}
-	}
-	members := make([]ready, len(readies))
-	for r, b := range readies {
-		if err := decoding.Unmarshal(b, &members[r]); err != nil {
-			return 0, nil, nil, fmt.Errorf("fsdp: what rank %d said when it was ready: %w", r, err)
-		}
-	}
-	o, err := d.decide(last, members)
-	if err != nil {
-		return 0, nil, nil, err
-	}
-	payload, err = cbor.Marshal(o)
-	return o.Kind, payload, d.work(o.Step, work, members), err
+	v, err := d.Judge(Attempt{Prev: prev, Work: work, Readies: readies})
+	return v.Kind, v.Payload, v.Work, err
 }
 
-func (d *Decider) decide(prev *Outcome, members []ready) (*Outcome, error) {
+// Attempt is what the leader knows of the attempt that it ends. Lists are by rank, unless they say otherwise.
+type Attempt struct {
+	Prev    []byte   // the last outcome; nil before the first
+	Work    []int64  // see Deal
+	Readies [][]byte // nil for a member that holds nothing and isn't ready yet
+
+	// Members, Owner and Backups are nil together. Then what members say is only checked for its form.
+	Members []Member
+	Owner   []int   // by range
+	Backups [][]int // by range
+}
+
+// Member is what the leader knows of one.
+type Member struct {
+	ID   uint64 // stays when ranks change
+	Slow bool   // it would make steps longer by holding state
+	Rate int64  // bytes a second that it can encrypt; 0 if that isn't known
+}
+
+// Verdict is how an attempt ends.
+type Verdict struct {
+	Kind    EntryKind
+	Payload []byte  // an Outcome
+	Work    []int64 // of the next attempt
+	Slow    []bool  // see Member; nil: as it was
+}
+
+// Judge is the leader's answer to the members' Readys, a pure function. ErrNotReady asks for those that are missing, and
+// a *Blame says who is at fault. Any other error ends the run.
+func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
+	var prev *Outcome
+	if a.Prev != nil {
+		if prev, err = DecodeOutcome(a.Prev); err != nil {
+			return v, err
+		}
+		if err := prev.check(len(d.Layout.Tensors)); err != nil {
+			return v, err
+		}
+	}
+	members, err := d.read(&a, prev)
+	if err != nil {
+		return v, err
+	}
+	o, err := d.decide(&a, prev, members)
+	if err != nil {
+		return v, err
+	}
+	v.Kind = o.Kind
+	v.Work, v.Slow = d.schedule(&a, prev, o, members)
+	v.Payload, err = cbor.Marshal(o)
+	return v, err
+}
+
+// maxRetries is how often one step may be tried again for its numbers. Once is enough where the same samples give the
+// same gradients; checks of claims come on top.
+const maxRetries = 8
+
+func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, error) {
 	o := &Outcome{Kind: EntryCommit}
 	var exps []int16
 	o.Step, o.Attempt, o.Updates, o.Bad, exps = d.next(prev)
@@ -197,7 +254,7 @@ func (d *Decider) decide(prev *Outcome, members []ready) (*Outcome, error) {
 			return nil, err
 		}
 	}
-	if err := d.audited(o.Step, members); err != nil {
+	if err := d.audited(a, o.Step, members); err != nil {
 		return nil, err
 	}
 	if o.Samples, o.Count = sum.Samples, sum.Count; prev != nil {
@@ -218,19 +275,30 @@ func (d *Decider) decide(prev *Outcome, members []ready) (*Outcome, error) {
 	}
 	o.MemberRows = d.asked(members)
 	o.Loss = meanLoss(sum)
-	retried := o.Total
-	o.Total += o.Samples
+	if o.Notes.Claims, err = d.doubt(a, prev, sum, members); err != nil {
+		return nil, err
+	}
+	base := exps
+	if prev != nil && prev.Notes.Base != nil {
+		base = prev.Notes.Base
+	}
+	if len(o.Notes.Claims) > 0 {
+		o.Kind, o.Next, o.Notes.Size = EntryRetry, base, len(members)
+		return o, nil
+	}
 	if t := notFinite(sum.Max); t >= 0 || !sum.Finite {
+		o.Total += o.Samples
 		return d.skip(o, exps, t)
 	}
 	o.Next = nextExponents(exps, sum.Max)
 	if d.format().outgrown(exps, sum.Max) {
-		if o.Attempt > 2 {
+		if o.Attempt >= maxRetries {
 			return nil, fmt.Errorf("fsdp: step %d was tried %d times and its gradients still outgrow their range", o.Step, o.Attempt+1)
 		}
-		o.Kind, o.Total = EntryRetry, retried
+		o.Kind, o.Notes.Base = EntryRetry, base
 		return o, nil
 	}
+	o.Total += o.Samples
 	o.Used, o.Bad = exps, 0
 	o.Updates++
 	d.scalars(o, sum)
@@ -244,15 +312,8 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 		s.Max[i] = expZero
 	}
 	final := step == d.Hyper.Steps
-	want := 0
-	if !final {
-		want = len(microbatches(d.BatchSize(step), d.Hyper.Microbatch))
-	}
 	for r := range members {
 		m := &members[r]
-		if m.Step != step {
-			return nil, fmt.Errorf("fsdp: rank %d is at step %d, the run at %d", r, m.Step, step)
-		}
 		s.Samples += m.Samples
 		s.Count += m.Count
 		s.Loss += m.Loss
@@ -262,17 +323,9 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 		if final {
 			continue
 		}
-		if len(m.Max) != len(s.Max) || len(m.Squares) != len(s.Squares) || len(m.Counts) != len(d.Layout.Units) {
-			return nil, fmt.Errorf("fsdp: rank %d trains another model", r)
-		}
-		for t := range s.Max {
+		for t := range m.Max {
 			s.Max[t] = max(s.Max[t], m.Max[t])
 			s.Squares[t] = s.Squares[t].add(m.Squares[t])
-		}
-		for u, n := range m.Counts {
-			if n >= 0 && n != want {
-				return nil, fmt.Errorf("fsdp: rank %d summed %d microbatches of unit %s, want %d", r, n, d.Layout.Units[u].Name, want)
-			}
 		}
 	}
 	if !final && s.Samples != int64(d.BatchSize(step)) {
@@ -281,63 +334,12 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 	return s, nil
 }
 
-// work is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when the
-// cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost at most,
-// unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got none since it
-// was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had a moment's trouble
-// is back soon, and is tried less and less often if it is late again. Where a sum depends on who computes what, only that
-// counts.
-func (d *Decider) work(step int, old []int64, members []ready) []int64 {
-	if len(old) != len(members) {
-		old = make([]int64, len(members))
-	}
-	cost, quickest := make([]int64, len(members)), int64(maxCost)
-	for r := range members {
-		if cost[r] = min(max(members[r].Cost, 0), maxCost); !d.Hyper.Reduce.Exact() {
-			cost[r] = min(cost[r], 1)
-		}
-		for _, c := range []int64{cost[r], old[r]} {
-			if c > 0 {
-				quickest = min(quickest, c)
-			}
-		}
-	}
-	m := 0
-	if step < d.Hyper.Steps {
-		m = len(microbatches(d.BatchSize(step), d.Hyper.Microbatch))
-	}
-	due := deal(step, m, costs(old)) // without trials
-	next := make([]int64, len(members))
-	for r, c := range cost {
-		was := min(old[r], maxCost)
-		if was == 0 {
-			was = quickest
-		}
-		switch {
-		case c == 0:
-			next[r] = old[r]
-		case was < 0 || due[r] == 0 || 2*c < was:
-			next[r] = c
-		case c > 2*was:
-			next[r] = min(c, 4*was)
-		case old[r] == 0:
-			next[r] = c
-		default:
-			next[r] = max(1, (3*was+c)/4)
-		}
-	}
-	end := finish(m, costs(next))
-	for r, c := range next {
-		if c < 0 {
-			next[r] = min(max(end+end/8+1, -2*c), maxCost)
-		}
-	}
-	return next
-}
-
 func (d *Decider) stateHash(members []ready) (string, error) {
 	var covers [][][]Node
 	for i := range members {
+		if members[i].absent {
+			continue
+		}
 		if members[i].Cover == nil {
 			return "", nil
 		}

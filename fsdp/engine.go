@@ -162,6 +162,10 @@ var ErrLeft = errors.New("fsdp: this member is not in the view that begins")
 // goes on from that checkpoint.
 var ErrRestored = errors.New("fsdp: the run goes on from a checkpoint")
 
+// ErrBehind ends Run on a member that stands by and has missed steps. Another engine goes on from the last entry, as a
+// newcomer's does.
+var ErrBehind = errors.New("fsdp: this member has missed steps")
+
 // Engine is one member's state. It belongs to the goroutine that calls Run; only the Sink is called by others.
 type Engine struct {
 	cfg     Config
@@ -206,7 +210,8 @@ type Engine struct {
 	saved    *savedPart
 	computed int64 // samples of the last Ready
 
-	pausing bool // the log says that the run is to be paused
+	checking bool // this attempt checks claims
+	pausing  bool // the log says that the run is to be paused
 }
 
 // NewEngine checks cfg and makes the initial state of what this member holds.

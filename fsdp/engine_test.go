@@ -40,6 +40,7 @@ type setup struct {
 	eval      Dataset
 	hyper     Hyper
 	strategy  Strategy
+	named     bool // the leader knows who is who, and believes nobody
 	keep      bool
 	ahead     int
 	recompute Recompute
@@ -149,7 +150,18 @@ func (s setup) mesh(order func(int) []int) *LocalMesh {
 	if s.strategy == DDP {
 		backups = -1
 	}
-	mesh := NewLocalMesh(d.Layout, s.weights, backups, func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error) {
+	var mesh *LocalMesh
+	mesh = NewLocalMesh(d.Layout, s.weights, backups, func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error) {
+		if s.named {
+			a := Attempt{Prev: prev, Work: make([]int64, len(readies)), Readies: readies}
+			a.Owner, a.Backups = mesh.have.Owner, mesh.have.Backups
+			copy(a.Work, work)
+			for _, id := range mesh.view {
+				a.Members = append(a.Members, Member{ID: uint64(id)})
+			}
+			v, err := d.Judge(a)
+			return v.Kind, v.Payload, v.Work, err
+		}
 		kind, payload, next, err := d.Decide(prev, work, readies)
 		if s.work != nil {
 			next = s.work[:len(readies)]

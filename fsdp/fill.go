@@ -16,6 +16,7 @@ type filling struct {
 	k    int // the range
 	h    *holding
 	data []byte
+	have int // bytes of it
 	got  bool
 }
 
@@ -99,7 +100,7 @@ func (a *attempt) addFill(k, source, offset int, data []byte) error {
 	if offset > len(f.data)/4 || len(data) > len(f.data)-4*offset {
 		return fmt.Errorf("fsdp: rank %d fills %s with more than it has", source, a.e.layout.name(k))
 	}
-	copy(f.data[4*offset:], data)
+	f.have += copy(f.data[4*offset:], data)
 	return nil
 }
 
@@ -112,6 +113,9 @@ func (a *attempt) fillDone(k, source int) error {
 	defer a.mu.Unlock()
 	if f.got {
 		return fmt.Errorf("fsdp: rank %d filled %s twice", source, a.e.layout.name(k))
+	}
+	if f.have != len(f.data) {
+		return fmt.Errorf("fsdp: rank %d filled %s with %d bytes of %d", source, a.e.layout.name(k), f.have, len(f.data))
 	}
 	f.got = true
 	a.less()

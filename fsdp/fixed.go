@@ -57,8 +57,8 @@ func roundingKey(seed uint64, s summand) uint64 {
 func (f *fixed) encode(kernel.Device, kernel.Buffer) {}
 
 func (f *fixed) alone(e *Engine, u *unit) kernel.Buffer {
-	if e.place.Size > 1 || e.cfg.Offload {
-		return kernel.Buffer{} // others add to it at the same time, or it is far from where gradients are computed
+	if e.cfg.Offload {
+		return kernel.Buffer{} // it is far from where gradients are computed
 	}
 	return e.shared(u.own.acc)
 }

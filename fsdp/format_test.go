@@ -260,13 +260,13 @@ func TestSquaresThatAreNoNumber(t *testing.T) {
 	for _, square := range []float64{math.NaN(), math.Inf(1), -1} {
 		r := goodReady(d)
 		r.Square = square
-		if o, err := d.decide(nil, []ready{r}); err != nil || !o.Skipped {
+		if o, err := d.decide(&Attempt{}, nil, []ready{r}); err != nil || !o.Skipped {
 			t.Errorf("sum of squares %v: %+v, %v, want a skipped step", square, o, err)
 		}
 	}
 	r := goodReady(d)
 	r.Square = 16 * 16 * 4
-	if o, err := d.decide(nil, []ready{r}); err != nil || o.Skipped || o.Norm != 2 || o.Scale != 1./32 {
+	if o, err := d.decide(&Attempt{}, nil, []ready{r}); err != nil || o.Skipped || o.Norm != 2 || o.Scale != 1./32 {
 		t.Errorf("norm 2 of 16 samples, clipped to 1: %+v, %v", o, err)
 	}
 }

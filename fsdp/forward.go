@@ -22,11 +22,7 @@ func (a *attempt) route(i int) {
 			switch {
 			case owner == e.rank:
 				at, _ := u.own.find(r.Off)
-				if n := len(x.to[to]); n > 0 && x.to[to][n-1].off+x.to[to][n-1].n == at {
-					x.to[to][n-1].n += r.N
-				} else {
-					x.to[to] = append(x.to[to], run{at, r.N})
-				}
+				x.to[to] = extend(x.to[to], run{at, r.N})
 			case to == e.rank:
 				x.from[owner] = append(x.from[owner], u.place(k, r))
 			}
@@ -97,6 +93,7 @@ func (a *attempt) addSum(unit, source, offset int, data []byte) error {
 	if err != nil {
 		return err
 	}
+	a.units[unit].copied[source] += len(data) / 4
 	for _, piece := range a.units[unit].from[source] {
 		to := kernel.Bytes(piece)
 		skip := min(offset, len(piece))
@@ -125,6 +122,13 @@ func (a *attempt) sumDone(unit, source, microbatches int) error {
 	x := &a.units[unit]
 	if len(x.from[source]) == 0 || x.got[source] || microbatches != a.want {
 		return fmt.Errorf("fsdp: rank %d forwarded unit %s with %d microbatches, want %d, once, from an owner", source, u.Name, microbatches, a.want)
+	}
+	want := 0
+	for _, piece := range x.from[source] {
+		want += len(piece)
+	}
+	if x.copied[source] != want {
+		return fmt.Errorf("fsdp: rank %d forwarded %d elements of unit %s, want %d", source, x.copied[source], u.Name, want)
 	}
 	x.got[source] = true
 	a.less()

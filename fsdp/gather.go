@@ -100,34 +100,39 @@ func (a *attempt) travels(unit int) int64 {
 	return int64(a.e.units[unit].Len * a.e.cfg.ParamType.Size())
 }
 
-// post sets out for the next unit of the plan. What everybody holds need not travel, nor what is still here.
+// post sets out for the next unit of the plan. It travels to those who compute and don't hold all of it, unless
+// everybody still has it.
 func (a *attempt) post(plan walk) {
 	if a.planned == len(plan.gathers) {
 		return
 	}
 	g := &gathering{unit: plan.gathers[a.planned], wait: func() error { return nil }}
 	a.planned++
-	if !a.e.place.units[g.unit].everywhere && !a.e.units[g.unit].fresh {
-		a.gatherShards(g)
+	a.lacking = a.lacking[:0]
+	for r, whole := range a.e.place.units[g.unit].whole {
+		a.lacking = append(a.lacking, a.takes[r] && !whole)
+	}
+	if slices.Contains(a.lacking, true) && !a.e.units[g.unit].fresh {
+		a.gatherShards(g, slices.Clone(a.lacking))
 	}
 	a.inflight = append(a.inflight, g)
 }
 
 // gatherShards starts the all-gather of a unit's parameters into a staging area: rank by rank, each one's runs.
-func (a *attempt) gatherShards(g *gathering) {
+func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	e := a.e
 	defer e.did(e.doing(TracePack, g.unit))
 	u := e.units[g.unit]
 	width := e.cfg.ParamType.Size()
-	var mine []byte
+	var staging, mine []byte
 	parts := make([][]byte, e.place.Size)
-	if a.takes[e.rank] {
-		g.staging = e.lend(kernel.Gathered, u.Len*width)
-		parts = e.staged(g.unit, g.staging, width)
+	if takes[e.rank] {
+		staging = e.lend(kernel.Gathered, u.Len*width)
+		g.staging, parts = staging, e.staged(g.unit, staging, width)
 		mine = parts[e.rank]
 	} else {
-		g.staging = e.lend(kernel.Gathered, u.own.p.Len*width)
-		mine = g.staging
+		staging = e.lend(kernel.Gathered, u.own.p.Len*width)
+		mine = staging
 	}
 	if e.cfg.ParamType == kernel.BF16 {
 		t := e.dev.Alloc(kernel.Parameters, kernel.BF16, u.own.p.Len)
@@ -139,9 +144,9 @@ func (a *attempt) gatherShards(g *gathering) {
 	}
 	start := e.now()
 	a.tag++
-	wait, given := e.cfg.Comm.AllGather(a.ctx, a.tag, width, mine, a.takes, parts)
+	wait, given := e.cfg.Comm.AllGather(a.ctx, a.tag, width, mine, takes, parts)
 	g.wait = e.traced(TraceGather, g.unit, start, wait)
-	a.giving = append(a.giving, lent{g.staging, kernel.Gathered, given})
+	a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
 }
 
 // staged divides a staging area for a unit among ranks.

@@ -87,7 +87,7 @@ func holds(c *Config, l *Layout) (size int, held []share) {
 		return 1, held
 	}
 	for i, u := range l.Units {
-		if n := int64(v.Size); !some && n > 0 {
+		if n := int64(v.Size); !some && n > 0 && !v.Standby {
 			b := int64(backups(c, v.Size))
 			held[i] = share{(int64(u.Len) + n - 1) / n, (int64(u.Trained) + n - 1) / n, int64(u.Len) * b / n, int64(u.Trained) * b / n}
 		}

@@ -384,11 +384,11 @@ func TestDecideRefuses(t *testing.T) {
 	} {
 		r := goodReady(d)
 		c.change(&r)
-		if o, err := d.decide(nil, []ready{r}); err == nil {
+		if o, err := d.Judge(Attempt{Readies: encoded(t, r)}); err == nil {
 			t.Errorf("%s: decided %+v", c.name, o)
 		}
 	}
-	if _, err := d.decide(nil, []ready{goodReady(d)}); err != nil {
+	if _, err := d.Judge(Attempt{Readies: encoded(t, goodReady(d))}); err != nil {
 		t.Error(err)
 	}
 }
@@ -544,7 +544,7 @@ func TestSinkRefuses(t *testing.T) {
 	if err := a.complete(); err == nil || !strings.Contains(err.Error(), "is not whole here") {
 		t.Errorf("most sums are missing: %v", err)
 	}
-	a.end(errClosed)
+	a.end(ErrClosed)
 	if a.Add(Gradient, 0, 0, 0, make([]byte, 4)) == nil || a.Done(Gradient, 1, 0, 2) == nil {
 		t.Error("something was added after the attempt was over")
 	}

@@ -8,6 +8,15 @@ import (
 // run is n elements of a unit, from element off on.
 type run struct{ off, n int }
 
+// extend appends r to list, as a part of the last run if it follows that one.
+func extend(list []run, r run) []run {
+	if n := len(list); n > 0 && list[n-1].off+list[n-1].n == r.off {
+		list[n-1].n += r.n
+		return list
+	}
+	return append(list, r)
+}
+
 // placement is a view as the engine needs it.
 type placement struct {
 	View
@@ -20,7 +29,14 @@ type unitPlace struct {
 	owned      [][]run // by rank: trained ones, then frozen ones, each ascending
 	trained    []int   // by rank: elements owned, without frozen ones
 	all        []int   // by rank: elements owned
+	whole      []bool  // by rank: holds all of it, and gathers nothing
 	everywhere bool    // every member holds all of it: it need not travel
+}
+
+// holdsAny says whether this member is a holder of some range.
+func (v *View) holdsAny() bool {
+	backs := func(ranks []int) bool { return slices.Contains(ranks, v.Rank) }
+	return slices.Contains(v.Owner, v.Rank) || slices.ContainsFunc(v.Backups, backs)
 }
 
 // newPlacement checks what the log says.
@@ -50,7 +66,7 @@ func newPlacement(l *Layout, v *View) (*placement, error) {
 
 func (p *placement) place(i int) unitPlace {
 	u := &p.layout.Units[i]
-	x := unitPlace{everywhere: true}
+	var x unitPlace
 	for r := range p.Size {
 		runs := p.runs(i, func(k int) bool { return p.Owner[k] == r })
 		trained, all := 0, 0
@@ -60,10 +76,13 @@ func (p *placement) place(i int) unitPlace {
 			}
 		}
 		x.owned, x.trained, x.all = append(x.owned, runs), append(x.trained, trained), append(x.all, all)
+		whole := true
+		for k := u.first; k < u.end && whole; k++ {
+			whole = p.holds(k, r)
+		}
+		x.whole = append(x.whole, whole)
 	}
-	for k := u.first; k < u.end; k++ {
-		x.everywhere = x.everywhere && len(p.Backups[k]) == p.Size-1
-	}
+	x.everywhere = !slices.Contains(x.whole, false)
 	return x
 }
 
@@ -123,9 +142,10 @@ func (p *placement) fill(fills []Fill) {
 			p.Backups[f.Range] = slices.Insert(p.Backups[f.Range], at, f.To)
 		}
 	}
-	for _, f := range fills {
-		i := p.layout.Ranges[f.Range].Unit
-		p.units[i] = p.place(i)
+	for i := range p.units {
+		if slices.ContainsFunc(fills, func(f Fill) bool { return p.layout.Ranges[f.Range].Unit == i }) {
+			p.units[i] = p.place(i)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ func (a *attempt) expect() {
 	for i, u := range e.units {
 		x := &a.units[i]
 		*x = arrival{from: make([][][]int32, e.place.Size), got: make([]bool, e.place.Size), to: make([][]run, e.place.Size)}
+		x.added, x.copied = make([]int, e.place.Size), make([]int, e.place.Size)
 		if a.want == 0 {
 			continue
 		}
@@ -106,8 +107,12 @@ func (a *attempt) addGradient(unit, source, offset int, data []byte) error {
 	if n := len(data) / 4; offset > len(u.own.acc)-n {
 		return fmt.Errorf("fsdp: gradient of unit %s from rank %d: %d elements from %d on, of %d", u.Name, source, n, offset, len(u.own.acc))
 	}
+	if a.shares[source].idle() {
+		return fmt.Errorf("fsdp: gradient of unit %s from rank %d, which has no microbatches", u.Name, source)
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	a.units[unit].added[source] += len(data) / 4
 	a.e.format.add(u, u.own.acc, source, offset, data)
 	return nil
 }
@@ -125,8 +130,15 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	if err != nil {
 		return err
 	}
+	x, share := &a.units[unit], a.shares[source]
+	if want := share.Last - share.First; microbatches != want {
+		return fmt.Errorf("fsdp: unit %s has %d microbatches from rank %d, want %d", u.Name, microbatches, source, want)
+	}
+	if n := x.added[source]; source != a.e.rank && n != u.own.trained {
+		return fmt.Errorf("fsdp: unit %s has %d elements from rank %d, want %d", u.Name, n, source, u.own.trained)
+	}
 	a.mu.Lock()
-	x := &a.units[unit]
+	a.arrived[source] = max(1, (a.e.now() - a.start).Microseconds())
 	if microbatches < 1 || microbatches > a.want-x.counted || u.own.trained == 0 {
 		defer a.mu.Unlock()
 		return fmt.Errorf("fsdp: unit %s has %d microbatches and %d more from rank %d, want %d", u.Name, x.counted, microbatches, source, a.want)

@@ -3,6 +3,7 @@ package fsdp
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -157,6 +158,9 @@ func (a *attempt) visit(v visit, w *work, training bool) error {
 	}
 	err := e.dev.Sync()
 	w.busy += e.did(s)
+	if e.checking { // a slow member may have to do all of a quick one's work
+		e.cfg.Comm.Untimed()
+	}
 	if err != nil {
 		return err
 	}
@@ -232,7 +236,7 @@ func (a *attempt) backward(stage int, w *work) {
 	e := a.e
 	u := e.units[e.stages[stage].Unit]
 	if u.work.None() {
-		e.beginSum(u)
+		a.beginSum(u)
 	}
 	p, ids := e.tensors(stage), e.layout.stages[stage]
 	maxima := e.dev.Alloc(kernel.GradientWork, kernel.F32, len(ids)*len(w.list))
@@ -268,8 +272,11 @@ func (e *Engine) elements(stage int, trained bool) (n int) {
 }
 
 // beginSum makes room for the own microbatches' gradient of a unit.
-func (e *Engine) beginSum(u *unit) {
-	u.work = e.format.alone(e, u)
+func (a *attempt) beginSum(u *unit) {
+	e := a.e
+	if a.shares[e.rank] == (Share{0, a.want}) && u.own.trained == u.Trained { // nobody else adds to it
+		u.work = e.format.alone(e, u)
+	}
 	if u.added = !u.work.None(); u.added {
 		return
 	}
@@ -333,6 +340,14 @@ func (a *attempt) measure(said *ready) {
 		})
 	}
 	e.format.measure(e, said, parts)
+	a.mu.Lock()
+	said.Arrived = slices.Clone(a.arrived)
+	a.mu.Unlock()
+	if c, ok := e.cfg.Comm.(TimedComm); ok {
+		for _, took := range c.InFlight() {
+			said.Sent = append(said.Sent, took.Microseconds())
+		}
+	}
 }
 
 // update applies AdamW to all that is held here. Whole copies are out of date then.

@@ -14,7 +14,7 @@ import "slices"
 // P_u is the number of elements of unit u, own_u and backup_u how many of them this member owns and holds for others, w 2
 // for bf16 and 4 for fp32; g is 4 for sums in fixed32 and fp32, 2 in fixed16 (while they fit, as nearly all do) and bf16; s
 // is 2 in fixed16, else 4. Both are 2 in the first try of a run, whose sums are all 0 where they are integers. A unit that
-// every member holds, as all are under ddp, is not gathered, nor is any by a member that computes nothing. A step that is
+// this member holds whole, as all under ddp, is not gathered, nor is any by a member that computes nothing. A step that is
 // tried again needs no parameters again under zero2 and zero1, if every member computes. Without a view that fits the model
 // it is 0.
 func Received(c *Config, retried []int) int64 {
@@ -105,7 +105,7 @@ func Edges(c *Config) (first, last int64, gathers int) {
 		return 0, 0, 0
 	}
 	for _, u := range c.gathers() {
-		if !p.units[u].everywhere {
+		if !p.units[u].whole[p.Rank] {
 			gathers++
 		}
 	}
@@ -145,7 +145,7 @@ func (c *Config) gathers() []int {
 // gathered is how many bytes of parameters arrive when the listed units are gathered.
 func (p *placement) gathered(c *Config, list []int) (n int64) {
 	for _, u := range list {
-		if !p.units[u].everywhere {
+		if !p.units[u].whole[p.Rank] {
 			n += int64(c.ParamType.Size()) * int64(p.layout.Units[u].Len-p.units[u].all[p.Rank])
 		}
 	}

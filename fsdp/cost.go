@@ -1,0 +1,150 @@
+package fsdp
+
+import (
+	"cmp"
+	"slices"
+)
+
+// What a microbatch costs each member, as the leader sees it. Deal shares out the work by that.
+
+// schedule is the work of the attempt that follows o, and who is slow then. It completes o's notes.
+func (d *Decider) schedule(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
+	if a.Members == nil {
+		return d.work(o.Step, a.Work, members), nil
+	}
+	m, old := d.microbatches(o.Step), slices.Clone(a.Work)
+	witness(Deal(o.Step, m, old), old, members)
+	if prev != nil {
+		o.Notes.Streaks = prev.Notes.Streaks
+		for _, c := range prev.Notes.Claims {
+			if r := a.rank(c.ID); r >= 0 {
+				old[r] = max(old[r], -old[r]) // it sat out, but not for being late
+			}
+		}
+	}
+	d.estimate(a, m, old, members)
+	work = d.work(o.Step, old, members)
+	if d.Hyper.Reduce.Exact() && m > 0 {
+		slow = d.sortOut(a, o, old, work, members)
+	}
+	if len(o.Notes.Claims) < len(members) { // or nobody would be left to compute
+		for _, c := range o.Notes.Claims {
+			r := a.rank(c.ID)
+			work[r] = -max(work[r], 1)
+		}
+	}
+	return work, slow
+}
+
+// witness raises the costs that members state to what the others have seen of them.
+//
+// A member is done when its last gradient has reached the owners. Much of the time until then may be waiting that is
+// nobody's fault, as on slow links. So it is charged the same part of that time that the last of the others has spent
+// computing: in full if everybody had to wait for it, else half. A false cost, or a slow link, thus wins a member more
+// work only until it is the last one.
+func witness(shares []Share, old []int64, members []ready) {
+	type finisher struct {
+		rank        int
+		n, at, busy int64
+	}
+	var list []finisher
+	for r, s := range shares {
+		members[r].stated = members[r].Cost
+		if n, at := int64(s.Last-s.First), arrived(r, members); n > 0 && at > 0 {
+			list = append(list, finisher{r, n, at, min(at, n*members[r].Cost)})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b finisher) int { return cmp.Compare(b.at, a.at) })
+	like := func(f, other finisher) int64 {
+		return int64(float64(f.at) * float64(other.busy) / float64(other.at) / float64(f.n))
+	}
+	for i, f := range list {
+		var least int64
+		switch {
+		case len(list) == 1: // there is nobody to compare with
+			least = min(old[f.rank], f.at/f.n)
+		case i == 0:
+			least = like(f, list[1])
+		default:
+			least = like(f, list[0]) / 2
+		}
+		members[f.rank].Cost = max(members[f.rank].Cost, least)
+	}
+}
+
+// arrived is when a rank's last gradient was with the other owners, in the median; with itself if there are none.
+func arrived(rank int, members []ready) int64 {
+	var times []int64
+	for r := range members {
+		if at := members[r].Arrived; r != rank && at != nil && at[rank] > 0 {
+			times = append(times, at[rank])
+		}
+	}
+	if len(times) > 0 {
+		slices.Sort(times)
+		return times[(len(times)-1)/2]
+	}
+	if at := members[rank].Arrived; at != nil {
+		return at[rank]
+	}
+	return 0
+}
+
+// work is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when the
+// cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost at most,
+// unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got none since it
+// was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had a moment's trouble
+// is back soon, and is tried less and less often if it is late again. Where a sum depends on who computes what, only that
+// counts.
+func (d *Decider) work(step int, old []int64, members []ready) []int64 {
+	if len(old) != len(members) {
+		old = make([]int64, len(members))
+	}
+	cost, quickest := make([]int64, len(members)), int64(maxCost)
+	for r := range members {
+		if cost[r] = min(max(members[r].Cost, 0), maxCost); !d.Hyper.Reduce.Exact() {
+			cost[r] = min(cost[r], 1)
+		}
+		for _, c := range []int64{cost[r], old[r]} {
+			if c > 0 {
+				quickest = min(quickest, c)
+			}
+		}
+	}
+	m := d.microbatches(step)
+	due := deal(step, m, costs(old)) // without trials
+	next := make([]int64, len(members))
+	for r, c := range cost {
+		was := min(old[r], maxCost)
+		if was == 0 {
+			was = quickest
+		}
+		switch {
+		case c == 0:
+			next[r] = old[r]
+		case was < 0 || due[r] == 0 || 2*c < was:
+			next[r] = c
+		case c > 2*was:
+			next[r] = min(c, 4*was)
+		case old[r] == 0:
+			next[r] = c
+		default:
+			next[r] = max(1, (3*was+c)/4)
+		}
+	}
+	end := finish(m, costs(next))
+	for r, c := range next {
+		if c < 0 {
+			next[r] = min(max(end+end/8+1, -2*c), maxCost)
+		}
+	}
+	return next
+}
+
+// microbatches is how many a step has; none after the last one.
+func (d *Decider) microbatches(step int) int {
+	if step >= d.Hyper.Steps {
+		return 0
+	}
+	return len(microbatches(d.BatchSize(step), d.Hyper.Microbatch))
+}

@@ -1,0 +1,174 @@
+package fsdp
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// The leader checks each Ready by itself before it adds them up, so that one that makes no sense has a sender.
+
+// ErrNotReady says that an attempt can't be decided without a Ready that is missing.
+var ErrNotReady = errors.New("fsdp: a member is not ready yet")
+
+// Blame is why an attempt can't be decided, where members are at fault.
+type Blame struct {
+	Ranks   []int  // one member; or several, if nobody can tell which of them is wrong
+	What    string // they have done, as in "says that it is at step 7"
+	Tainted bool   // wrong parameters may have gone into steps that are committed
+}
+
+func (b *Blame) Error() string {
+	who := ""
+	for i, r := range b.Ranks {
+		if i > 0 {
+			who += " and "
+		}
+		who += fmt.Sprint("rank ", r)
+	}
+	return fmt.Sprintf("fsdp: %s %s", who, b.What)
+}
+
+func blame(rank int, format string, args ...any) *Blame {
+	return &Blame{Ranks: []int{rank}, What: fmt.Sprintf(format, args...)}
+}
+
+// rank is that of the member with this id, or -1.
+func (a *Attempt) rank(id uint64) int {
+	return slices.IndexFunc(a.Members, func(m Member) bool { return m.ID == id })
+}
+
+// holds says whether a rank holds range k, or may.
+func (a *Attempt) holds(k, rank int) bool {
+	return a.Members == nil || a.Owner[k] == rank || slices.Contains(a.Backups[k], rank)
+}
+
+// read decodes and checks the Readys of the attempt that follows prev.
+func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
+	step, _, _, _, _ := d.next(prev)
+	var shares []Share
+	if a.Members != nil {
+		shares = Deal(step, d.microbatches(step), a.Work)
+	}
+	everybody, missing := step == d.Hyper.Steps || (step+1)%rollCall == 0, false
+	members := make([]ready, len(a.Readies))
+	for r, b := range a.Readies {
+		m := &members[r]
+		if b == nil && shares != nil {
+			*m = ready{Step: step, Finite: true, absent: true}
+			everybody, missing = everybody || !shares[r].idle(), true
+			continue
+		}
+		if err := decoding.Unmarshal(b, m); err != nil {
+			return nil, blame(r, "sent a result that can't be read (%v)", err)
+		}
+		what := d.nonsense(m, step, len(a.Work))
+		if what == "" && shares != nil {
+			what = d.misfit(a, r, m, shares[r], prev)
+		}
+		if what != "" {
+			return nil, blame(r, "%s", what)
+		}
+		everybody = everybody || m.Saved != nil || m.Count == paused
+	}
+	if everybody && missing {
+		return nil, ErrNotReady
+	}
+	return members, nil
+}
+
+const (
+	maxRow      = 96 << 10 // bytes of a member's row of the report: those of all members must fit into one entry
+	maxFileName = 255
+)
+
+// nonsense says what is wrong with a Ready of a step among so many members, whoever sent it; "" if nothing is.
+func (d *Decider) nonsense(m *ready, step, size int) string {
+	times := func(list []int64) bool {
+		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
+	}
+	long := func(f SavedFile) bool { return len(f.Name) > maxFileName }
+	switch tensors := len(d.Layout.Tensors); {
+	case m.Step != step:
+		return fmt.Sprintf("says that it is at step %d, the run is at %d", m.Step+1, step+1)
+	case len(m.Stats) > maxRow:
+		return fmt.Sprintf("sent %d bytes for the report, at most %d are allowed", len(m.Stats), maxRow)
+	case m.Saved != nil && (len(m.Saved.Files) > 3*len(d.Layout.Units)+1 || slices.ContainsFunc(m.Saved.Files, long)):
+		return "names files that no checkpoint has"
+	case impossible(m.Cost) || !times(m.Arrived) || !times(m.Sent):
+		return "states times that can't be"
+	case m.Count == paused:
+		return ""
+	case m.Samples < 0 || m.Count < 0 || m.Correct < 0:
+		return "states a negative number of samples or labels"
+	case step == d.Hyper.Steps:
+		return ""
+	case len(m.Max) != tensors || len(m.Squares) != tensors || len(m.Counts) != len(d.Layout.Units):
+		return "trains another model"
+	}
+	want := d.microbatches(step)
+	for u, n := range m.Counts {
+		if n >= 0 && n != want {
+			return fmt.Sprintf("summed %d microbatches of unit %s, want %d", n, d.Layout.Units[u].Name, want)
+		}
+	}
+	return ""
+}
+
+func impossible(microseconds int64) bool { return microseconds < 0 || microseconds > maxCost }
+
+// misfit says how a Ready contradicts what the log has given its sender to hold and to do; "" if it doesn't.
+func (d *Decider) misfit(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
+	pausing := prev != nil && prev.MemberRows != nil
+	due := m.Step == d.Hyper.Steps || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
+	switch {
+	case (due || m.Cover != nil) && !d.covers(a, rank, m.Cover):
+		return "sent hashes that don't fit what it owns"
+	case m.Count == paused && !pausing && len(a.Members) > 1:
+		return "has paused, though the run goes on"
+	case m.Count != paused && pausing:
+		return "goes on, though the run is paused"
+	case m.Count == paused || m.Step == d.Hyper.Steps:
+		return ""
+	}
+	n, size := d.BatchSize(m.Step), d.Hyper.Microbatch
+	if want := min(n, share.Last*size) - min(n, share.First*size); m.Samples != int64(want) {
+		return fmt.Sprintf("says that it computed %d samples of step %d, its share was %d", m.Samples, m.Step+1, want)
+	}
+	if !d.Hyper.Reduce.Exact() { // there owners tell of their sums, too
+		return ""
+	}
+	some := slices.ContainsFunc(m.Max, func(e int16) bool { return e != expZero })
+	if m.Square != 0 || share.idle() && (some || !m.Finite || m.Count != 0 || m.Loss != 0 || m.Cost != 0) {
+		return fmt.Sprintf("reports numbers of step %d that it didn't compute", m.Step+1)
+	}
+	return ""
+}
+
+// covers says whether a rank's part of the state hash has the leaves that it owns, and no others.
+func (d *Decider) covers(a *Attempt, rank int, cover [][]Node) bool {
+	vectors := d.Layout.vectors()
+	if len(cover) != len(vectors) {
+		return false
+	}
+	for i, v := range vectors {
+		var owned, hashed []run // of leaves
+		u, n := &d.Layout.Units[v.unit], leaves(v.n)
+		for k := u.first; k < u.end; k++ {
+			if r := d.Layout.Ranges[k]; a.Owner[k] == rank && r.Off >= v.off && r.Off < v.off+v.n {
+				owned = extend(owned, run{(r.Off - v.off) / Granule, leaves(r.N)})
+			}
+		}
+		for _, node := range cover[i] {
+			if node.Level > 30 || 1<<node.Level >= 2*n || int64(node.Index)<<node.Level >= int64(n) {
+				return false
+			}
+			first := int(node.Index) << node.Level
+			hashed = extend(hashed, run{first, min(1<<node.Level, n-first)})
+		}
+		if !slices.Equal(owned, hashed) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,148 @@
+package fsdp
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Every step waits for each holder's parameters, sums and Ready. So the leader finds out who is slow, and the log gives
+// these members no state if the others have room: they stand by. Work is another matter. A slow member still gets the
+// microbatches that it finishes in time.
+
+const (
+	slowTimes = 3 // as long as others take: a member is slow
+	inARow    = 6 // measurements that make a member slow, or quick again; fewer happen on any busy machine
+
+	// rollCall is the number of steps after which the leader waits for those who stand by, too, so that none of them
+	// falls behind without bound.
+	rollCall = 256
+)
+
+// streak counts the last measurements of a member that contradict what it is taken for.
+type streak struct {
+	_  struct{} `cbor:",toarray"`
+	ID uint64
+	N  int
+}
+
+// estimate gives a first cost to members that are slow and have never computed, in steps of m microbatches: a trial
+// would hold everybody up. Whoever needs a good part of a step just to move the model is tried only much later.
+func (d *Decider) estimate(a *Attempt, m int, work []int64, members []ready) {
+	const (
+		travels = 6        // bytes for each parameter: itself as bf16, and its gradient
+		passes  = 3        // frames, checksums and copies take about twice as long as the cipher
+		warmup  = 16 << 20 // as long as so many bytes: new streams, and code that a browser has yet to compile
+	)
+	cost := make([]int64, len(members))
+	for r := range members {
+		cost[r] = members[r].Cost
+	}
+	for r, member := range a.Members {
+		if !member.Slow || member.Rate <= 0 || work[r] != NoWork || slices.Max(cost) == 0 {
+			continue
+		}
+		step, moving := finish(m, cost), (warmup+passes*travels*int64(d.Layout.Parameters()))*1e6/member.Rate
+		if work[r] = 2*finish(1, cost) + moving; 5*moving > 2*step {
+			work[r] = max(work[r], 8*step)
+		}
+	}
+}
+
+// sortOut says who is slow after an attempt that had the work old, and keeps count in o's notes. It changes work so
+// that those who seem slow are measured again in the next one.
+func (d *Decider) sortOut(a *Attempt, o *Outcome, old, work []int64, members []ready) (slow []bool) {
+	m := d.microbatches(o.Step)
+	usual, held := usualCost(m, costs(work)), d.held(a)
+	before := o.Notes.Streaks
+	o.Notes.Streaks = nil
+	var suspects []int
+	for r, member := range a.Members {
+		n := 0
+		if i := slices.IndexFunc(before, func(s streak) bool { return s.ID == member.ID }); i >= 0 {
+			n = before[i].N
+		}
+		// What others saw would make anybody look slow who has little work and waits for the rest.
+		cost, lags := members[r].Cost, members[r].stated > slowTimes*usual || clogs(r, held, members)
+		switch {
+		case !member.Slow && old[r] < 0: // it was late, which is too dear to repeat often
+			n += inARow / 2
+		case !member.Slow && lags, member.Slow && !lags && cost > 0 && 2*cost <= slowTimes*usual:
+			n++
+		case cost > 0:
+			n = 0
+		}
+		if n >= inARow && o.Kind == EntryCommit {
+			member.Slow, n, work[r] = !member.Slow, 0, cmp.Or(cost, work[r])
+		}
+		if n > 0 {
+			o.Notes.Streaks = append(o.Notes.Streaks, streak{ID: member.ID, N: n})
+		}
+		if !member.Slow && lags {
+			suspects = append(suspects, r)
+		}
+		slow = append(slow, member.Slow)
+	}
+	oneEach(m, work, suspects)
+	return slow
+}
+
+// usualCost is that of the median microbatch of a step: members count by how much they compute.
+func usualCost(m int, cost []int64) int64 {
+	var all []int64
+	for r, n := range deal(0, m, cost) {
+		all = append(all, slices.Repeat(cost[r:r+1], n)...)
+	}
+	slices.Sort(all)
+	return all[(len(all)-1)/2]
+}
+
+// oneEach lowers the costs of some ranks so far that each gets one of m microbatches, if there are enough.
+func oneEach(m int, work []int64, ranks []int) {
+	others := costs(work)
+	for _, r := range ranks {
+		others[r] = 0
+	}
+	end := finish(max(1, m-len(ranks)), others)
+	for _, r := range ranks {
+		work[r] = min(work[r], max(1, end-1))
+	}
+}
+
+// held is how many elements each rank holds.
+func (d *Decider) held(a *Attempt) []int64 {
+	held := make([]int64, len(a.Members))
+	for k, r := range d.Layout.Ranges {
+		held[a.Owner[k]] += int64(r.N)
+		for _, b := range a.Backups[k] {
+			held[b] += int64(r.N)
+		}
+	}
+	return held
+}
+
+// clogs says whether most of those who computed were kept waiting by the way to a holder: their gradients were on it
+// for much of the step, and far longer than on the way to most other holders.
+func clogs(rank int, held []int64, members []ready) bool {
+	yes, asked := 0, 0
+	for from := range members {
+		m := &members[from]
+		if from == rank || m.Samples == 0 || m.Sent == nil || m.Arrived == nil || held[rank] == 0 {
+			continue
+		}
+		quicker, others := 0, 0
+		for to, took := range m.Sent {
+			if to == rank || took == 0 || held[to] == 0 {
+				continue
+			}
+			others++
+			if more := max(1, float64(held[rank])/float64(held[to])); float64(m.Sent[rank]) > slowTimes*more*float64(took) {
+				quicker++
+			}
+		}
+		asked++
+		if quicker > 0 && 2*quicker >= others && 2*m.Sent[rank] > m.Arrived[from] {
+			yes++
+		}
+	}
+	return 2*yes > asked
+}
