@@ -4,8 +4,8 @@
 # make gen    writes generated files anew
 # make long   the tests that take minutes: the default run, memory of 64 million parameters, many simultaneous starts, deaths
 #             of any two of five, networks that are cut for long, a starved machine, speeds of joins, with a slow peer, on
-#             slow links, with packing, and as planned, all ops on each kind of a browser's device, and what go vet sees more
-#             than scripts/vet
+#             slow links, with packing, and as planned, lies with 50 seeds,
+#             all ops on each kind of a browser's device, and what go vet sees more than scripts/vet
 # make dist   archives of the program for linux, darwin and windows, in build/dist
 # make gpu-bundle   what a machine with a GPU needs for scripts/gpu-check.sh, which has neither Go nor a network: build/gpu-bundle.tar.gz
 # make compare   trains one run in each way to share it out, in a minute, and writes docs/strategies.md
@@ -88,7 +88,8 @@ gpu-bundle:
 
 long: wasm build
 	go vet ./... && GOOS=js GOARCH=wasm go vet . ./wasm ./peer ./kernel/wasm
-	go test -count=1 ./cmd/shoal -run 'TestDefaultRun|TestMemoryOf64Million|TestEightStartAtOnce|Killed|TestBrokenPath|TestUnplugged|TestStoppedForLong|TestJoinSpeed|TestSlowPeerSpeed|TestStarvedMachine|TestPlanSpeed|TestSlowLink|TestPackingPays|TestTabsEndWithOneHash|TestTabMemory|TestTabStoppedForLong|TestManyAtOneAddress' -long -v -timeout 30m
+	go test -count=1 ./cmd/shoal -run 'TestDefaultRun|TestMemoryOf64Million|TestEightStartAtOnce|Killed|TestBrokenPath|TestUnplugged|TestStoppedForLong|TestJoinSpeed|TestSlowPeerSpeed|TestStarvedMachine|TestPlanSpeed|TestSlowLink|TestPackingPays|TestTabsEndWithOneHash|TestTabMemory|TestTabStoppedForLong|TestManyAtOneAddress|TestFourOnLinks|TestStandsByForItsLink' -long -v -timeout 60m
+	go test -count=1 . -run TestLies -lies 50 -timeout 60m
 	go test -count=1 ./kernel/wasm -long
 	SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/swarm"
@@ -15,11 +16,11 @@ type comm struct {
 	enter func(v *swarm.View, payload []byte) // called with each view that begins, before the engine has it
 	begun func(ctx context.Context)           // called with each attempt, which ends with ctx
 
-	restored uint64       // log index of the last Restore
-	back     *swarm.Entry // by which the run has gone back to a checkpoint, once it has
+	restored uint64      // log index of the last Restore
+	last     swarm.Entry // that Next got
 }
 
-var _ fsdp.Comm = (*comm)(nil)
+var _ fsdp.TimedComm = (*comm)(nil)
 
 func (c *comm) Begin(ctx context.Context, fence uint64, sink fsdp.Sink) (context.Context, error) {
 	until, err := c.node.Begin(ctx, fence, engineSink{sink})
@@ -43,6 +44,8 @@ func (c *comm) Untimed() { c.node.Untimed() }
 
 func (c *comm) Speed() float64 { return c.node.Speed() }
 
+func (c *comm) InFlight() []time.Duration { return c.node.InFlight() }
+
 func (c *comm) Ready(payload []byte) error { return c.node.Ready(payload) }
 
 func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
@@ -53,8 +56,7 @@ func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
 	if err != nil {
 		return fsdp.Entry{}, err
 	}
-	if e.Restored != c.restored {
-		c.back = &e
+	if c.last = e; e.Restored != c.restored {
 		return fsdp.Entry{}, fsdp.ErrRestored
 	}
 	if e.View != nil {
@@ -71,11 +73,19 @@ var sinkKinds = map[swarm.Kind]fsdp.Kind{swarm.Gradient: fsdp.Gradient, swarm.Fo
 type engineSink struct{ fsdp.Sink }
 
 func (s engineSink) Add(kind swarm.Kind, tag, source, offset int, data []byte) error {
-	return s.Sink.Add(sinkKinds[kind], tag, source, offset, data)
+	return sinkError(s.Sink.Add(sinkKinds[kind], tag, source, offset, data))
 }
 
 func (s engineSink) Done(kind swarm.Kind, tag, source, count int) error {
-	return s.Sink.Done(sinkKinds[kind], tag, source, count)
+	return sinkError(s.Sink.Done(sinkKinds[kind], tag, source, count))
+}
+
+// sinkError keeps the sender from being accused of an attempt that has ended here.
+func sinkError(err error) error {
+	if errors.Is(err, fsdp.ErrClosed) {
+		return swarm.ErrAttempt
+	}
+	return err
 }
 
 var entryKinds = map[swarm.EntryKind]fsdp.EntryKind{swarm.EntryCommit: fsdp.EntryCommit, swarm.EntryRetry: fsdp.EntryRetry,
@@ -108,7 +118,7 @@ func engineEntry(e swarm.Entry) fsdp.Entry {
 	}
 	if v := e.View; v != nil {
 		to.View = &fsdp.View{Fence: v.Fence, Rank: v.Rank, Size: len(v.Members), Owner: v.Place.Owner, Backups: v.Place.Backups}
-		to.View.NoFiles = make([]bool, len(v.Members))
+		to.View.NoFiles, to.View.Standby = make([]bool, len(v.Members)), v.Standby
 		keepers := keepers(v.Members)
 		to.View.Exporting, to.View.Spared = len(keepers) > 0, !slices.Contains(keepers, v.Rank)
 		for r, p := range v.Members {

@@ -3,7 +3,7 @@
 package shoal
 
 import (
-	"runtime"
+	"cmp"
 
 	"shoal/internal/device"
 	"shoal/internal/sysinfo"
@@ -14,7 +14,7 @@ const kind = "daemon"
 
 // openDevice opens what this machine computes with.
 func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
-	use.Name, use.Cores, use.Kernel, use.Bytes = cfg.Device, cfg.Cores, cfg.Kernel, mostMemory()
+	use.Name, use.Cores, use.Kernel, use.Bytes = cfg.Device, cmp.Or(cfg.Cores, allCores()), cfg.Kernel, mostMemory()
 	d, err := device.Open(use)
 	if err != nil && cfg.Device != "" {
 		err = &ConfigError{"device", err}
@@ -23,7 +23,7 @@ func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
 }
 
 // allCores is how many there are to compute with.
-func allCores() int { return runtime.GOMAXPROCS(0) }
+func allCores() int { return sysinfo.Cores() }
 
 // spareMemory is what each of so many peers on this machine offers by default, in bytes.
 func spareMemory(peers int) int64 { return sysinfo.ForTensors(peers) }

@@ -62,9 +62,10 @@ func (t *task) forecast(views []fsdp.View) (f forecast) {
 	return f
 }
 
-// planned compares a run with what its formulas say, where they hold: in a run of one view.
+// planned compares a run with what its formulas say, where they hold: in a run of one view, in which nobody stands by.
 func (m *member) planned(r *Report) *report.Plan {
-	if len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {
+	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
+	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {
 		return nil
 	}
 	v := m.view.Load()

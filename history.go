@@ -1,6 +1,7 @@
 package shoal
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -37,6 +38,12 @@ type past struct {
 type known struct {
 	Steps int    `json:"steps"`
 	View  uint64 `json:"view"`
+}
+
+// question asks for a part. The run doesn't wait for a peer that stands by, so there may be more by now than it wants.
+type question struct {
+	known
+	Until *known `json:"until,omitempty"`
 }
 
 // A part has at most so many steps and views, so that telling a newcomer of a long run takes no more memory than telling
@@ -150,7 +157,7 @@ func (h *history) copy() past {
 
 // encode is the part of the history that follows what somebody knows; nil if this peer can't tell it.
 func (h *history) encode(ask []byte) []byte {
-	var k known
+	var k question
 	if json.Unmarshal(ask, &k) != nil {
 		return nil
 	}
@@ -165,13 +172,14 @@ func (h *history) encode(ask []byte) []byte {
 	return b
 }
 
-func (h *history) part(k known) (p past, ok bool) {
+func (h *history) part(k question) (p past, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.undone || k.Steps < 0 || k.Steps > len(h.Losses) {
 		return past{}, false
 	}
-	end := min(len(h.Losses), k.Steps+partSteps)
+	until := cmp.Or(k.Until, &known{math.MaxInt, math.MaxUint64})
+	end := min(len(h.Losses), k.Steps+partSteps, max(k.Steps, until.Steps))
 	p.Losses, p.Samples = h.Losses[k.Steps:end:end], h.Samples
 	for _, s := range h.StepHashes {
 		if (s.Step > k.Steps || k.Steps == 0) && s.Step <= end {
@@ -179,7 +187,7 @@ func (h *history) part(k known) (p past, ok bool) {
 		}
 	}
 	for _, v := range h.Views {
-		if v.Number > k.View && len(p.Views) < partViews {
+		if v.Number > k.View && v.Number <= until.View && len(p.Views) < partViews {
 			p.Views = append(p.Views, v)
 		}
 	}
@@ -199,9 +207,10 @@ func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outco
 		var p past
 		tell := func(ask []byte) ([]byte, error) { return m.node.History(ctx, ask) }
 		if p, err = collect(tell, first); err == nil && len(p.Losses) == first.Steps-1 && last.Kind == fsdp.EntryCommit && last.Step == first.Steps-1 {
-			p.Losses, p.Samples = append(p.Losses, last.Loss), p.Samples+last.Samples
+			p.Losses = append(p.Losses, last.Loss)
 		}
 		if err == nil && len(p.Losses) == first.Steps {
+			p.Samples = last.Total
 			m.history.set(p)
 			return nil
 		}
@@ -222,7 +231,7 @@ func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outco
 // collect puts together what others tell, part by part. There can be at most so much.
 func collect(tell func(ask []byte) ([]byte, error), most known) (p past, err error) {
 	for {
-		ask, err := json.Marshal(p.known())
+		ask, err := json.Marshal(question{p.known(), &most})
 		if err != nil {
 			return past{}, err
 		}

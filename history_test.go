@@ -1,6 +1,7 @@
 package shoal
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -93,7 +94,11 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 		t.Errorf("it took %d parts, the longest of %d bytes", parts, most)
 	}
 	for _, few := range []known{{steps - 1, views}, {steps, views - 1}} {
-		if _, err := collect(tell, few); err == nil {
+		if got, err := collect(tell, few); err != nil || got.known() != few {
+			t.Errorf("asked for %+v, it is told %+v: %v", few, got.known(), err)
+		}
+		all := func(ask []byte) ([]byte, error) { return tell(bytes.Replace(ask, []byte("until"), []byte("never"), 1)) }
+		if _, err := collect(all, few); err == nil {
 			t.Errorf("more is told than the %d steps and %d views that there were", few.Steps, few.View)
 		}
 	}

@@ -2,7 +2,6 @@ package shoal
 
 import (
 	"encoding/json"
-	"fmt"
 	"strconv"
 	"time"
 
@@ -64,6 +63,7 @@ func (m *member) stats(res *fsdp.Result) []byte {
 	chunksSent, chunksReceived := m.chunkBytes()
 	b, err := json.Marshal(report.Peer{
 		Rank: m.view.Load().Rank, PeerID: m.host.Self(), Kind: kind, Backend: m.device.Name(),
+		StandingBy:      m.view.Load().Standby && res.BackupBytes == 0,
 		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
 		OptimizerBytes: res.OptimizerBytes, BackupBytes: meter.Live(kernel.Backups),
 		GatheredPeakBytes: meter.Peak(kernel.Gathered), GradientPeakBytes: meter.Peak(kernel.GradientWork) + res.GradientBytes,
@@ -81,7 +81,7 @@ func (m *member) stats(res *fsdp.Result) []byte {
 }
 
 // report is the run's report, from what every member has.
-func (m *member) report(res *fsdp.Result) (*Report, error) {
+func (m *member) report(res *fsdp.Result) *Report {
 	r := &Report{
 		Version: report.Version, Name: text.Line(m.task.run.Name), RunID: m.runID, Strategy: m.task.run.Mesh.Strategy,
 		Reduce: m.task.run.Precision.Reduce, Exact: m.task.run.Precision.Exact, Steps: len(res.Losses), Loss: report.Losses(res.Losses), StateHash: res.StateHash, StepHashes: map[string]string{},
@@ -91,15 +91,16 @@ func (m *member) report(res *fsdp.Result) (*Report, error) {
 	if r.LossUnit = report.PerLabel; m.task.run.Model.Type == "gpt" {
 		r.LossUnit = report.PerToken
 	}
-	for i := range m.view.Load().Members {
+	for i, p := range m.view.Load().Members {
 		var row report.Peer
 		if i >= len(res.MemberRows) || json.Unmarshal(res.MemberRows[i], &row) != nil || row.Rank != i {
-			return nil, fmt.Errorf("the log has no row of rank %d for the report (another version of shoal?)", i)
+			m.notice("the report lacks the figures of peer %s (rank %d): what it sent can't be read", p.Short(), i)
+			row = report.Peer{Rank: i, PeerID: p.Peer, Kind: p.Offer.Kind, Backend: p.Offer.Backend}
 		}
 		row.PeerID, row.Kind, row.Backend = text.Line(row.PeerID), text.Line(row.Kind), text.Line(row.Backend)
 		r.Peers = append(r.Peers, row)
-		r.ModelParameters += row.ParametersOwned
 	}
+	r.ModelParameters = int64(fsdp.NewLayout(m.task.model, m.task.frozen).Parameters())
 	if res.Wall > 0 {
 		r.SamplesPerSecond = float64(max(0, res.RunSamples-res.Missed)) / res.Wall.Seconds()
 	}
@@ -111,5 +112,5 @@ func (m *member) report(res *fsdp.Result) (*Report, error) {
 	}
 	r.Views = m.history.copy().Views
 	r.Plan = m.planned(r)
-	return r, nil
+	return r
 }

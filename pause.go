@@ -104,11 +104,7 @@ func (m *member) paused(res *fsdp.Result) (*Report, error) {
 	default:
 		e.Dir = m.cfg.Checkpoint
 	}
-	rep, err := m.report(res)
-	if err != nil {
-		m.cfg.Log.Warn("there is no report of the paused run", "err", err)
-	}
-	return rep, e
+	return m.report(res), e
 }
 
 // saves tells of a checkpoint that is being saved because the run is paused: with a large model that takes a while.

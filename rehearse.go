@@ -3,13 +3,13 @@ package shoal
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"shoal/fsdp"
+	"shoal/internal/sysinfo"
 	"shoal/kernel"
 )
 
@@ -27,9 +27,8 @@ type rehearsed struct {
 // rehearse has as many peers as cfg.Here names take steps at once on this machine, each waiting for the others as in a run, but
 // for those to whom no microbatch is left. Times are their median, memory is the most of any. One that fails ends all.
 func (t *task) rehearse(ctx context.Context, cfg *PlanConfig, views []fsdp.View) (r rehearsed, err error) {
-	n, procs := min(cfg.Here, t.microbatches()), runtime.GOMAXPROCS(0)
-	runtime.GOMAXPROCS(procs * n) // as many processes would have: what arrives need not wait for what computes
-	defer runtime.GOMAXPROCS(procs)
+	n := min(cfg.Here, t.microbatches())
+	defer sysinfo.SpareProcs(n*(allCores()+1) - allCores())() // as so many processes would have
 	list, company := make([]rehearsed, n), fsdp.NewCompany(n)
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range list {

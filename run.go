@@ -11,6 +11,7 @@ import (
 	"shoal/internal/checkpoint"
 	"shoal/internal/device"
 	"shoal/internal/durable"
+	"shoal/internal/sysinfo"
 	"shoal/kernel"
 	"shoal/peer"
 	"shoal/swarm"
@@ -51,6 +52,7 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
+	defer sysinfo.SpareProcs(1)()
 	m := &member{cfg: cfg}
 	m.pause, m.pauseNow = context.WithCancel(context.Background())
 	defer m.pauseNow()
@@ -81,6 +83,9 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 		var stopped *swarm.StoppedError
 		if !errors.As(err, &stopped) || !stopped.Gone || ctx.Err() != nil {
 			return rep, err
+		}
+		if stopped.Banned {
+			return nil, &swarm.RefusedError{Reason: stopped.Reason}
 		}
 		m.notice("%s: joining again as a newcomer", stopped.Reason)
 		if m.cfg.OnLost != nil {
@@ -166,45 +171,17 @@ func (m *member) cores() int {
 	return allCores()
 }
 
-// decide is the leader's part of the training, as the log wants it.
-func (m *member) decide() func(run, prev []byte, work []int64, readies [][]byte) swarm.Decision {
-	d := &fsdp.Decider{Layout: fsdp.NewLayout(m.task.model, m.task.frozen), Hyper: m.task.hyper(),
-		BatchSize: func(step int) int { return len(m.task.order(step)) }}
-	saved := m.task.saved(m.runID)
-	d.Manifest = func(s *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, s) }
-	decide := func(run, prev []byte, work []int64, readies [][]byte) (to swarm.Decision, err error) {
-		if prev == nil {
-			if d.Start, err = startOf(run); err != nil {
-				return to, err
-			}
-		}
-		kind, payload, work, err := d.Decide(prev, work, readies)
-		if err == nil && m.task.run.Checkpoint.Every > 0 {
-			to.Saved, err = m.task.keeps(payload)
-		}
-		to.Kind, to.Payload, to.Work = decisions[kind], payload, work
-		return to, err
-	}
-	return func(run, prev []byte, work []int64, readies [][]byte) swarm.Decision {
-		to, err := decide(run, prev, work, readies)
-		if err != nil {
-			return swarm.Decision{Kind: swarm.EntryStop, Payload: []byte(err.Error())}
-		}
-		return to
-	}
-}
-
-var decisions = map[fsdp.EntryKind]swarm.EntryKind{fsdp.EntryCommit: swarm.EntryCommit, fsdp.EntryRetry: swarm.EntryRetry,
-	fsdp.EntryDone: swarm.EntryDone}
-
 // cause prefers what the log says about the end of the run to what a stream said when it broke.
 func (m *member) cause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if errors.Is(err, fsdp.ErrLeft) {
+		m.node.Status() // waits for the log, which says that this peer is out first, and why a moment later
+	}
 	if stopped := m.node.Err(); stopped != nil {
 		err = stopped
-	} else if errors.Is(err, fsdp.ErrLeft) { // the log says so first, and why a moment later
+	} else if errors.Is(err, fsdp.ErrLeft) {
 		err = &swarm.StoppedError{Rank: -1, Local: true, Gone: true, Reason: "the others went on without this peer"}
 	}
 	return err

@@ -100,7 +100,7 @@ func (m *member) session(ctx context.Context, start entry) (rep *Report, err err
 	}
 	defer m.fetchWhile(m.node.Context())()
 	res, err := m.trainFrom(ctx, first)
-	for errors.Is(err, fsdp.ErrRestored) {
+	for errors.Is(err, fsdp.ErrRestored) || errors.Is(err, fsdp.ErrBehind) {
 		if first, err = m.goBack(ctx); err == nil {
 			res, err = m.trainFrom(ctx, first)
 		}
@@ -111,8 +111,8 @@ func (m *member) session(ctx context.Context, start entry) (rep *Report, err err
 	if res.Paused {
 		return m.paused(res)
 	}
-	if rep, err = m.report(res); err != nil || m.out == nil || !m.keeps() {
-		return rep, err
+	if rep = m.report(res); m.out == nil || !m.keeps() {
+		return rep, nil
 	}
 	m.out.classes = m.task.classes
 	err = m.out.finish(m.task.run, m.task.identity(), m.runID, res.StateHash)
@@ -180,19 +180,19 @@ func (m *member) trainFrom(ctx context.Context, first swarm.Entry) (*fsdp.Result
 	return m.train(ctx, engine)
 }
 
-// goBack prepares for going on after the engine was told that the run goes back to a checkpoint, and returns the entry to go on
-// with: a peer that can't read the checkpoint waits until the others let it in again.
+// goBack prepares for another engine, since the run goes back to a checkpoint or this peer has missed steps, and returns
+// the entry to go on with. A peer that can't read the checkpoint waits until the others let it in again.
 func (m *member) goBack(ctx context.Context) (first swarm.Entry, err error) {
 	used := m.opened
 	if err := m.openDevice(); err != nil {
 		return first, err
 	}
 	used.Close()
-	if first = *m.comm.back; first.View != nil && first.View.Rank >= 0 {
+	if first = m.comm.last; first.View != nil && first.View.Rank >= 0 {
 		return first, nil
 	}
 	m.history.undo()
-	if v := first.View; v != nil {
+	if v := first.View; v != nil && m.knows(m.host.Self()) {
 		m.notice("%s: this peer doesn't have all of it, and comes in again when the others have read it", v.Reason)
 	}
 	first, err = m.node.View(ctx)
@@ -381,11 +381,12 @@ func (m *member) swarmConfig() swarm.Config {
 	mesh := m.task.run.Mesh
 	cfg := swarm.Config{
 		Transport: m.transport(), Log: m.cfg.Log, RunID: m.link.Run, Secret: m.link.Secret,
-		Peers: m.cfg.Peers, OnWait: m.waits, OnStuck: m.stuck, OnStalled: m.stalled, Exact: true, Decide: m.decide(),
+		Peers: m.cfg.Peers, OnWait: m.waits, OnStuck: m.stuck, OnStalled: m.stalled, Exact: true,
+		Judge: m.judge(), Standby: m.task.standby(), Room: m.task.room(),
 		Packing: m.task.run.Wire.Packing, Timing: timing(mesh.Timing), Backups: m.task.backups(), Ranges: m.task.ranges(), History: m.history.encode,
 		Offer: swarm.Offer{Kind: kind, Weight: m.memory >> 20, Cores: m.cores(), Backend: m.device.Name(),
 			Fingerprint: m.opened.Fingerprint, ModelHash: m.task.fingerprint, Version: version.Version, Out: m.cfg.Out != "", Heir: m.heir(),
-			Late: m.missing != nil, Data: m.hasFiles()},
+			Late: m.missing != nil, Data: m.hasFiles(), Rate: peer.CipherRate()},
 	}
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
 	if m.task.run.Checkpoint.Every > 0 {
@@ -433,9 +434,12 @@ func (m *member) stalled(reason string) {
 // entered takes note of a view that begins. payload is that of the last outcome, nil before the first.
 func (m *member) entered(v *swarm.View, payload []byte) {
 	m.forgetLost(v)
-	m.view.Store(v)
-	if v.Number > 1 && v.Rank >= 0 {
+	before := m.view.Swap(v)
+	if v.Number > 1 && v.Rank >= 0 && (before == nil || before.Number != v.Number) {
 		m.notice("%s: %s", v.Reason, peersInWords(len(v.Members)))
+	}
+	if v.Standby && (before == nil || !before.Standby) {
+		m.notice("this peer is standing by: steps are shorter if the others hold the model; it computes when that helps")
 	}
 	step := m.begins()
 	if o, err := fsdp.DecodeOutcome(payload); payload != nil && err == nil {
@@ -472,6 +476,9 @@ func (m *member) engine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, e
 	cfg.Device, cfg.Start = m.device, engineEntry(first)
 	m.comm = &comm{node: m.node, enter: m.entered, begun: m.task.attempted, restored: first.Restored}
 	cfg.Comm = m.comm
+	if m.cfg.wrapComm != nil {
+		cfg.Comm = m.cfg.wrapComm(m.comm)
+	}
 	cfg.Offload = m.opened.Offload
 	if m.out != nil {
 		cfg.Export = m.out.add

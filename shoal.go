@@ -17,6 +17,7 @@ import (
 	"shoal/internal/report"
 	"shoal/internal/runfile"
 	"shoal/model"
+	"shoal/swarm"
 )
 
 // Dataset is a list of samples (see fsdp.Dataset).
@@ -130,6 +131,10 @@ type Config struct {
 	began  *data.Identity
 	judges bool
 
+	// Tests make a peer misbehave by these.
+	wrapComm      func(fsdp.TimedComm) fsdp.Comm
+	wrapTransport func(swarm.Transport) swarm.Transport
+
 	// Log gets what a maintainer wants to know. Nil means none.
 	Log *slog.Logger
 }
@@ -161,6 +166,8 @@ var ErrEnded = errors.New("the run has ended")
 // Run takes part in a run until it is done, and returns its report, which is the same on every peer but for wall times.
 // When ctx is cancelled, the others take over what this peer holds before it goes. If all went well but for the files in Config.Out, there is both a
 // report and an error.
+//
+// While it lasts GOMAXPROCS is higher by one, so that the network is answered while all cores compute.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return run(ctx, cfg)
 }

@@ -3,6 +3,7 @@ package shoal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"os"
 	"sync"
@@ -44,6 +45,7 @@ type Live struct {
 type liveNode interface {
 	Status() swarm.Status
 	Recover(ctx context.Context) error
+	Readmit(ctx context.Context, peer string) error
 }
 
 // progressed is where the run was at a time.
@@ -133,6 +135,7 @@ func (l *Live) Status() Status {
 	s.SamplesAdded = l.added
 	s.SamplesPerSecond = l.rate()
 	l.mu.Unlock()
+	s.Banned = []status.Ban{}
 	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{} // lists in JSON, also when empty
 	if l.counts != nil {                                                             // nil in a zero Live, which tests have
 		s.Streams, s.Connections = l.counts()
@@ -158,9 +161,13 @@ func addMesh(s *Status, m swarm.Status) {
 			s.Voters++
 		}
 		s.Members = append(s.Members, status.Member{ID: p.ID, Peer: text.Line(p.Peer), Kind: text.Line(p.Kind), Rank: p.Rank, Voter: p.Voter,
-			Data: p.Data, Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft, Micros: p.Work})
+			Data: p.Data, Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft, Micros: p.Work,
+			Standby: p.Standby})
 	}
 	status.Sort(s.Members)
+	for _, b := range m.Bans {
+		s.Banned = append(s.Banned, status.Ban{Peer: text.Line(b.Peer), Reason: text.Line(b.Reason)})
+	}
 	for _, f := range m.Faults {
 		s.Faults = append(s.Faults, status.Fault{Peer: text.Line(f.Peer), Reason: text.Line(f.Reason), Fence: f.Fence,
 			Seconds: (time.Duration(f.Ago) * swarm.Tick).Seconds()})
@@ -177,4 +184,23 @@ func (l *Live) Recover(ctx context.Context) error {
 		return errors.New("this peer is not in the run yet")
 	}
 	return node.Recover(ctx)
+}
+
+// readmitTime is how long the log may take to lift a ban.
+const readmitTime = 10 * time.Second
+
+// Readmit lets a banned peer join again. peer is its id, or the end of that; Status lists the bans.
+func (l *Live) Readmit(ctx context.Context, peer string) error {
+	s := l.Status()
+	ban, err := s.FindBan(peer)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	node := l.node
+	l.mu.Unlock()
+	late := fmt.Errorf("the run's log has not answered in %v: see whether the run is stuck", readmitTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, readmitTime, late)
+	defer cancel()
+	return node.Readmit(ctx, ban.Peer)
 }

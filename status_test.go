@@ -18,8 +18,9 @@ type scripted struct {
 	err  error
 }
 
-func (s *scripted) Status() swarm.Status          { return s.says }
-func (s *scripted) Recover(context.Context) error { return s.err }
+func (s *scripted) Status() swarm.Status                  { return s.says }
+func (s *scripted) Recover(context.Context) error         { return s.err }
+func (s *scripted) Readmit(context.Context, string) error { return s.err }
 
 func TestLive(t *testing.T) {
 	l := newLive(Status{RunID: "5f0c", Name: "digits", Steps: 9, Peer: "me"}, func() (int, int) { return 12, 3 },

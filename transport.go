@@ -14,7 +14,12 @@ import (
 // when a peer listens that is in no run.
 type transport struct{ *peer.Host }
 
-func (m *member) transport() swarm.Transport { return transport{m.host} }
+func (m *member) transport() swarm.Transport {
+	if m.cfg.wrapTransport != nil {
+		return m.cfg.wrapTransport(transport{m.host})
+	}
+	return transport{m.host}
+}
 
 func (t transport) Open(ctx context.Context, id string, addrs []string, protocol string) (net.Conn, error) {
 	conn, err := t.Host.Open(ctx, id, addrs, protocol)

@@ -60,9 +60,16 @@ func dist(t *testing.T) string {
 	return b.dir
 }
 
+// holdingRun is a small run in which tabs hold shards and compute, however slow they are.
+func holdingRun(steps int) *shoal.RunFile {
+	r := smallRun(steps)
+	r.Mesh.Standby = "never"
+	return r
+}
+
 // tabsRun is large enough that computing takes longer than talking about it, also in a tab.
 func tabsRun(steps int) *shoal.RunFile {
-	r := smallRun(steps)
+	r := holdingRun(steps)
 	r.Model.Patch, r.Model.Dim, r.Model.Depth, r.Model.Heads = 4, 64, 4, 4
 	r.Train.Batch, r.Train.Microbatch = 64, 4
 	return r
@@ -70,7 +77,7 @@ func tabsRun(steps int) *shoal.RunFile {
 
 // gptRun is a run of a small language model.
 func gptRun(steps int) *shoal.RunFile {
-	r := smallRun(steps)
+	r := holdingRun(steps)
 	r.SetModel("gpt")
 	r.SetSource("text")
 	r.Data.Path, r.Data.Eval = "../../examples/harbour.txt", 0
@@ -136,7 +143,7 @@ func TestTabsEndWithOneHash(t *testing.T) {
 // A tab that is killed costs no step.
 func TestTabKilled(t *testing.T) {
 	needBrowser(t)
-	run := smallRun(40)
+	run := holdingRun(40)
 	want := undisturbed(t, 40)
 	r := runTestnet(t, testnet.Config{RunFile: run, Peers: 2, Browsers: 2, Dist: dist(t),
 		Faults: faultsOf(t, "kill 3@step:10:backward", "kill 4@step:20:ready")})
@@ -443,5 +450,15 @@ func TestTabsOfStoppedRun(t *testing.T) {
 		if strings.Contains(line, "saved") || strings.Contains(line, "shoal: ") {
 			t.Error(line)
 		}
+	}
+}
+
+// A tab would make the steps of a small run longer, so it holds nothing from the start.
+func TestTabStandsBy(t *testing.T) {
+	needBrowser(t)
+	want := runTestnet(t, testnet.Config{RunFile: smallRun(40), Peers: 1}).StateHash
+	r := runTestnet(t, testnet.Config{RunFile: smallRun(40), Peers: 1, Browsers: 1, Dist: dist(t)})
+	if tab := r.Peers[1]; r.StateHash != want || !tab.StandingBy || tab.ParametersOwned+tab.BackupBytes > 0 {
+		t.Errorf("state %s, want %s; the tab: %+v", r.StateHash, want, tab)
 	}
 }

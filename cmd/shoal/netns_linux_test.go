@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 
 // lan is a network of machines, which are network namespaces: machine i is 10.77.0.1+i, and sees nothing but the others.
 type lan struct {
+	program  string // that is started; "" is this one
 	t        *testing.T
 	number   int64    // among those of this process
 	hub      string   // the namespace with the switches
@@ -90,7 +92,8 @@ func port(i int) string { return fmt.Sprint("port", i) }
 // start starts the program on machine i, which has a cache folder of its own.
 func (l *lan) start(i int, args ...string) *program {
 	l.t.Helper()
-	return startCommand(l.t, "ip", append([]string{"netns", "exec", l.machines[i], "env", "XDG_CACHE_HOME=" + l.caches[i], self(l.t)}, args...)...)
+	there := []string{"netns", "exec", l.machines[i], "env", "XDG_CACHE_HOME=" + l.caches[i], cmp.Or(l.program, self(l.t))}
+	return startCommand(l.t, "ip", append(there, args...)...)
 }
 
 // unplug takes machine i's cable out, plug puts it in again.

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -17,18 +16,8 @@ import (
 // quarter, in the median of three runs.
 func TestPlanSpeedOfLink(t *testing.T) {
 	needLong(t)
-	if _, err := exec.LookPath("tc"); err != nil {
-		t.Skip("slow links need the program tc (package iproute2)")
-	}
 	l := newLAN(t, 2)
-	for i, name := range l.machines {
-		for _, args := range [][]string{{"-n", name, "qdisc", "add", "dev", "shoal0"}, {"-n", l.hub, "qdisc", "add", "dev", port(i)}} {
-			args = append(args, "root", "tbf", "rate", "100mbit", "burst", "64kb", "latency", "50ms")
-			if out, err := exec.Command("tc", args...).CombinedOutput(); err != nil {
-				t.Skipf("this system makes no slow links: %s", out)
-			}
-		}
-	}
+	l.limit("100mbit", 0, 1)
 	run := runfile.Default()
 	run.Train.Steps, run.Data.Eval, run.Mesh.Backups = 25, 0, 0
 	file, plan := writeRun(t, &run), filepath.Join(t.TempDir(), "plan.json")

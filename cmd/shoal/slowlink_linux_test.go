@@ -35,14 +35,14 @@ func computeBound() *shoal.RunFile {
 // reportOf starts a run on all machines of a network and returns what it reports.
 func reportOf(t *testing.T, l *lan, run *shoal.RunFile) *shoal.Report {
 	t.Helper()
-	return reportAfter(t, l, run, func() {})
+	return reportAfter(t, l, writeRun(t, run), func() {})
 }
 
-// reportAfter is reportOf that calls first once the first step is committed.
-func reportAfter(t *testing.T, l *lan, run *shoal.RunFile, first func()) *shoal.Report {
+// reportAfter is reportOf for a run file. It calls first once the first step is committed.
+func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report {
 	t.Helper()
 	dir := t.TempDir()
-	up := l.start(0, "up", writeRun(t, run), "--peers", strconv.Itoa(len(l.machines)), "--cores", "1", "--page", "none", "--report", dir)
+	up := l.start(0, "up", file, "--peers", strconv.Itoa(len(l.machines)), "--cores", "1", "--page", "none", "--report", dir)
 	all := []*program{up}
 	link := up.line(t, "shoal:")
 	for i := 1; i < len(l.machines); i++ {
@@ -81,7 +81,7 @@ func TestSlowLink(t *testing.T) {
 					fast := reportOf(t, newLAN(t, peers), run)
 					l := newSlowLAN(t, peers, "100mbit", 20*time.Millisecond)
 					var before []int64
-					slow := reportAfter(t, l.lan, run, func() { before = l.traffic() })
+					slow := reportAfter(t, l.lan, writeRun(t, run), func() { before = l.traffic() })
 					if fast.StateHash != slow.StateHash {
 						t.Errorf("state hash %s on fast links, %s on slow ones", fast.StateHash, slow.StateHash)
 					}

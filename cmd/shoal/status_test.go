@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +27,11 @@ func (r *aRun) Recover(context.Context) error {
 		return errors.New("once is enough")
 	}
 	r.st.Generation++
+	return nil
+}
+
+func (r *aRun) Readmit(_ context.Context, peer string) error {
+	r.st.Banned = slices.DeleteFunc(r.st.Banned, func(b status.Ban) bool { return b.Peer == peer })
 	return nil
 }
 
@@ -132,5 +138,33 @@ func TestMetricsAddress(t *testing.T) {
 	for _, addr := range []string{"nonsense", "127.0.0.1:99999", l.Addr().String()} {
 		_, line := ask(t, exitWrongInput, "up", file, "--metrics", addr)
 		has(t, line, "--metrics: ")
+	}
+}
+
+func TestReadmit(t *testing.T) {
+	ownCache(t)
+	s, err := live.Serve(&aRun{status.Status{RunID: "5f0c",
+		Members: []status.Member{{Peer: "quick", Owned: 1}, {Peer: "slow", Rank: 1, Standby: true}},
+		Banned:  []status.Ban{{Peer: "12D3KooWaaaaaaa1", Reason: "it got NaN"}, {Peer: "12D3KooWbbbbbbb1", Reason: "it lied"}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"status", exitOK, "it got NaN\n          to lift the ban: shoal readmit aaaaaaa1"},
+		{"status", exitOK, "slow  learner  standing by"},
+		{"readmit", exitWrongInput, "needs the id of a banned peer"},
+		{"readmit 1", exitWrongInput, "give more of the id"},
+		{"readmit quick", exitWrongInput, "is not banned; these are: …aaaaaaa1, …bbbbbbb1"},
+		{"readmit …aaaaaaa1", exitOK, "peer …aaaaaaa1 may join again"},
+		{"readmit 12D3KooWbbbbbbb1", exitOK, "peer …bbbbbbb1 may join again"},
+		{"readmit bbbbbbb1", exitWrongInput, "nobody is banned"},
+	} {
+		stdout, stderr := ask(t, c.code, strings.Fields(c.args)...)
+		has(t, stdout+stderr, c.want)
 	}
 }

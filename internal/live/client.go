@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"shoal/internal/status"
@@ -62,6 +63,12 @@ func (p *Process) Status(ctx context.Context) (status.Status, error) {
 // Recover has the process recover its run, and returns what came of it.
 func (p *Process) Recover(ctx context.Context) (status.Status, error) {
 	return p.ask(ctx, http.MethodPost, recoverPath)
+}
+
+// Readmit has the process lift a peer's ban.
+func (p *Process) Readmit(ctx context.Context, peer string) error {
+	_, err := p.ask(ctx, http.MethodPost, readmitPath+url.PathEscape(peer))
+	return err
 }
 
 // transport goes to the loopback interface alone, past any proxy that the environment names.

@@ -1,4 +1,4 @@
-// Package live lets other processes of the same user ask a process about the run that it is in, and have it recover: HTTP on
+// Package live lets other processes of the same user ask a process about the run that it is in, and act on it: HTTP on
 // a port of the loopback interface, which a file with mode 0600 in the user's cache folder names, with a secret that each
 // question must have.
 //
@@ -23,6 +23,7 @@ import (
 type Source interface {
 	Status() status.Status
 	Recover(ctx context.Context) error
+	Readmit(ctx context.Context, peer string) error
 }
 
 // Dir is the folder with a file per process. It may not exist.

@@ -35,6 +35,8 @@ func (f *fake) Status() status.Status {
 	return f.st
 }
 
+func (f *fake) Readmit(context.Context, string) error { return f.err }
+
 func (f *fake) Recover(ctx context.Context) error {
 	if f.wait != nil {
 		close(f.entered)

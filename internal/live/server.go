@@ -16,6 +16,7 @@ import (
 const (
 	statusPath  = "/status"
 	recoverPath = "/recover"
+	readmitPath = "/readmit/" // and the peer
 
 	headerTime = 5 * time.Second // for a client to say what it wants
 	closeTime  = time.Second     // for answers that are under way when the server closes
@@ -123,13 +124,19 @@ func (s *Server) handler() http.Handler {
 	mux.HandleFunc("GET "+statusPath, func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, http.StatusOK, s.source.Status())
 	})
-	mux.HandleFunc("POST "+recoverPath, func(w http.ResponseWriter, _ *http.Request) {
-		// Not the question's context: whoever has asked may go, but a recovery is not to end half way.
-		if err := s.source.Recover(s.ctx); err != nil {
+	done := func(w http.ResponseWriter, err error) {
+		if err != nil {
 			answer(w, http.StatusConflict, failure{err.Error()})
 			return
 		}
 		answer(w, http.StatusOK, s.source.Status())
+	}
+	mux.HandleFunc("POST "+recoverPath, func(w http.ResponseWriter, _ *http.Request) {
+		// Not the question's context: whoever has asked may go, but a recovery is not to end half way.
+		done(w, s.source.Recover(s.ctx))
+	})
+	mux.HandleFunc("POST "+readmitPath+"{peer}", func(w http.ResponseWriter, r *http.Request) {
+		done(w, s.source.Readmit(s.ctx, r.PathValue("peer")))
 	})
 	return mux
 }

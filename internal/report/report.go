@@ -68,6 +68,7 @@ type Peer struct {
 	PeerID              string  `json:"peer_id"`
 	Kind                string  `json:"kind"`
 	Backend             string  `json:"backend"`
+	StandingBy          bool    `json:"standing_by"` // at the end it held nothing, since it was slow
 	ParametersOwned     int64   `json:"parameters_owned"`
 	ParameterBytes      int64   `json:"parameter_bytes"`
 	GradientBytes       int64   `json:"gradient_bytes"`

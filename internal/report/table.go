@@ -72,6 +72,14 @@ func (r *Report) Table(w io.Writer, width int) error {
 			return err
 		}
 	}
+	for _, p := range r.Peers {
+		if !p.StandingBy {
+			continue
+		}
+		if _, err := fmt.Fprintf(w, "rank %d was standing by: too slow to hold a shard\n", p.Rank); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

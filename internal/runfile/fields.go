@@ -78,6 +78,8 @@ func fields(r *Run) []field {
 		choice("mesh.timing", &h.Timing, "how soon a silent peer counts as lost: about 2.5 s in a local network, 6 s between distant places", "lan", "wan"),
 		whole("mesh.lost_after", &h.LostAfter, 1, 86400, "seconds for which the run waits for a shard whose holders are all gone, before it goes back to a checkpoint or ends"),
 		late("none", choice("mesh.offload", &h.Offload, "where a peer that computes on a GPU keeps its shards and optimizer state: on the card, or with `cpu` in the machine's memory", "none", "cpu")),
+		optional(choice("mesh.standby", &h.Standby, "whether a peer that would make steps longer stands by, "+
+			"holding no state while the others have room", "auto", "never")),
 
 		choice("precision.params", &r.Precision.Params, "format in which parameters travel and are computed with", "bf16", "fp32"),
 		choice("precision.reduce", &r.Precision.Reduce, "format in which gradients are summed", "fixed32", "fixed16", "fp32", "bf16"),
@@ -96,6 +98,15 @@ func fields(r *Run) []field {
 func late(before string, f field) field {
 	f.unsaid = f.text() == before
 	return f
+}
+
+// optional makes a late choice that programs may leave empty, since they were written without it. That means the first
+// one.
+func optional(f field) field {
+	if p := f.value.(*string); *p == "" {
+		*p = f.choices[0]
+	}
+	return late(f.choices[0], f)
 }
 
 // MaxName is the largest length of a run's name.

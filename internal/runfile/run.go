@@ -100,6 +100,7 @@ type Mesh struct {
 	Timing     string `yaml:"timing"`      // "lan" or "wan": how soon a silent peer counts as lost
 	LostAfter  int    `yaml:"lost_after"`  // seconds for which a shard without a living holder is waited for
 	Offload    string `yaml:"offload"`     // "none", or "cpu": on GPUs only borrowed units, the shards in the machine's memory
+	Standby    string `yaml:"standby"`     // "auto" (or empty) or "never": whether slow peers are spared holding state
 }
 
 // Precision is the number formats.
@@ -138,7 +139,8 @@ func everything() Run {
 			Steps: 450, Batch: 64, Microbatch: 8, LR: 2e-3, Schedule: "cosine", Warmup: 20,
 			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1,
 		},
-		Mesh:      Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50, Timing: "lan", LostAfter: 60, Offload: "none"},
+		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50, Timing: "lan", LostAfter: 60, Offload: "none",
+			Standby: "auto"},
 		Precision: Precision{Params: "bf16", Reduce: "fixed32", Exact: true, Compute: "float32"},
 		Wire:      Wire{Packing: "auto"},
 

@@ -145,7 +145,7 @@ checkpoint: {every: 7, keep: 3}
 		Data:  Data{Source: "digits", Samples: 100, Seed: math.MaxUint64},
 		Train: Train{Steps: 30, Batch: 5, Microbatch: 5, LR: 1e-3, MinLR: 1e-4, Schedule: "cosine", Warmup: 30, Beta2: 0.999,
 			Eps: 1e-6},
-		Mesh:      Mesh{Strategy: "ddp", Backups: 8, Wrap: "block", Reshard: "false", Recompute: "never", Timing: "wan", LostAfter: 3600, Offload: "cpu"},
+		Mesh:      Mesh{Strategy: "ddp", Backups: 8, Wrap: "block", Reshard: "false", Recompute: "never", Timing: "wan", LostAfter: 3600, Offload: "cpu", Standby: "auto"},
 		Precision: Precision{Params: "fp32", Reduce: "fixed32", Compute: "bf16"},
 		Wire:      Wire{Packing: "off"},
 

@@ -15,6 +15,16 @@ func (s *Status) InView() (n int) {
 	return n
 }
 
+// holders is how many of them don't stand by.
+func (s *Status) holders() (n int) {
+	for _, m := range s.Members {
+		if m.Rank >= 0 && !m.Standby {
+			n++
+		}
+	}
+	return n
+}
+
 // ToFill is the number of ranges that members are still to get.
 func (s *Status) ToFill() (n int) {
 	for _, m := range s.Members {
@@ -30,6 +40,9 @@ func (s *Status) Survival() string {
 	}
 	if s.InView() <= 1 {
 		return "no death: there is no other peer"
+	}
+	if s.Wanted > 0 && s.holders() == 1 {
+		return fmt.Sprintf("not the death of %s, the one daemon; the others are standing by, and may go", short(s.voter()))
 	}
 	quorum := max(0, s.Voters-1) / 2
 	backed := s.backed()
@@ -77,14 +90,16 @@ func (s *Status) Data() string {
 
 // backed says why there are no more backups.
 func (s *Status) backed() string {
-	others := s.InView() - 1
+	others := s.holders() - 1
 	fills := s.ToFill()
 	switch {
 	case s.Redundancy < min(s.Wanted, others) && fills > 0:
 		return fmt.Sprintf("backups are being made, %d range%s to go", fills, plural(fills))
 	case s.Redundancy < min(s.Wanted, others):
 		return fmt.Sprintf("some shards have %d of %d backups", s.Redundancy, min(s.Wanted, others))
-	case others <= s.Wanted:
+	case others < s.Wanted && s.holders() < s.InView():
+		return fmt.Sprintf("%d peers hold the model, the others are standing by", others+1)
+	case s.InView()-1 <= s.Wanted:
 		return fmt.Sprintf("there are %d peers", others+1)
 	}
 	return fmt.Sprintf("mesh.backups is %d", s.Wanted)

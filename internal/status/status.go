@@ -42,6 +42,7 @@ type Status struct {
 	Stuck   string   `json:"stuck"`   // why the run can't go on; empty when it can
 	Stalled string   `json:"stalled"` // what it waits for if there has been no step for long though it can go on; else empty
 	Faults  []Fault  `json:"faults"`  // the last removals, oldest first
+	Banned  []Ban    `json:"banned"`  // who may not join, oldest first
 
 	Traffic     []Traffic `json:"traffic"`
 	Streams     int       `json:"streams"` // open now
@@ -65,6 +66,7 @@ type Member struct {
 	Kind     string `json:"kind"` // "daemon" or "browser"
 	Rank     int    `json:"rank"` // -1 if it is not in the view
 	Voter    bool   `json:"voter"`
+	Standby  bool   `json:"standing_by"`  // it holds nothing, since it would make steps longer
 	Data     bool   `json:"data"`         // it has all files of the run's data
 	Owned    int64  `json:"owned"`        // bytes of parameters and optimizer state that it owns
 	BackedUp int64  `json:"backed_up"`    // and that it keeps for others
@@ -78,6 +80,12 @@ type Fault struct {
 	Reason  string  `json:"reason"`
 	Fence   uint64  `json:"fence"` // the attempt that began then
 	Seconds float64 `json:"seconds_ago"`
+}
+
+// Ban is a peer that was at fault, and may not join until a member readmits it.
+type Ban struct {
+	Peer   string `json:"peer"`
+	Reason string `json:"reason"`
 }
 
 // Traffic counts bytes of one kind since the peer joined.

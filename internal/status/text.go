@@ -57,23 +57,34 @@ func (s *Status) Write(w io.Writer) error {
 	}
 	b.WriteString("\n")
 	s.table(&b)
-	if len(s.Faults) > 0 {
+	s.removals(&b)
+	_, err := w.Write(b.Bytes())
+	return err
+}
+
+// removals are the bans and the other faults, the newest first.
+func (s *Status) removals(b *bytes.Buffer) {
+	if len(s.Faults)+len(s.Banned) > 0 {
 		b.WriteString("\n")
 	}
-	for i := len(s.Faults) - 1; i >= 0; i-- {
-		f := s.Faults[i]
-		label := ""
-		if i == len(s.Faults)-1 {
-			label = "faults"
+	label := "banned"
+	for _, ban := range slices.Backward(s.Banned) {
+		paragraph(b, label, ban.Reason)
+		paragraph(b, "", "to lift the ban: shoal readmit "+strings.TrimPrefix(short(ban.Peer), "…"))
+		label = ""
+	}
+	label = "faults"
+	for _, f := range slices.Backward(s.Faults) {
+		if slices.Contains(s.Banned, Ban{f.Peer, f.Reason}) {
+			continue
 		}
 		text := f.Reason
 		if !strings.Contains(text, short(f.Peer)) {
 			text = short(f.Peer) + ", " + text
 		}
-		paragraph(&b, label, fmt.Sprintf("%s ago: %s", ago(f.Seconds), text))
+		paragraph(b, label, fmt.Sprintf("%s ago: %s", ago(f.Seconds), text))
+		label = ""
 	}
-	_, err := w.Write(b.Bytes())
-	return err
 }
 
 func (s *Status) progress() string {
@@ -136,6 +147,10 @@ func (s *Status) table(b *bytes.Buffer) {
 	w := tabwriter.NewWriter(&rows, 0, 0, gap, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "rank\tpeer\trole\towns\t\tbacks up\t\tto fill\tmicrobatch\t")
 	for _, m := range s.Members {
+		if m.Standby {
+			fmt.Fprintf(w, "%s\t%s\t%s\tstanding by\t\t\t\t\t%s\t\n", rank(m.Rank), short(m.Peer), s.role(m), speed(m.Micros))
+			continue
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", rank(m.Rank), short(m.Peer), s.role(m),
 			report.Bytes(m.Owned), share(m.Owned, owned), report.Bytes(m.BackedUp), share(m.BackedUp, backed),
 			none(m.ToFill), speed(m.Micros))

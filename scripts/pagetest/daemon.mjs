@@ -13,8 +13,9 @@ const patience = 30000; // milliseconds until the page's address is printed
 const last = 200;       // lines that are kept for when something goes wrong
 
 /** Starts it. The result has the page's address with the invitation, what the daemon said last, and stop. */
-export async function startDaemon() {
-  const run = await readFile(path.join(root, 'examples/small.yaml'), 'utf8');
+export async function startDaemon(standby = 'never') {
+  const small = await readFile(path.join(root, 'examples/small.yaml'), 'utf8');
+  const run = small.replace('mesh: {', `mesh: {standby: ${standby}, `);
   return start(run.replace(/steps: \d+/, 'steps: 1000000'), ['up', 'run.yaml', '--peers', '1', '--page', '127.0.0.1:0'], (line) => line.match(/https?:\/\/\S+#shoal:\S+/)?.[0]);
 }
 

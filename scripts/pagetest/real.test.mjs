@@ -128,3 +128,16 @@ test('a tab goes on without the daemon that served its page, and comes back afte
     await Promise.all(others.map((d) => d.stop()));
   }
 });
+
+test('a tab that would make steps longer says that it stands by', { timeout: 400000 }, async () => {
+  const [browser, quick] = await Promise.all([launch(), startDaemon('auto')]);
+  try {
+    const page = await openPage(browser, quick.address);
+    await page.click('#main');
+    await state(page, 'Standing by');
+    assert.match(await page.textContent('#list .own'), /this tab, standing by/);
+    await leave(page);
+  } finally {
+    await Promise.all([browser.close(), quick.stop()]);
+  }
+});

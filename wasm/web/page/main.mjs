@@ -246,11 +246,13 @@ function text(id, t) {
 }
 
 function show() {
-  const { word, tone } = states[state];
+  const spared = status?.members.some((m) => m.peer === self?.peer && m.standing_by);
+  const shown = state === 'computing' && spared ? 'standby' : state;
+  const { word, tone } = states[shown];
   text('word', word);
   text('pill-word', word);
   $('state').dataset.tone = $('pill').dataset.tone = tone;
-  const says = sentence(state, state === 'waiting' ? status?.stuck : reason);
+  const says = sentence(shown, state === 'waiting' ? status?.stuck : reason);
   text('sentence', says);
   const more = state === 'done' ? outcome() : lost && state !== 'maybeover' ? mayBeOver : notice;
   text('notice', more || localNetwork(state, reason, { host: location.hostname, secure: isSecureContext, access }) || means());
@@ -327,6 +329,7 @@ function showPeers() {
   const rows = members.map((m) => ({
     name: short(m.peer), share: total > 0 ? percent(m.owned / total) : '–',
     kind: [m.peer === own && 'this tab', m.peer !== own && (m.kind === 'browser' ? 'tab' : 'daemon'), m.peer === status.leader && 'leader',
+      m.standing_by && 'standing by',
       m.rank < 0 ? 'joining' : m.to_fill > 0 && 'getting its share'].filter(Boolean).join(', '),
     look: [m.kind === 'browser' && 'tab', m.peer === own && 'own', !m.owned && 'none'].filter(Boolean).join(' '),
   })).sort((a, b) => b.look.includes('own') - a.look.includes('own'));

@@ -47,6 +47,11 @@ export const states = {
     text: (why) => (why ? keeperMissing : 'Connected. This device gets its share of the model and the next samples in a moment.'),
   },
   computing: { word: 'Computing', tone: 'good', text: 'This device computes samples and keeps its share of the model.', buttons: ['pause', 'leave'] },
+  // how computing is shown while the status says that this device stands by
+  standby: {
+    word: 'Standing by', tone: 'good', buttons: ['pause', 'leave'],
+    text: 'Steps are shorter if quicker devices keep the model. This one computes when that helps, and gets a share when it is needed.',
+  },
   reconnecting: {
     word: 'Reconnecting', tone: 'busy', buttons: ['pause', 'leave'],
     text: (why) => `${whole(why || 'the connection was lost')} The others go on meanwhile; this device comes back by itself.`,
@@ -84,7 +89,7 @@ export function sentence(state, reason = '') {
 
 /** What a peer says, without the commands for a terminal that it advises: a volunteer has none. */
 export function plain(text) {
-  const command = text.search(/\bshoal (recover|up|join|status)\b/);
+  const command = text.search(/\bshoal (readmit|recover|up|join|status)\b/);
   if (command < 0) return text;
   const before = text.slice(0, command);
   const end = Math.max(...['; ', ': ', '? ', '. '].map((mark) => before.lastIndexOf(mark)));

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal"
+	"shoal/internal/median"
+	"shoal/internal/runfile"
+)
+
+var (
+	against = flag.String("against", "", "`program` of another release, which TestFourOnLinks runs in turn with this one")
+	turns   = flag.Int("turns", 3, "of TestFourOnLinks")
+)
+
+// limit has the cables of some machines carry rate, as in "100mbit", in each direction.
+func (l *lan) limit(rate string, machines ...int) {
+	l.t.Helper()
+	for _, i := range machines {
+		for space, device := range map[string]string{l.machines[i]: "shoal0", l.hub: port(i)} {
+			tc := exec.Command("tc", "-n", space, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
+				"burst", "64kb", "latency", "50ms")
+			if out, err := tc.CombinedOutput(); err != nil {
+				l.t.Skipf("this system makes no slow links (tc, of package iproute2): %v: %s", err, out)
+			}
+		}
+	}
+}
+
+// TestFourOnLinks: four equal peers on equal links take what was planned within a quarter, and none of them stands by.
+func TestFourOnLinks(t *testing.T) {
+	needLong(t)
+	text, err := filepath.Abs("../../examples/harbour.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, run := range map[string]string{ // with no keys but those of the first release
+		"default": "{data: {eval: 0}, train: {steps: 30}}",
+		"gpt": `{model: {type: gpt, context: 256, dim: 384, depth: 6, heads: 6}, wire: {packing: "off"},
+ data: {source: text, path: "` + text + `", eval: 0}, mesh: {backups: 0, audit_every: 0},
+ train: {steps: 3, batch: 16, microbatch: 4, warmup: 0, lr: 1e-4, schedule: constant}}`,
+	} {
+		for _, rate := range []string{"100Mbit", "1Gbit"} {
+			t.Run(name+"/"+rate, func(t *testing.T) { fourOnLinks(t, run, rate) })
+		}
+	}
+}
+
+func fourOnLinks(t *testing.T, run, rate string) {
+	file := filepath.Join(t.TempDir(), "run.yaml")
+	if err := os.WriteFile(file, []byte(run), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var plan shoal.Plan
+	text := shoalOut(t, "plan", file, "--peers", "4", "--here", "4", "--cores", "1", "--link", rate, "--json")
+	if err := json.Unmarshal([]byte(text), &plan); err != nil {
+		t.Fatal(err)
+	}
+	l := newLAN(t, 4)
+	l.limit(strings.ToLower(rate), 0, 1, 2, 3)
+	var ours, theirs []float64
+	for range *turns {
+		l.program = ""
+		r := reportAfter(t, l, file, func() {})
+		if ours = append(ours, r.StepSeconds()); len(r.Views) > 1 {
+			t.Errorf("views %+v", r.Views)
+		}
+		if l.program = *against; l.program != "" {
+			theirs = append(theirs, reportAfter(t, l, file, func() {}).StepSeconds())
+		}
+	}
+	t.Logf("seconds a step: planned %.3f, measured %.3f, with the other program %.3f", plan.StepSeconds, ours, theirs)
+	if off := median.Of(ours)/plan.StepSeconds - 1; math.Abs(off) > 0.25 {
+		t.Errorf("the median of the steps is %+.0f%% off its plan", 100*off)
+	}
+}
+
+// TestStandsByForItsLink: of four equal peers the one behind a slow link stands by.
+func TestStandsByForItsLink(t *testing.T) {
+	needLong(t)
+	l, run := newLAN(t, 4), runfile.Default()
+	l.limit("20mbit", 3)
+	run.Train.Steps, run.Data.Eval = 60, 0
+	r := reportOf(t, l, &run)
+	last := r.Views[len(r.Views)-1]
+	if t.Logf("step %d: %s", last.Step, last.Reason); len(r.Views) != 2 || !strings.Contains(last.Reason, "standing by") {
+		t.Errorf("views %+v", r.Views)
+	}
+}

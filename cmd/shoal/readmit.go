@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"shoal/internal/live"
+	"shoal/swarm"
+)
+
+func (a *app) readmitCommand() *cobra.Command {
+	var c chosen
+	cmd := &cobra.Command{
+		Use:        "readmit PEER",
+		SuggestFor: []string{"unban", "allow", "pardon", "lift"},
+		Short:      "Let a banned peer join the run again",
+		Long: "Lift the ban of a peer that was taken out for sending wrong things. Use it on\n" +
+			"the machine of any member. PEER is the peer's id, or its end as `shoal status`\n" +
+			"shows it. The peer then joins as any newcomer does.",
+		Example: "  shoal readmit s4mi2gPk\n" +
+			"  shoal readmit s4mi2gPk --pid 4242",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list, err := c.find(nil)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(list, func(p live.Process) bool { return p.RunID != list[0].RunID }) {
+				return severalError(list)
+			}
+			return a.readmit(cmd.Context(), &list[0], args[0])
+		},
+	}
+	c.add(cmd)
+	cmd.Args = takes(1, "the id of a banned peer")
+	return cmd
+}
+
+func (a *app) readmit(ctx context.Context, p *live.Process, peer string) error {
+	asking, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	st, err := p.Status(asking)
+	if err != nil {
+		return err
+	}
+	ban, err := st.FindBan(peer)
+	if err != nil {
+		return wrongInput{err}
+	}
+	lifting, cancel := context.WithTimeout(ctx, recoverTime)
+	defer cancel()
+	if err := p.Readmit(lifting, ban.Peer); err != nil {
+		return fmt.Errorf("not readmitted: %w", err)
+	}
+	_, err = fmt.Fprintf(a.stdout, "peer %s may join again\n", swarm.Short(ban.Peer))
+	return unlessGone(err)
+}

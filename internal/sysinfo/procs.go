@@ -1,0 +1,36 @@
+package sysinfo
+
+import (
+	"runtime"
+	"sync"
+)
+
+// Go runs GOMAXPROCS goroutines at a time. While all of them compute, it looks at the network only every 10 ms, and a
+// step has several messages that wait for each other. With one more, a thread always listens, and the system gives it a
+// core when something arrives.
+
+var procs struct {
+	sync.Mutex
+	spare int // by which GOMAXPROCS is raised
+}
+
+// Cores is how many this process may compute with.
+func Cores() int {
+	procs.Lock()
+	defer procs.Unlock()
+	return max(1, runtime.GOMAXPROCS(0)-procs.spare)
+}
+
+// SpareProcs raises GOMAXPROCS by n, until undo is called.
+func SpareProcs(n int) (undo func()) {
+	raise := func(n int) int {
+		procs.Lock()
+		defer procs.Unlock()
+		before := runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + n)
+		n = runtime.GOMAXPROCS(0) - before // 0 in WebAssembly
+		procs.spare += n
+		return n
+	}
+	n = raise(n)
+	return func() { raise(-n) }
+}

@@ -1,0 +1,67 @@
+package shoal
+
+import (
+	"errors"
+
+	"shoal/fsdp"
+	"shoal/internal/checkpoint"
+	"shoal/internal/place"
+	"shoal/swarm"
+)
+
+// judge is the leader's part of the training, as the log wants it.
+func (m *member) judge() func(swarm.Attempt) swarm.Decision {
+	t := m.task
+	d := &fsdp.Decider{Layout: fsdp.NewLayout(t.model, t.frozen), Hyper: t.hyper(),
+		BatchSize: func(step int) int { return len(t.order(step)) }}
+	saved := t.saved(m.runID)
+	d.Manifest = func(s *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, s) }
+	return func(a swarm.Attempt) swarm.Decision {
+		to, err := t.decide(d, a)
+		var blame *fsdp.Blame
+		switch {
+		case errors.Is(err, fsdp.ErrNotReady):
+			return swarm.Decision{Wait: true}
+		case errors.As(err, &blame):
+			return swarm.Decision{Blame: (*swarm.Blame)(blame)}
+		case err != nil:
+			return swarm.Decision{Kind: swarm.EntryStop, Payload: []byte(err.Error())}
+		}
+		return to
+	}
+}
+
+func (t *task) decide(d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err error) {
+	if a.Prev == nil {
+		if d.Start, err = startOf(a.Run); err != nil {
+			return to, err
+		}
+	}
+	at := a.View.Place
+	tried := fsdp.Attempt{Prev: a.Prev, Work: a.Work, Readies: a.Readies, Owner: at.Owner, Backups: at.Backups}
+	for r, p := range a.View.Members {
+		tried.Members = append(tried.Members, fsdp.Member{ID: p.ID, Slow: a.Slow[r], Rate: p.Offer.Rate})
+	}
+	v, err := d.Judge(tried)
+	if err == nil && t.run.Checkpoint.Every > 0 {
+		to.Saved, err = t.keeps(v.Payload)
+	}
+	to.Kind, to.Payload, to.Work, to.Slow = decisions[v.Kind], v.Payload, v.Work, v.Slow
+	return to, err
+}
+
+var decisions = map[fsdp.EntryKind]swarm.EntryKind{fsdp.EntryCommit: swarm.EntryCommit,
+	fsdp.EntryRetry: swarm.EntryRetry, fsdp.EntryDone: swarm.EntryDone}
+
+// standby says whether slow peers stand by. Where the result depends on who computes what, no time may decide anything.
+func (t *task) standby() bool {
+	return t.run.Mesh.Standby != "never" && fsdp.Format(t.run.Precision.Reduce).Exact()
+}
+
+// room says how much a peer can hold beside what a step borrows, with a quarter of its memory left for activations.
+func (t *task) room() place.Room {
+	const held = bytesPerParameter + 4 // with its gradient
+	c := t.seen(&fsdp.View{Size: 2, Standby: true})
+	_, borrowed := fsdp.Need(&c)
+	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
+}

@@ -1,0 +1,118 @@
+package shoal
+
+import (
+	"context"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"shoal/fsdp"
+	"shoal/swarm"
+)
+
+// withSlowPeer is three peers of which the last one needs a minute for a microbatch, or says so.
+func withSlowPeer() []Config {
+	slow := &liar{lie: whenComputing(lie{ready: func(f []any) bool { f[readyCost] = 60_000_000; return true }})}
+	slow.told = func(time.Time) {}
+	slow.on.Store(true)
+	cfgs := peers(3, nil)
+	slow.possess(&cfgs[2])
+	return cfgs
+}
+
+func standingBy(r *Report) (n int) {
+	for _, p := range r.Peers {
+		if p.StandingBy && p.ParametersOwned+p.BackupBytes == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// TestStandsBy: a slow peer hands over what it holds, and then no step waits for it.
+func TestStandsBy(t *testing.T) {
+	cfgs, ahead := withSlowPeer(), make(chan struct{})
+	var said notices
+	cfgs[2].OnNotice = said.add
+	cfgs[2].Progress = func(p Progress) {
+		if p.Step == 20 {
+			<-ahead
+		}
+	}
+	cfgs[0].Progress = func(p Progress) {
+		if p.Step == 29 {
+			close(ahead)
+		}
+	}
+	reports := together(t, cfgs...)
+	sameRun(t, reports[0], reports[2])
+	if r := reports[0]; r.StateHash != golden(t) || standingBy(r) != 1 || said.count("this peer is standing by") != 1 {
+		t.Errorf("state %s, views %+v; it said %q", r.StateHash, r.Views, said.lines)
+	}
+	var table strings.Builder
+	if err := reports[0].Table(&table, 80); err != nil || !strings.Contains(table.String(), "standing by") {
+		t.Errorf("%v:\n%s", err, &table)
+	}
+}
+
+func TestNeverStandsBy(t *testing.T) {
+	cfgs := withSlowPeer()
+	cfgs[0].RunFile.Mesh.Standby = "never"
+	if r := together(t, cfgs...)[0]; len(r.Views) != 1 || standingBy(r) != 0 {
+		t.Errorf("views %+v", r.Views)
+	}
+}
+
+// TestStandbyStepsIn: the leader, one of two holders, dies. The peer that stood by is filled, and nothing is lost.
+func TestStandbyStepsIn(t *testing.T) {
+	cfgs := withSlowPeer()
+	var stands atomic.Bool
+	cfgs[2].OnNotice = func(text string) { stands.CompareAndSwap(false, strings.Contains(text, "this peer is standing by")) }
+	cfgs[0].Progress = func(Progress) {
+		if stands.Load() {
+			runtime.Goexit()
+		}
+	}
+	r := together(t, cfgs...)[2]
+	if r.StateHash != golden(t) || len(r.Peers) != 2 || r.Peers[0].BackupBytes == 0 || r.Peers[1].BackupBytes == 0 {
+		t.Errorf("state %s, views %+v", r.StateHash, r.Views)
+	}
+}
+
+// skipping tells several entries as one, as a snapshot of the log does, once its peer stands by.
+type skipping struct {
+	*comm
+	once *sync.Once
+}
+
+func (s skipping) Next(ctx context.Context) (e fsdp.Entry, err error) {
+	if e, err = s.comm.Next(ctx); err != nil || e.View == nil || !e.View.Standby {
+		return e, err
+	}
+	s.once.Do(func() {
+		view := s.last.View
+		for i := 0; i < 3 && err == nil; i++ {
+			_, err = s.comm.Next(ctx)
+		}
+		s.last.Kind, s.last.View = swarm.EntryView, view
+		e = engineEntry(s.last)
+	})
+	return e, err
+}
+
+func TestStandbyMissesSteps(t *testing.T) {
+	cfgs, engines := withSlowPeer(), 0
+	var once sync.Once
+	slowed := cfgs[2].wrapComm
+	cfgs[2].wrapComm = func(c fsdp.TimedComm) fsdp.Comm {
+		engines++
+		return slowed(skipping{c.(*comm), &once})
+	}
+	reports := together(t, cfgs...)
+	if sameRun(t, reports[0], reports[2]); engines != 2 || reports[2].StateHash != golden(t) {
+		t.Errorf("state %s after %d engines", reports[2].StateHash, engines)
+	}
+}
