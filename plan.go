@@ -77,6 +77,9 @@ type Plan struct {
 	NetworkSeconds   *float64 `json:"network_seconds"`    // that a step's bytes take on the link; nil: the network is left out
 	StepSeconds      float64  `json:"step_seconds"`       // of a step, all in all
 	SamplesPerSecond float64  `json:"samples_per_second"` // of all peers
+
+	// AloneSamplesPerSecond is what one such peer makes alone; 0 if it has no room for that, or if Peers is 1.
+	AloneSamplesPerSecond float64 `json:"alone_samples_per_second,omitempty"`
 }
 
 // maxStepSeconds is more than any step is planned to take.
@@ -125,7 +128,24 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		p.NetworkSeconds, p.StepSeconds = &n.bytes, n.step(r)
 	}
 	p.SamplesPerSecond = float64(len(t.order(0))) / p.StepSeconds
+	if p.AloneSamplesPerSecond, err = t.alone(ctx, cfg); err != nil {
+		return nil, err
+	}
 	return p, nil
+}
+
+// alone measures Plan.AloneSamplesPerSecond.
+func (t *task) alone(ctx context.Context, cfg PlanConfig) (float64, error) {
+	views := t.equals(1)
+	if cfg.Peers == 1 || t.forecast(views).need > min(cfg.Memory, spareMemory(1)) {
+		return 0, nil
+	}
+	cfg.Peers, cfg.Here, cfg.about = 1, 1, cfg.about/2
+	r, err := t.rehearse(ctx, &cfg, views)
+	if err != nil { // the same has just worked with a part of the model: there is no room for all of it
+		return 0, context.Cause(ctx)
+	}
+	return float64(len(t.order(0))) / r.step, nil
 }
 
 // fill checks c and puts in what is left out.

@@ -98,9 +98,26 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		row("network", seconds(*p.NetworkSeconds), fmt.Sprintf("packed bytes at %s a second", link.String()))
 	}
 	row("step", seconds(p.StepSeconds), "")
-	row("samples", fmt.Sprintf("%.3g", p.SamplesPerSecond), "a second, of all peers")
+	all, alone := p.SamplesPerSecond, p.AloneSamplesPerSecond
+	row("samples", perSecond(all), "a second, of all peers")
+	if alone > 0 {
+		row("samples alone", perSecond(alone), "a second, of one such peer without others")
+	}
+	if alone > all {
+		fmt.Fprintf(&b, "\n%d peers are slower than one: %s samples a second, and %s alone.\n"+
+			"Train alone, or take a larger train.batch: it has more work for the same bytes.\n",
+			p.Peers, perSecond(all), perSecond(alone))
+	}
 	_, err := io.WriteString(w, b.String())
 	return unlessGone(err)
+}
+
+// perSecond is a rate for people: three digits at least, and no exponent.
+func perSecond(n float64) string {
+	if n >= 100 {
+		return fmt.Sprintf("%.0f", n)
+	}
+	return fmt.Sprintf("%.3g", n)
 }
 
 // seconds is a time for people.
