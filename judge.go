@@ -2,6 +2,7 @@ package shoal
 
 import (
 	"errors"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
@@ -40,7 +41,8 @@ func (t *task) decide(d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err 
 	at := a.View.Place
 	tried := fsdp.Attempt{Prev: a.Prev, Work: a.Work, Readies: a.Readies, Owner: at.Owner, Backups: at.Backups}
 	for r, p := range a.View.Members {
-		tried.Members = append(tried.Members, fsdp.Member{ID: p.ID, Slow: a.Slow[r], Rate: p.Offer.Rate})
+		tried.Members = append(tried.Members, fsdp.Member{ID: p.ID, Slow: a.Slow[r], Rate: p.Offer.Rate,
+			Lag: time.Duration(a.Lag[r]) * swarm.Tick})
 	}
 	v, err := d.Judge(tried)
 	if err == nil && t.run.Checkpoint.Every > 0 {

@@ -32,6 +32,7 @@ const (
 type lie struct {
 	ready   func(fields []any) (told bool)
 	give    func(parts [][]byte, count *int)
+	params  func(mine []byte)
 	control func(beside *wire.Control) *wire.Control
 }
 
@@ -81,6 +82,16 @@ func (c lyingComm) Give(ctx context.Context, kind fsdp.Kind, tag uint32, parts [
 	return c.TimedComm.Give(ctx, kind, tag, parts, count)
 }
 
+func (c lyingComm) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool,
+	parts [][]byte) (wait, given func() error) {
+	if c.on.Load() && c.params != nil && len(mine) > 0 {
+		mine = bytes.Clone(mine)
+		c.params(mine)
+		c.tell()
+	}
+	return c.TimedComm.AllGather(ctx, tag, width, mine, takes, parts)
+}
+
 type lyingTransport struct {
 	swarm.Transport
 	*liar
@@ -120,6 +131,7 @@ var (
 	anotherStep = lie{ready: func(f []any) bool { f[readyStep] = f[readyStep].(uint64) + 1; return true }}
 	hugeNumber  = lie{ready: func(f []any) bool { f[readyMax].([]any)[0] = 100; return true }}
 	notANumber  = lie{ready: func(f []any) bool { f[readyFinite] = false; return true }}
+	nanParams   = lie{params: func(mine []byte) { mine[0], mine[1] = 0xc0, 0x7f }}
 	wrongCount  = lie{give: func(_ [][]byte, count *int) { *count++ }}
 	shortParts  = lie{give: func(parts [][]byte, _ *int) {
 		for r, part := range parts {

@@ -50,6 +50,7 @@ func TestLies(t *testing.T) {
 		{"step", anotherStep, "says that it is at step", 1, false},
 		{"huge", hugeNumber, "", 1, false},
 		{"NaN", notANumber, "", 1, false},
+		{"NaN parameters", nanParams, "as parameters", 1, false},
 		{"count", wrongCount, "broken data", 1, false},
 		{"short", shortParts, "broken data", 1, false},
 		{"gone", inventedGone, "which they weren't", 1, false},
@@ -150,6 +151,9 @@ func (c trial) check(t *testing.T, p *played, want *Report) {
 			t.Fatalf("peer %d: %v", i, err)
 		default:
 			sameRun(t, want, p.reports[i])
+			if r := p.reports[i]; r.Tainted != strings.Contains(fmt.Sprint(r.Views), "may be wrong") {
+				t.Errorf("tainted: %v, after %+v", r.Tainted, r.Views)
+			}
 			if views := p.reports[i].Views; c.checkpoints && !names(views[1].Reason) {
 				t.Errorf("views %+v, want both holders to be named", views)
 			}
@@ -202,6 +206,24 @@ func TestOutMeansOut(t *testing.T) {
 	third.Progress = func(Progress) { back = true; cancel() }
 	if _, err := Run(ctx, third); !back {
 		t.Errorf("after it was readmitted: %v", err)
+	}
+}
+
+// A run that diverges by itself is nobody's fault: it ends as it does on one peer.
+func TestDivergesHonestly(t *testing.T) {
+	var ends []string
+	for _, n := range []int{1, 3} {
+		cfgs := peers(n, nil)
+		cfgs[0].RunFile.Train.LR, cfgs[0].RunFile.Train.WeightDecay = 100, 100
+		var said notices
+		cfgs[0].OnNotice = said.add
+		_, errs := runAll(t.Context(), func() {}, cfgs)
+		if ends = append(ends, fmt.Sprint(errs[0])); said.count("banned") > 0 {
+			t.Errorf("%d peers said %q", n, said.lines)
+		}
+	}
+	if ends[0] != ends[1] || !strings.Contains(ends[0], "not finite") {
+		t.Errorf("alone and with others it ends with %q", ends)
 	}
 }
 

@@ -2,7 +2,9 @@ package shoal
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"shoal/fsdp"
@@ -10,6 +12,7 @@ import (
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
 	"shoal/kernel"
+	log "shoal/swarm/member"
 )
 
 // progress turns outcomes into the caller's Progress. When the last step is done, what follows it has begun.
@@ -111,6 +114,7 @@ func (m *member) report(res *fsdp.Result) *Report {
 		r.Eval = &report.Eval{Accuracy: float64(res.Correct) / float64(res.EvalCount), Loss: report.Number(res.EvalLoss)}
 	}
 	r.Views = m.history.copy().Views
+	r.Tainted = slices.ContainsFunc(r.Views, func(v report.View) bool { return strings.HasSuffix(v.Reason, log.Tainted) })
 	r.Plan = m.planned(r)
 	return r
 }

@@ -180,8 +180,8 @@ func (m *member) trainFrom(ctx context.Context, first swarm.Entry) (*fsdp.Result
 	return m.train(ctx, engine)
 }
 
-// goBack prepares for another engine, since the run goes back to a checkpoint or this peer has missed steps, and returns
-// the entry to go on with. A peer that can't read the checkpoint waits until the others let it in again.
+// goBack prepares for another engine, since the run goes back to a checkpoint or this peer has missed steps, and
+// returns the entry to go on with. A peer that can't read the checkpoint waits until the others let it in again.
 func (m *member) goBack(ctx context.Context) (first swarm.Entry, err error) {
 	used := m.opened
 	if err := m.openDevice(); err != nil {

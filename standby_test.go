@@ -70,7 +70,9 @@ func TestNeverStandsBy(t *testing.T) {
 func TestStandbyStepsIn(t *testing.T) {
 	cfgs := withSlowPeer()
 	var stands atomic.Bool
-	cfgs[2].OnNotice = func(text string) { stands.CompareAndSwap(false, strings.Contains(text, "this peer is standing by")) }
+	cfgs[2].OnNotice = func(text string) {
+		stands.CompareAndSwap(false, strings.Contains(text, "this peer is standing by"))
+	}
 	cfgs[0].Progress = func(Progress) {
 		if stands.Load() {
 			runtime.Goexit()

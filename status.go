@@ -161,8 +161,8 @@ func addMesh(s *Status, m swarm.Status) {
 			s.Voters++
 		}
 		s.Members = append(s.Members, status.Member{ID: p.ID, Peer: text.Line(p.Peer), Kind: text.Line(p.Kind), Rank: p.Rank, Voter: p.Voter,
-			Data: p.Data, Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft, Micros: p.Work,
-			Standby: p.Standby})
+			Data: p.Data, Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft,
+			Micros: p.Work, Standby: p.Standby})
 	}
 	status.Sort(s.Members)
 	for _, b := range m.Bans {

@@ -23,6 +23,7 @@ type attempt struct {
 	start   time.Duration
 	takes   []bool // by rank: who computes in the current walk, and so takes what is gathered for it
 	lacking []bool // by rank: who of these needs the unit that is posted
+	nanFrom []int  // see ready
 	units   []arrival
 	fills   []Fill // that have something to do
 	ahead   int64  // bytes that may be on their way where units are small

@@ -18,6 +18,7 @@ type claim struct {
 	ID     uint64
 	Tensor int
 	Exp    int16
+	From   []uint64 // members that it says have sent it NaN as parameters
 }
 
 // doubt checks the claims of the last attempt by this one, and lists those that the next is to check. Only where it
@@ -42,6 +43,9 @@ func (d *Decider) doubt(a *Attempt, prev *Outcome, sum *ready, members []ready) 
 	for r := range members {
 		if c, ok := claimOf(&members[r], exps, last.Base != nil); ok {
 			c.ID = a.Members[r].ID
+			for _, from := range members[r].NaNFrom {
+				c.From = append(c.From, a.Members[from].ID)
+			}
 			list = append(list, c)
 		}
 	}
@@ -51,6 +55,14 @@ func (d *Decider) doubt(a *Attempt, prev *Outcome, sum *ready, members []ready) 
 // verify says whether an attempt has confirmed the claims of the one before, or who has made a false one. Where half of
 // the members or more have made one that doesn't hold, the cause was hardly in each of them, and nobody is blamed.
 func verify(a *Attempt, step int, claims []claim, sum *ready, members []ready) (confirmed bool, err error) {
+	for _, c := range claims {
+		if len(c.From) != 1 { // who gets NaN from several is more likely at fault itself
+			continue
+		}
+		if r := a.rank(c.From[0]); r >= 0 && !members[r].Diverged {
+			return false, blame(r, "sent NaN or infinity as parameters to rank %d in step %d", a.rank(c.ID), step+1)
+		}
+	}
 	finite, few := sum.Finite && notFinite(sum.Max) < 0, len(claims) == 1 || 2*len(claims) < len(members)
 	for _, c := range claims {
 		r, nan := a.rank(c.ID), c.Exp == expNotFinite

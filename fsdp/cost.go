@@ -13,7 +13,13 @@ func (d *Decider) schedule(a *Attempt, prev, o *Outcome, members []ready) (work 
 		return d.work(o.Step, a.Work, members), nil
 	}
 	m, old := d.microbatches(o.Step), slices.Clone(a.Work)
-	witness(Deal(o.Step, m, old), old, members)
+	shares := Deal(o.Step, m, old)
+	witness(shares, old, members)
+	for r, s := range shares {
+		if !s.idle() {
+			members[r].Cost = max(members[r].Cost, a.Members[r].Lag.Microseconds()/int64(s.Last-s.First))
+		}
+	}
 	if prev != nil {
 		o.Notes.Streaks = prev.Notes.Streaks
 		for _, c := range prev.Notes.Claims {
@@ -49,7 +55,7 @@ func witness(shares []Share, old []int64, members []ready) {
 	}
 	var list []finisher
 	for r, s := range shares {
-		members[r].stated = members[r].Cost
+		members[r].sure = members[r].Cost
 		if n, at := int64(s.Last-s.First), arrived(r, members); n > 0 && at > 0 {
 			list = append(list, finisher{r, n, at, min(at, n*members[r].Cost)})
 		}
@@ -64,7 +70,9 @@ func witness(shares []Share, old []int64, members []ready) {
 		case len(list) == 1: // there is nobody to compare with
 			least = min(old[f.rank], f.at/f.n)
 		case i == 0:
-			least = like(f, list[1])
+			if least = like(f, list[1]); f.at > 2*list[1].at {
+				members[f.rank].sure = max(members[f.rank].sure, least)
+			}
 		default:
 			least = like(f, list[0]) / 2
 		}
@@ -90,12 +98,12 @@ func arrived(rank int, members []ready) int64 {
 	return 0
 }
 
-// work is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when the
-// cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost at most,
-// unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got none since it
-// was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had a moment's trouble
-// is back soon, and is tried less and less often if it is late again. Where a sum depends on who computes what, only that
-// counts.
+// work is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when
+// the cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost
+// at most, unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got
+// none since it was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had
+// a moment's trouble is back soon, and is tried less and less often if it is late again. Where a sum depends on who
+// computes what, only that counts.
 func (d *Decider) work(step int, old []int64, members []ready) []int64 {
 	if len(old) != len(members) {
 		old = make([]int64, len(members))

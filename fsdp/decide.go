@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/big"
 	"slices"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -56,8 +57,12 @@ type ready struct {
 	Correct int64  // after the last step: held-out labels predicted right
 	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
 
+	NaNFrom  []int // ranks that sent it parameters which are not finite
+	Diverged bool  // while claims are checked: it owns such a parameter
+
+	// The leader's own notes.
 	absent bool  // it stands by, and was not waited for
-	stated int64 // Cost, before the leader has raised it by what others saw
+	sure   int64 // the part of Cost that can't have been waiting for others
 }
 
 // Outcome is the payload of a log entry that ends an attempt: everything the update needs, so that nobody computes a
@@ -203,6 +208,8 @@ type Member struct {
 	ID   uint64 // stays when ranks change
 	Slow bool   // it would make steps longer by holding state
 	Rate int64  // bytes a second that it can encrypt; 0 if that isn't known
+	// Lag is how long the leader has waited for its Ready alone, if that was most of the attempt; else 0.
+	Lag time.Duration
 }
 
 // Verdict is how an attempt ends.
@@ -213,8 +220,8 @@ type Verdict struct {
 	Slow    []bool  // see Member; nil: as it was
 }
 
-// Judge is the leader's answer to the members' Readys, a pure function. ErrNotReady asks for those that are missing, and
-// a *Blame says who is at fault. Any other error ends the run.
+// Judge is the leader's answer to the members' Readys, a pure function. ErrNotReady asks for those that are missing,
+// and a *Blame says who is at fault. Any other error ends the run.
 func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 	var prev *Outcome
 	if a.Prev != nil {

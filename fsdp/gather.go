@@ -177,6 +177,7 @@ func (a *attempt) widen(g *gathering) {
 	bf16 := e.cfg.ParamType == kernel.BF16
 	switch {
 	case g.staging != nil:
+		a.inspect(g)
 		e.unstage(t, g.unit, g.staging, e.cfg.ParamType.Size())
 	case u.fresh:
 	case bf16:

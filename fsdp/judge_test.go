@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -122,6 +123,8 @@ func TestNonsenseHasASender(t *testing.T) {
 		"step":        func(m *ready) { m.Step++ },
 		"samples":     func(m *ready) { m.Samples++ },
 		"labels":      func(m *ready) { m.Count = -7 },
+		"many labels": func(m *ready) { m.Count = 1 << 40 },
+		"sender":      func(m *ready) { m.NaNFrom = []int{3} },
 		"paused":      func(m *ready) { m.Count = paused },
 		"counts":      func(m *ready) { m.Counts[0]-- },
 		"model":       func(m *ready) { m.Squares = nil },
@@ -246,9 +249,31 @@ func TestWhoIsSlow(t *testing.T) {
 	for _, link := range []struct {
 		sent []int64
 		slow []int
-	}{{[]int64{9000, 9000, 20_000, 9000}, nil}, {[]int64{10, 10, 100, 10}, nil}, {[]int64{500, 500, 9000, 500}, []int{2}}} {
+	}{{[]int64{9000, 9000, 20_000, 9000}, nil}, {[]int64{10, 10, 100, 10}, nil},
+		{[]int64{500, 500, 9000, 500}, []int{2}}} {
 		if c.play(inARow, func(_ int, m *ready) { m.Sent = link.sent }); !slices.Equal(c.slow(), link.slow) {
 			t.Errorf("with links that take %v ranks %v are slow", link.sent, c.slow())
+		}
+	}
+}
+
+func TestSlowWhateverItSays(t *testing.T) {
+	c := newCourt(t, 1000, 30_000, 1000, 1000)
+	c.Members[3].Lag = time.Second
+	c.play(2*inARow, only(1, func(m *ready) { m.Cost = min(m.Cost, 1) }))
+	if !slices.Equal(c.slow(), []int{1, 3}) || c.Work[3] < 1e5 {
+		t.Errorf("ranks %v are slow, with work %v", c.slow(), c.Work)
+	}
+}
+
+func TestAllFinite(t *testing.T) {
+	for i := range 19 {
+		for _, x := range []float64{math.NaN(), math.Inf(-1), -0x1p127} {
+			values := slices.Repeat([]float32{-0x1p127}, 19)
+			values[i] = float32(x)
+			if b, want := kernel.Bytes(values), x == -0x1p127; allFinite(b, 4) != want || allFinite(b[2:], 2) != want {
+				t.Errorf("%v at %d", x, i)
+			}
 		}
 	}
 }

@@ -19,6 +19,7 @@ type Layout struct {
 	Units   []UnitLayout
 	Ranges  []Range  // in the order of units, and of elements in a unit
 	Tensors []string // names, in unit order: the order of exponents and sums of squares
+	labels  int      // of a sample
 	uses    int      // most stages that share one tensor
 	stages  [][]int  // per stage: tensor ids
 }
@@ -53,7 +54,7 @@ type Span struct {
 
 // NewLayout lays out m. frozen says which parameters, by name, never change; nil means none.
 func NewLayout(m model.Model, frozen func(name string) bool) *Layout {
-	l := &Layout{}
+	l := &Layout{labels: m.Sample().Labels}
 	ids := map[string]int{}
 	for i, u := range m.Units() {
 		ul := UnitLayout{Name: u.Name, first: len(l.Ranges)}

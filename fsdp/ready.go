@@ -87,6 +87,7 @@ func (d *Decider) nonsense(m *ready, step, size int) string {
 	times := func(list []int64) bool {
 		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
 	}
+	stranger := func(rank int) bool { return rank < 0 || rank >= size }
 	long := func(f SavedFile) bool { return len(f.Name) > maxFileName }
 	switch tensors := len(d.Layout.Tensors); {
 	case m.Step != step:
@@ -99,8 +100,10 @@ func (d *Decider) nonsense(m *ready, step, size int) string {
 		return "states times that can't be"
 	case m.Count == paused:
 		return ""
-	case m.Samples < 0 || m.Count < 0 || m.Correct < 0:
-		return "states a negative number of samples or labels"
+	case m.Samples < 0 || m.Count < 0 || m.Correct < 0 || max(m.Count, m.Correct) > m.Samples*int64(d.Layout.labels):
+		return fmt.Sprintf("counts %d labels in %d samples", m.Count, m.Samples)
+	case size > 0 && (len(m.NaNFrom) > size || slices.ContainsFunc(m.NaNFrom, stranger)):
+		return "names ranks that the view doesn't have"
 	case step == d.Hyper.Steps:
 		return ""
 	case len(m.Max) != tensors || len(m.Squares) != tensors || len(m.Counts) != len(d.Layout.Units):

@@ -61,8 +61,7 @@ func (d *Decider) sortOut(a *Attempt, o *Outcome, old, work []int64, members []r
 		if i := slices.IndexFunc(before, func(s streak) bool { return s.ID == member.ID }); i >= 0 {
 			n = before[i].N
 		}
-		// What others saw would make anybody look slow who has little work and waits for the rest.
-		cost, lags := members[r].Cost, members[r].stated > slowTimes*usual || clogs(r, held, members)
+		cost, lags := members[r].Cost, members[r].sure > slowTimes*usual || member.Lag > 0 || clogs(r, held, members)
 		switch {
 		case !member.Slow && old[r] < 0: // it was late, which is too dear to repeat often
 			n += inARow / 2

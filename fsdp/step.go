@@ -340,6 +340,7 @@ func (a *attempt) measure(said *ready) {
 		})
 	}
 	e.format.measure(e, said, parts)
+	said.NaNFrom, said.Diverged = a.nanFrom, e.checking && e.diverged()
 	a.mu.Lock()
 	said.Arrived = slices.Clone(a.arrived)
 	a.mu.Unlock()

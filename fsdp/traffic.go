@@ -14,9 +14,9 @@ import "slices"
 // P_u is the number of elements of unit u, own_u and backup_u how many of them this member owns and holds for others, w 2
 // for bf16 and 4 for fp32; g is 4 for sums in fixed32 and fp32, 2 in fixed16 (while they fit, as nearly all do) and bf16; s
 // is 2 in fixed16, else 4. Both are 2 in the first try of a run, whose sums are all 0 where they are integers. A unit that
-// this member holds whole, as all under ddp, is not gathered, nor is any by a member that computes nothing. A step that is
-// tried again needs no parameters again under zero2 and zero1, if every member computes. Without a view that fits the model
-// it is 0.
+// this member holds whole, as all under ddp, is not gathered, nor is any by a member that computes nothing. A step that
+// is tried again needs no parameters again under zero2 and zero1, if every member computes. Without a view that fits
+// the model it is 0.
 func Received(c *Config, retried []int) int64 {
 	p := c.placement()
 	if p == nil {

@@ -8,7 +8,8 @@ import (
 
 // CipherRate measures how many bytes a second this process encrypts, as Noise does: about what limits its streams
 // where the network doesn't. The best of many short rounds counts, so that neither a machine that is busy for the
-// moment looks slow, nor a browser that is still compiling. That takes some milliseconds; in a browser a hundred or more.
+// moment looks slow, nor a browser that is still compiling. That takes some milliseconds; in a browser a hundred or
+// more.
 func CipherRate() int64 {
 	const (
 		total = 8 << 20 // bytes

@@ -51,7 +51,7 @@ func (s *stall) length(now time.Time) time.Duration {
 // the loop.
 func (n *Node) stalled() string {
 	d := n.stall.length(time.Now())
-	if d == 0 || n.stuck != "" {
+	if d == 0 || n.stuck != "" || n.Err() != nil {
 		return ""
 	}
 	return fmt.Sprintf("no step for %s: %s", d.Truncate(time.Second), n.core.HeldUp(n.inSeconds))

@@ -391,6 +391,9 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 			seconds(p.Step.Measured), seconds(p.Step.Planned), 100*p.Step.Off(), 100*p.Received.Off(), 100*p.Rest.Off())
 	}
 	fmt.Fprintf(&b, "state hash  %s\n", r.StateHash)
+	if r.Tainted {
+		fmt.Fprintf(&b, "warning     %s\n", r.Warning())
+	}
 	if folder != "" {
 		fmt.Fprintf(&b, "report      %s\n", filepath.Join(folder, "report.html"))
 	}

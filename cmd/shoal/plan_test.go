@@ -172,3 +172,15 @@ func TestPrintPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanSaysSlowerThanOne(t *testing.T) {
+	has(t, shoalOut(t, "plan", "../../examples/small.yaml", "--peers", "4", "--link", "1Mbit", "--latency", "1s"),
+		"4 peers are slower than one: ")
+	for alone, want := range map[float64]bool{0: false, 1100: false, 1300: true} {
+		var b strings.Builder
+		err := printPlan(&b, &shoal.Plan{Peers: 2, SamplesPerSecond: 1200, AloneSamplesPerSecond: alone})
+		if err != nil || strings.Contains(b.String(), "slower than one: 1200 samples a second, and ") != want {
+			t.Errorf("%v: %s", err, &b)
+		}
+	}
+}

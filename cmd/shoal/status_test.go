@@ -145,7 +145,8 @@ func TestReadmit(t *testing.T) {
 	ownCache(t)
 	s, err := live.Serve(&aRun{status.Status{RunID: "5f0c",
 		Members: []status.Member{{Peer: "quick", Owned: 1}, {Peer: "slow", Rank: 1, Standby: true}},
-		Banned:  []status.Ban{{Peer: "12D3KooWaaaaaaa1", Reason: "it got NaN"}, {Peer: "12D3KooWbbbbbbb1", Reason: "it lied"}}}})
+		Banned: []status.Ban{{Peer: "12D3KooWaaaaaaa1", Reason: "it got NaN"},
+			{Peer: "12D3KooWbbbbbbb1", Reason: "it lied"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,7 @@ type Report struct {
 	LossUnit          string            `json:"loss_unit"`    // PerToken or PerLabel
 	Eval              *Eval             `json:"eval"`         // nil if nothing was held out
 	StateHash         string            `json:"state_hash"`   // hex
+	Tainted           bool              `json:"tainted"`      // steps may have been computed with a broken peer's state
 	StepHashes        map[string]string `json:"step_hashes"`
 	KernelFingerprint string            `json:"kernel_fingerprint"`
 	WallSeconds       float64           `json:"wall_seconds"` // from the first step's start to the last one's end; the first of the peer that tells
@@ -39,8 +40,14 @@ type Report struct {
 	Soak              *Soak             `json:"soak"`   // nil if it was none
 }
 
-// Warning says in words what the hashes do not promise, if the run file's precision makes them depend on the peers.
-func (r *Report) Warning() string { return Warning(r.Reduce, r.Exact) }
+// Warning says in words what the hashes do not promise, if a broken peer or the run file's precision makes them
+// depend on the peers.
+func (r *Report) Warning() string {
+	if r.Tainted {
+		return "This result may be wrong: an audit found a broken peer, and there was no checkpoint to go back to"
+	}
+	return Warning(r.Reduce, r.Exact)
+}
 
 // Warning is Report.Warning of a run with these values of precision.reduce and precision.exact.
 func Warning(reduce string, exact bool) string {

@@ -139,8 +139,8 @@ func everything() Run {
 			Steps: 450, Batch: 64, Microbatch: 8, LR: 2e-3, Schedule: "cosine", Warmup: 20,
 			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1,
 		},
-		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50, Timing: "lan", LostAfter: 60, Offload: "none",
-			Standby: "auto"},
+		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50,
+			Timing: "lan", LostAfter: 60, Offload: "none", Standby: "auto"},
 		Precision: Precision{Params: "bf16", Reduce: "fixed32", Exact: true, Compute: "float32"},
 		Wire:      Wire{Packing: "auto"},
 

@@ -7,8 +7,8 @@ import (
 	"shoal/swarm/wire"
 )
 
-// A member that gets a frame which breaks the protocol can't finish the attempt, and says from whom it came. Nobody else
-// has seen that frame, and the receiver may be the broken one. So:
+// A member that gets a frame which breaks the protocol can't finish the attempt, and says from whom it came. Nobody
+// else has seen that frame, and the receiver may be the broken one. So:
 //
 //   - who is accused by two members is banned;
 //   - who alone accuses two members is banned itself;
@@ -90,7 +90,8 @@ func (c *Core) tryCharges() bool {
 		case (others || often && c.needed(sender)) && !c.needed(receiver):
 			return c.eject(receiver, fmt.Sprintf("keeps getting broken data that nobody else gets (%s)", o.what), false)
 		case often:
-			return c.eject(sender, fmt.Sprintf("keeps sending broken data to rank %d (%s)", c.st.rank(o.by), o.what), false)
+			what := fmt.Sprintf("keeps sending broken data, unless %s is broken, which alone says so", c.st.name(o.by))
+			return c.eject(sender, fmt.Sprintf("%s (%s)", what, o.what), false)
 		}
 	}
 	p := c.planned(false)

@@ -14,6 +14,9 @@ import (
 // maxBans is how many the log remembers; beyond that the oldest ends.
 const maxBans = 256
 
+// Tainted ends the reason of a view with which the run goes on from a state that may be wrong.
+const Tainted = "steps since the last audit may be wrong, and there is no checkpoint to go back to"
+
 // Ban is a lasting refusal of a peer.
 type Ban struct {
 	Peer   string `cbor:"1,keyasint"`
@@ -125,7 +128,11 @@ func (c *Core) blame(b *Blame) bool {
 	if r := c.restoration(nil, why, true); r != nil {
 		return c.proposeNext(r)
 	}
-	return c.stopRun(0, why+"; no peer has a whole checkpoint to go back to: "+c.cfg.LastResort)
+	if len(c.st.Saved) > 0 {
+		return c.stopRun(0, why+"; no peer has a whole checkpoint: copy all peers' files into one folder, and "+
+			c.cfg.LastResort)
+	}
+	return c.stopRun(0, why+"; there is no checkpoint to go back to: "+c.cfg.LastResort)
 }
 
 // eject proposes that a member of the view be banned for what it has done. The run goes back to a checkpoint if
@@ -157,7 +164,7 @@ func (c *Core) eject(m Member, what string, tainted bool) bool {
 	}
 	if r == nil {
 		if p.reason = why; tainted {
-			p.reason += "; steps since the last audit may be wrong, and there is no checkpoint to go back to"
+			p.reason += "; " + Tainted
 		}
 		p.fill()
 		r = p.record(recordView)

@@ -154,6 +154,7 @@ type peer struct {
 	fence    uint64 // of ready
 	ready    []byte
 	hasReady bool
+	readyAt  uint64   // tick
 	gone     *Message // its word that this member is out, unless it has sent a beat since
 }
 
@@ -170,6 +171,7 @@ type ownReady struct {
 	fence   uint64
 	payload []byte
 	set     bool
+	since   uint64 // tick
 	to      uint64 // the leader that it was last sent to
 	tick    uint64 // when
 	known   bool   // that leader has said that it has it
@@ -255,7 +257,7 @@ func (c *Core) Step(m *Message) {
 		c.stepRaft(m)
 	case p == nil: // a stranger
 	case m.Kind == wire.ControlReady:
-		p.takeReady(m.Fence, m.Body)
+		p.takeReady(m.Fence, m.Body, c.tick)
 	case m.Kind == wire.ControlBeat:
 		c.stepBeat(p, m)
 	case m.Kind == wire.ControlAccuse && len(m.IDs) == 1:
@@ -282,9 +284,9 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 }
 
 // takeReady keeps a member's newest Ready. A Ready may be ahead of one's own log: then it waits here.
-func (p *peer) takeReady(fence uint64, payload []byte) {
+func (p *peer) takeReady(fence uint64, payload []byte, tick uint64) {
 	if !p.hasReady || fence > p.fence {
-		p.fence, p.ready, p.hasReady = fence, payload, true
+		p.fence, p.ready, p.hasReady, p.readyAt = fence, payload, true, tick
 	}
 }
 
@@ -327,7 +329,7 @@ func (c *Core) SetReady(fence uint64, payload []byte) error {
 	if fence != c.st.Fence || !c.st.started() || c.over {
 		return nil // it has been decided meanwhile
 	}
-	c.own = ownReady{fence: fence, payload: payload, set: true}
+	c.own = ownReady{fence: fence, payload: payload, set: true, since: c.tick}
 	c.settle()
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 
 // The log doesn't reach a member that it has taken out, so the others tell it. One member's word is only a hint.
 
-// Removed says whether id was a member and is none any more: whoever hears from it, at a handshake too, should tell it so
-// by a ControlGone with Applied as its index, and the log's Generation.
+// Removed says whether id was a member and is none any more: whoever hears from it, at a handshake too, should tell it
+// so by a ControlGone with Applied as its index, and the log's Generation.
 func (c *Core) Removed(id uint64) bool { return slices.Contains(c.st.Past, id) }
 
 func (c *Core) sayGone(id uint64, reason string) { c.send(c.goneFor(id, reason)) }

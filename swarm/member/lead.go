@@ -219,7 +219,7 @@ func (c *Core) decide() bool {
 		return false
 	}
 	d := c.cfg.Judge(Attempt{Run: c.st.Run, Prev: c.st.Payload, Work: c.st.Work, Readies: readies, View: c.View(),
-		Slow: c.st.slowRanks()})
+		Slow: c.st.slowRanks(), Lag: c.lags()})
 	if d.Wait {
 		return false
 	}

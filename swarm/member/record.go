@@ -92,6 +92,7 @@ type Attempt struct {
 	Readies [][]byte // nil for a member that stands by and isn't ready yet
 	View    View
 	Slow    []bool
+	Lag     []uint64 // ticks for which only its Ready was missing, if that was most of the attempt
 }
 
 // Blame says that members are at fault for an attempt that can't be decided.

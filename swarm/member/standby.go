@@ -36,6 +36,29 @@ func (c *Core) excused(id uint64) bool {
 	return c.st.standsBy(id) && !slices.ContainsFunc(c.st.fills, func(f place.Fill) bool { return f.To == rank })
 }
 
+// lags is Attempt.Lag. It goes by when the other holders were ready, since they wait for everybody's gradient.
+func (c *Core) lags() []uint64 {
+	at := make([]uint64, len(c.st.ViewIDs))
+	for r, id := range c.st.ViewIDs {
+		if at[r] = c.own.since; c.peers[id] != nil {
+			at[r] = c.peers[id].readyAt
+		}
+	}
+	last, others := slices.Index(at, slices.Max(at)), []uint64{}
+	for r := range at {
+		if r != last && c.st.have.HoldsAny(r) {
+			others = append(others, max(at[r], c.pace.since))
+		}
+	}
+	lags := make([]uint64, len(at))
+	if len(others) > 0 {
+		if done := slices.Max(others); at[last] > done+(done-c.pace.since)+1 { // ticks are coarse: one is nothing
+			lags[last] = at[last] - done
+		}
+	}
+	return lags
+}
+
 // sizeUp finds the slow ones among those who were not in the view before. They get no work until a decision says so.
 func (p *plan) sizeUp(before []uint64) {
 	p.slow = slices.DeleteFunc(slices.Clone(p.slow), func(id uint64) bool { return !slices.Contains(p.ids, id) })

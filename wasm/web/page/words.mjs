@@ -50,7 +50,8 @@ export const states = {
   // how computing is shown while the status says that this device stands by
   standby: {
     word: 'Standing by', tone: 'good', buttons: ['pause', 'leave'],
-    text: 'Steps are shorter if quicker devices keep the model. This one computes when that helps, and gets a share when it is needed.',
+    text: 'Steps are shorter if quicker devices keep the model. ' +
+      'This one computes when that helps, and gets a share when it is needed.',
   },
   reconnecting: {
     word: 'Reconnecting', tone: 'busy', buttons: ['pause', 'leave'],

@@ -1,0 +1,56 @@
+package fsdp
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"shoal/kernel"
+)
+
+// Who is sent NaN as a parameter computes NaN, through no fault of its own. So it notes the sender, and when the claim
+// is checked, owners say whether they really have such a parameter.
+
+// inspect notes the ranks whose part of a gathered unit is not finite.
+func (a *attempt) inspect(g *gathering) {
+	width := a.e.cfg.ParamType.Size()
+	for r, part := range a.e.staged(g.unit, g.staging, width) {
+		if r != a.e.rank && !slices.Contains(a.nanFrom, r) && !allFinite(part, width) {
+			a.nanFrom = append(a.nanFrom, r)
+		}
+	}
+}
+
+// allFinite is for bf16 or float32, by their width. Adding 1 to an exponent that is all ones carries into the sign.
+func allFinite(b []byte, width int) bool {
+	ones := uint64(0x0080_0080_0080_0080)
+	if width == 4 {
+		ones = 0x0080_0000_0080_0000
+	}
+	le, exponents, carried := binary.LittleEndian, ones*0xff, uint64(0)
+	var rest [32]byte
+	copy(rest[:], b[len(b)&^31:])
+	for _, b := range [][]byte{b, rest[:]} {
+		for ; len(b) >= 32; b = b[32:] {
+			carried |= (le.Uint64(b)&exponents + ones) | (le.Uint64(b[8:])&exponents + ones) |
+				(le.Uint64(b[16:])&exponents + ones) | (le.Uint64(b[24:])&exponents + ones)
+		}
+	}
+	return carried&(ones<<8) == 0
+}
+
+// diverged says whether a parameter that is owned here is not finite, or may not be once it is rounded to bf16.
+func (e *Engine) diverged() bool {
+	largest, values := e.dev.Alloc(kernel.GradientWork, kernel.F32, len(e.units)), make([]float32, len(e.units))
+	defer e.dev.Free(largest)
+	e.dev.Zero(largest)
+	for i, u := range e.units {
+		if n := u.own.p.Len; n > 0 {
+			p := e.dev.Alloc(kernel.Gathered, kernel.F32, n) // where ops compute, also under Offload
+			e.dev.Copy(p, u.own.p)
+			e.dev.MaxAbs(largest.Slice(i, 1), p)
+			e.dev.Free(p)
+		}
+	}
+	_ = e.dev.Download(kernel.Bytes(values), largest) // Sync tells
+	return slices.Max(values) > 0x1p127
+}

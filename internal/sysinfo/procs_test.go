@@ -1,0 +1,17 @@
+package sysinfo
+
+import (
+	"runtime"
+	"testing"
+)
+
+func TestSpareProcs(t *testing.T) {
+	cores := Cores()
+	first, second := SpareProcs(1), SpareProcs(2)
+	if first(); Cores() != cores || runtime.GOMAXPROCS(0) != cores+2 {
+		t.Errorf("%d cores and GOMAXPROCS %d, of %d and 2 spare ones", Cores(), runtime.GOMAXPROCS(0), cores)
+	}
+	if second(); runtime.GOMAXPROCS(0) != cores {
+		t.Errorf("GOMAXPROCS is %d, and was %d", runtime.GOMAXPROCS(0), cores)
+	}
+}
