@@ -52,7 +52,9 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	defer sysinfo.SpareProcs(1)()
+	if cfg.Cores == 0 || cfg.Cores >= allCores() {
+		defer sysinfo.SpareProcs(1)()
+	}
 	m := &member{cfg: cfg}
 	m.pause, m.pauseNow = context.WithCancel(context.Background())
 	defer m.pauseNow()

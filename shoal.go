@@ -167,7 +167,7 @@ var ErrEnded = errors.New("the run has ended")
 // When ctx is cancelled, the others take over what this peer holds before it goes. If all went well but for the files in Config.Out, there is both a
 // report and an error.
 //
-// While it lasts GOMAXPROCS is higher by one, so that the network is answered while all cores compute.
+// If all cores compute, GOMAXPROCS is higher by one while it lasts, so that the network is answered at once.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return run(ctx, cfg)
 }
