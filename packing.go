@@ -21,6 +21,7 @@ type packedClass struct {
 	choose    *codec.Chooser
 	all       float64 // bytes that were given
 	raw, wire float64 // of those that were tried: before, and after
+	took      float64 // seconds to pack them
 }
 
 func newPackingTrial(cfg *PlanConfig) (*packingTrial, error) {
@@ -60,22 +61,24 @@ func (t *packingTrial) given(g fsdp.Given) {
 		return
 	}
 	c.choose.Packed(len(raw), len(packed), time.Since(start))
+	c.took += time.Since(start).Seconds()
 	c.all += float64(len(g.Data) * len(g.To))
 	c.raw, c.wire = c.raw+float64(len(raw)), c.wire+math.Min(float64(len(packed)), float64(len(raw)))
 }
 
-// share is what is left of all bytes.
-func (t *packingTrial) share() float64 {
+// result is what is left of all bytes, and how many seconds a core needs to pack one and to unpack another.
+func (t *packingTrial) result() (share, cost float64) {
 	all, left := 0.0, 0.0
 	for _, c := range []*packedClass{&t.parameters, &t.gradients} {
 		if all += c.all; c.raw > 0 && c.choose.Pack(8, 4) { // too little to be a trial of its own
 			left += c.all * c.wire / c.raw
+			cost += c.all * 2 * c.took / c.raw
 		} else {
 			left += c.all
 		}
 	}
 	if all == 0 {
-		return 1
+		return 1, 0
 	}
-	return left / all
+	return left / all, cost / all
 }

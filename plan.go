@@ -121,11 +121,12 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	p.Backend, p.Share, p.Packed = r.backend, r.share, r.packed
 	p.PeakBytes = f.rest + r.peak
 	p.Fits = max(p.NeedBytes, p.PeakBytes) <= cfg.Memory
+	r.step += r.packing * f.received / float64(cfg.Cores)
 	p.ComputeSeconds = r.step
 	p.StepSeconds = r.step
 	if cfg.Link > 0 {
 		n := t.travel(&cfg, views, f, r.packed)
-		p.NetworkSeconds, p.StepSeconds = &n.bytes, n.step(r)
+		p.NetworkSeconds, p.StepSeconds = new(n.bytes/framing), n.step(r)
 	}
 	p.SamplesPerSecond = float64(len(t.order(0))) / p.StepSeconds
 	if p.AloneSamplesPerSecond, err = t.alone(ctx, cfg); err != nil {

@@ -152,6 +152,7 @@ func TestStepTime(t *testing.T) {
 		{"hidden behind computing", travel{bytes: 0.5, start: 0.0625, first: 0.0625, last: 0.0625}, 1.125},
 		{"hides computing", travel{bytes: 2, start: 0.5, first: 0.5, last: 0.5}, 2.75},
 		{"with the commit", travel{bytes: 2, end: 0.5}, 2.75},
+		{"gradients wait for the forward pass", travel{bytes: 2, back: 2 - 1.0/3, first: 0.5}, 2.75},
 		{"with a pause", travel{bytes: 2, pause: 0.125}, 2.375},
 	} {
 		if got := c.n.step(r); got != c.want {

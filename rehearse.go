@@ -22,6 +22,7 @@ type rehearsed struct {
 	peak         int64 // bytes in a step, beside those at rest
 	step, update float64
 	packed       float64 // what packing leaves of the bytes, as a share
+	packing      float64 // what it costs a core, in seconds a byte
 }
 
 // rehearse has as many peers as cfg.Here names take steps at once on this machine, each waiting for the others as in a run, but
@@ -80,8 +81,9 @@ func (t *task) rehearseOne(ctx context.Context, cfg *PlanConfig, v *fsdp.View, c
 		return r, err
 	}
 	meter, left := c.Device.Meter(), time.Duration(took.Share-took.Microbatches)
-	r = rehearsed{backend: c.Device.Name(), card: d.Card, offload: d.Offload, share: took.Share, packed: packing.share(), update: took.Update.Seconds(),
+	r = rehearsed{backend: c.Device.Name(), card: d.Card, offload: d.Offload, share: took.Share, update: took.Update.Seconds(),
 		step: (took.Step + left*took.Microbatch).Seconds()}
+	r.packed, r.packing = packing.result()
 	rest := meter.Peak(kernel.Parameters) + meter.Peak(kernel.Gradients) + meter.Peak(kernel.Optimizer) + meter.Peak(kernel.Backups)
 	r.peak = meter.Most() - rest + meter.Peak(kernel.Activations)*int64(took.Share-took.Microbatches)/int64(took.Microbatches)
 	return r, nil
@@ -90,6 +92,7 @@ func (t *task) rehearseOne(ctx context.Context, cfg *PlanConfig, v *fsdp.View, c
 // travel is how long a step's bytes and messages are on their way, in seconds.
 type travel struct {
 	bytes float64 // all bytes, one after another on the link
+	back  float64 // of these, gradients and sums, which the backward pass has to compute first
 	start float64 // until the first byte of the first unit is there; later ones are asked for ahead of time
 	first float64 // until the first unit is there, before which nothing is computed
 	last  float64 // for the last gradient, when nothing is left to compute
@@ -97,12 +100,15 @@ type travel struct {
 	pause float64 // the part of computing beside which nothing travels: between the last unit's arrival and its gradient, if units stay
 }
 
-const bitsPerByte = 8
+const (
+	bitsPerByte = 8
+	framing     = 1.05 // bytes on a link for each one of a stream: headers of Ethernet, IP, TCP and TLS
+)
 
 func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed float64) travel {
 	c := t.seen(&views[0])
 	first, last, gathers := fsdp.Edges(&c)
-	byteTime, way := packed*bitsPerByte/cfg.Link, cfg.Latency.Seconds()
+	byteTime, way := framing*packed*bitsPerByte/cfg.Link, cfg.Latency.Seconds()
 	pause := 0.0
 	if c.KeepGathered {
 		pause = 1 / float64(len(c.Model.Units()))
@@ -110,6 +116,7 @@ func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed flo
 	return travel{
 		pause: pause,
 		bytes: byteTime * f.received,
+		back:  byteTime * float64(fsdp.Reduced(&c)),
 		start: way * float64(min(1, gathers)),
 		first: byteTime*float64(first) + way*float64(min(1, gathers)),
 		last:  byteTime * float64(last),
@@ -131,7 +138,9 @@ func messages(peers int) int {
 }
 
 // step is how long a step takes. Bytes travel while others are computed with, so of the two what takes longer counts, with
-// what can't go on beside it: the ends of the network's part, or the update.
+// what can't go on beside it: the ends of the network's part, or the update. The forward pass, a third of the
+// computing, hides no gradients.
 func (n travel) step(r rehearsed) float64 {
-	return max(n.first+r.step+n.last, n.start+n.bytes+n.pause*r.step+r.update) + n.end
+	travelling := max(n.start+n.bytes, n.first+r.step/3+n.back) + n.pause*r.step + r.update
+	return max(n.first+r.step+n.last, travelling) + n.end
 }

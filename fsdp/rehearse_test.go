@@ -136,11 +136,12 @@ func TestEdges(t *testing.T) {
 		}
 		return Edges(&c)
 	}
-	root := int64(NewLayout(s.model, nil).Units[0].Len)
+	units := NewLayout(s.model, nil).Units
+	root := int64(units[0].Len + units[1].Len)
 	first, last, gathers := edges()
 	own := root - first/2 // of two bytes each
 	if own <= 0 || first <= 0 || last != 4*own || gathers != 1+3+2 {
-		t.Errorf("fsdp: %d bytes first, %d last, %d gathers; the root unit has %d elements, 3 others", first, last, gathers, root)
+		t.Errorf("fsdp: %d bytes first, %d last, %d gathers; the first two units of 4 have %d elements", first, last, gathers, root)
 	}
 	s.strategy = Zero2
 	if f, l, g := edges(); f != first || l != last || g != 1+3 {

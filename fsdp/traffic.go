@@ -109,9 +109,23 @@ func Edges(c *Config) (first, last int64, gathers int) {
 			gathers++
 		}
 	}
-	unit := c.visited()[0]
+	units := slices.Compact(c.visited())
+	units = units[:min(2, len(units))] // the first has embeddings, which take no time to compute
 	given, summed := c.Hyper.Reduce.wire()
-	return p.gathered(c, []int{unit}), p.reducedOf(unit, int64(p.Size-1), given, summed), gathers
+	for _, u := range units {
+		last += p.reducedOf(u, int64(p.Size-1), given, summed)
+	}
+	return p.gathered(c, units), last, gathers
+}
+
+// Reduced is how many bytes of gradients and sums this member receives in a step. It is for the Config of Received.
+func Reduced(c *Config) int64 {
+	p := c.placement()
+	if p == nil {
+		return 0
+	}
+	given, summed := c.Hyper.Reduce.wire()
+	return p.reduced(Deal(0, len(microbatches(len(c.Order(0)), c.Hyper.Microbatch)), make([]int64, p.Size)), given, summed)
 }
 
 // placement is that of c.Start.View; nil without one that fits the model.

@@ -72,6 +72,10 @@ func fourOnLinks(t *testing.T, run, rate string) {
 		if ours = append(ours, r.StepSeconds()); len(r.Views) > 1 {
 			t.Errorf("views %+v", r.Views)
 		}
+		for _, p := range r.Peers {
+			t.Logf("rank %d: %d samples, %+v, packed to %.2f", p.Rank, p.Samples, p.StepMS(),
+				float64(p.PayloadWireBytes)/float64(p.PayloadRawBytes))
+		}
 		if l.program = *against; l.program != "" {
 			theirs = append(theirs, reportAfter(t, l, file, func() {}).StepSeconds())
 		}
