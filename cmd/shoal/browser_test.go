@@ -165,7 +165,7 @@ func TestTabKilled(t *testing.T) {
 func TestTabStoppedForLong(t *testing.T) {
 	needBrowser(t)
 	needLong(t)
-	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
 	link := up.line(t, "shoal:")
 	startProgram(t, "join", link, "--listen", "127.0.0.1:0")
 	up.line(t, "step ")
@@ -231,7 +231,7 @@ func TestTabInNode(t *testing.T) {
 	needBrowser(t)
 	node := browsertest.NeedNode(t)
 	script := nodeFolder(t)
-	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
 	link := up.line(t, "shoal:")
 	p := startCommand(t, node, script, link, "--cores", "1", "--memory", "256MiB", "--json")
 	p.says(t, `"state":"computing"`)
@@ -276,7 +276,7 @@ func nodeFolder(t *testing.T) (script string) {
 func TestTabOutlivesDaemon(t *testing.T) {
 	needBrowser(t)
 	dist(t) // before the clock runs
-	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
 	link := up.line(t, "shoal:")
 	join := startProgram(t, "join", link, "--listen", "127.0.0.1:0")
 	_, through, _ := strings.Cut(join.says(t, "shoal join "), "shoal join ")
@@ -299,7 +299,7 @@ func TestTabOutlivesDaemon(t *testing.T) {
 func TestTabCut(t *testing.T) {
 	needBrowser(t)
 	l := newLAN(t, 3)
-	up := l.start(0, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--page", "none")
+	up := l.start(0, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--page", "none")
 	link := up.line(t, "shoal:")
 	l.start(1, "join", link)
 	up.line(t, "step ")
@@ -322,7 +322,7 @@ func TestTabMemory(t *testing.T) {
 	needLong(t)
 	const steps = 3000
 	node := browsertest.NeedNode(t)
-	file := writeRun(t, smallRun(steps))
+	file := writeRun(t, holdingRun(steps))
 	script := nodeFolder(t)
 	want := undisturbed(t, steps)
 	up := startProgram(t, "up", file, "--peers", "3", "--listen", "127.0.0.1:0", "--page", "none", "--slow", "20")
@@ -368,7 +368,7 @@ func TestTabMemory(t *testing.T) {
 // up serves the page, tells its addresses with the link behind the #, and tells of the run to whoever has the secret. A program
 // without the browser's peer inside says what brings it.
 func TestPage(t *testing.T) {
-	file := writeRun(t, smallRun(1_000_000))
+	file := writeRun(t, holdingRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
 	if !web.Built() {
 		up.refused(t, "make wasm")
@@ -435,7 +435,7 @@ func TestTabsOfStoppedRun(t *testing.T) {
 	defer stop()
 	dir := filepath.Join(t.TempDir(), "kept")
 	var said bytes.Buffer
-	_, err := testnet.Run(ctx, testnet.Config{RunFile: smallRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
+	_, err := testnet.Run(ctx, testnet.Config{RunFile: holdingRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
 		PauseFolder: func() (string, error) { return dir, nil },
 		Progress: func(p shoal.Progress) {
 			if p.Step == 3 {

@@ -50,8 +50,7 @@ export const states = {
   // how computing is shown while the status says that this device stands by
   standby: {
     word: 'Standing by', tone: 'good', buttons: ['pause', 'leave'],
-    text: 'Steps are shorter if quicker devices keep the model. ' +
-      'This one computes when that helps, and gets a share when it is needed.',
+    text: 'Quicker devices keep the model for now. This one computes when that helps.',
   },
   reconnecting: {
     word: 'Reconnecting', tone: 'busy', buttons: ['pause', 'leave'],
