@@ -135,8 +135,8 @@ func TestPlanOfSlowLink(t *testing.T) {
 	if !near(*p.NetworkSeconds, bytes, 1e-3) {
 		t.Errorf("%d bytes at 100 kbit a second take %v s, want %v", p.StepTraffic, *p.NetworkSeconds, bytes)
 	}
-	// The first unit's way, and four messages at the end.
-	if want := bytes + 0.05; !near(p.StepSeconds, want, 0.01) || p.StepSeconds < want {
+	// Headers, the first unit's way, and four messages at the end.
+	if want := 1.05*bytes + 0.05; !near(p.StepSeconds, want, 0.01) || p.StepSeconds < want {
 		t.Errorf("a step takes %v s, want a little more than %v", p.StepSeconds, want)
 	}
 }
