@@ -28,7 +28,9 @@ func hashLeaf(data []byte) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write([]byte{0})
 	h.Write(data)
-	return [sha256.Size]byte(h.Sum(nil))
+	var sum [sha256.Size]byte
+	h.Sum(sum[:0])
+	return sum
 }
 
 func hashInner(l, r [sha256.Size]byte) [sha256.Size]byte {

@@ -51,7 +51,8 @@ func newPlacement(l *Layout, v *View) (*placement, error) {
 	p := &placement{View: *v, layout: l}
 	p.Owner, p.Backups = slices.Clone(v.Owner), make([][]int, len(v.Backups))
 	for i, list := range v.Backups {
-		p.Backups[i] = slices.Sorted(slices.Values(list))
+		p.Backups[i] = append([]int(nil), list...)
+		slices.Sort(p.Backups[i])
 		for j, r := range append([]int{p.Owner[i]}, p.Backups[i]...) {
 			if r < 0 || r >= v.Size || j > 0 && r == p.Owner[i] || j > 1 && r == p.Backups[i][j-2] {
 				return nil, fmt.Errorf("fsdp: view %d: %s has owner %d and backups %v of %d members", v.Fence, l.name(i), p.Owner[i], list, v.Size)
