@@ -532,7 +532,7 @@ func TestStreamCap(t *testing.T) {
 	for i := range streamsPerPeer + 1 {
 		c, err := a.Open(testContext(t), b.Self(), b.Addrs(), testProto)
 		if err != nil {
-			refuse(t, err, nil, b.Self())
+			refuse(t, err, nil, short(b.host.ID())) // either end may refuse first
 			if i < streamsPerPeer/2 {
 				t.Errorf("refused stream %d", i)
 			}
