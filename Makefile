@@ -35,8 +35,8 @@ TABS      := ^TestTab
 UNWATCHED := -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' -gcflags='shoal/kernel/cpu/internal/crew='
 # Packages without goroutines of their own, or whose tests start programs: the race detector watches what they have in the
 # tests of those who use them.
-ALONE     := swarm/member swarm/codec swarm/wire model scripts examples \
-	$(addprefix internal/,browsertest buildwasm data device median page place report runfile status sysinfo version)
+ALONE     := swarm/member swarm/codec swarm/wire model report runfile status scripts examples \
+	$(addprefix internal/,browsertest buildwasm data device median page place sysinfo version)
 # Tests of the other packages that take minutes with the race detector, which watches the like elsewhere: how many bytes whole runs send,
 # what formats learn, and peers in browsers.
 UNRACED   := ^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$

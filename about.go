@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"shoal/fsdp"
-	"shoal/internal/report"
 	"shoal/kernel"
 	"shoal/peer"
+	"shoal/report"
 	"shoal/swarm"
 )
 

@@ -14,7 +14,7 @@ import (
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/durable"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/swarm"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // notices collects what a person is told.

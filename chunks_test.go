@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // manyChunks writes data of several chunks of 1 MiB for source.

@@ -7,9 +7,9 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/device"
-	"shoal/internal/report"
 	"shoal/kernel"
 	"shoal/kernel/slow"
+	"shoal/report"
 )
 
 // computes is what the run asks of the device of one of so many peers.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 func TestConfigCheck(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/place"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // forecastSteps is how many steps the mean of a step's bytes is taken over, at most: turns go round in fewer.

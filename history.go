@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"shoal/fsdp"
-	"shoal/internal/report"
 	"shoal/internal/text"
+	"shoal/report"
 	"shoal/swarm"
 )
 

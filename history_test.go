@@ -12,7 +12,7 @@ import (
 	"unsafe"
 
 	"shoal/fsdp"
-	"shoal/internal/report"
+	"shoal/report"
 	"shoal/swarm"
 )
 

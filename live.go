@@ -1,8 +1,8 @@
 package shoal
 
 import (
-	"shoal/internal/status"
 	"shoal/internal/text"
+	"shoal/status"
 )
 
 // tellLive has Config.OnLive know this peer's membership.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 var numerics = flag.Bool("numerics", false, "compare the formats of precision.reduce, for some minutes, and write the table to docs/numerics.md")

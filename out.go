@@ -11,11 +11,11 @@ import (
 
 	"shoal/internal/data"
 	"shoal/internal/durable"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
 	"shoal/internal/safetensors"
 	"shoal/kernel"
 	"shoal/model"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 // The files of a trained model's folder.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // TestModelConfig: what other programs read is true of the model, or unknown to them.

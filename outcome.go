@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"shoal/fsdp"
-	"shoal/internal/report"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
 	"shoal/kernel"
+	"shoal/report"
 	log "shoal/swarm/member"
 )
 

@@ -9,8 +9,8 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
-	"shoal/internal/status"
 	"shoal/model"
+	"shoal/status"
 )
 
 // PausedError comes, with a report so far, from a run that was paused before it was done: see Live.Pause.

@@ -12,8 +12,8 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/device"
-	"shoal/internal/report"
 	"shoal/kernel"
+	"shoal/report"
 )
 
 // PlanConfig is what MakePlan is to plan. The zero value of each field is its default.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // near says whether got is want within a share of it.

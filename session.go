@@ -10,9 +10,9 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
-	"shoal/internal/report"
 	"shoal/internal/version"
 	"shoal/peer"
+	"shoal/report"
 	"shoal/swarm"
 	log "shoal/swarm/member"
 )

@@ -13,11 +13,11 @@ import (
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
 	"shoal/internal/place"
-	"shoal/internal/runfile"
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/model/gpt"
 	"shoal/model/vit"
+	"shoal/runfile"
 )
 
 // task is what a run trains: the run file made real.

@@ -7,8 +7,8 @@ import (
 
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 // openData makes the samples that the run file names: they are drawn, or lie in files on this machine, or come from others

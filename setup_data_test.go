@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"shoal/internal/data"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // ofFiles is the small run on data of the given source.

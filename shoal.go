@@ -14,9 +14,9 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/data"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
 	"shoal/model"
+	"shoal/report"
+	"shoal/runfile"
 	"shoal/swarm"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/place"
-	"shoal/internal/runfile"
 	"shoal/kernel/cpu/gemm"
+	"shoal/runfile"
 )
 
 var update = flag.Bool("update", false, "write the golden hash anew")

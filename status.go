@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/report"
-	"shoal/internal/status"
 	"shoal/internal/text"
+	"shoal/report"
+	"shoal/status"
 	"shoal/swarm"
 )
 

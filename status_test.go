@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/status"
+	"shoal/status"
 	"shoal/swarm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
-	"shoal/internal/report"
+	"shoal/report"
 	"shoal/swarm/wire"
 )
 

@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"shoal/fsdp"
-	"shoal/internal/runfile"
 	"shoal/internal/safetensors"
 	"shoal/internal/text"
 	"shoal/kernel"
@@ -20,6 +19,7 @@ import (
 	"shoal/kernel/ref"
 	"shoal/model"
 	"shoal/model/gpt"
+	"shoal/runfile"
 )
 
 // Trained is a model in a folder that a run wrote (Config.Out).

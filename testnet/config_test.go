@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 func TestCores(t *testing.T) {

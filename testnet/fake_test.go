@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/runfile"
 	"shoal/internal/sysinfo"
+	"shoal/runfile"
 )
 
 // A fake peer is a process that behaves like one of shoal as far as testnet can tell: fakes of one run share its file, and

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // checkFaults says what can't be about the faults of c, as the flag's name and what is wrong.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // Cell is a fault of the matrix: one peer is killed or stopped for good, as it plays a role in a phase.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"shoal/internal/data"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
 	"shoal/internal/source"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 // needs is the first step that can't be committed without dealing with the loss of the victim, from 1.

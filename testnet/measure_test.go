@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/report"
-	"shoal/internal/runfile"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 // ms is a time for tests.

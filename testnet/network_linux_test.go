@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 // fakes is a configuration whose processes are fakes.

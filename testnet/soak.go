@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
+	"shoal/report"
+	"shoal/runfile"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // ErrTimeout is wrapped by the error of a run that took longer than Config.Timeout.

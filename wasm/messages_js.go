@@ -2,7 +2,7 @@ package main
 
 import (
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // command is what the page, or whoever else has started this program, wants.

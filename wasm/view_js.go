@@ -7,9 +7,9 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
-	"shoal/internal/report"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
+	"shoal/report"
 )
 
 const (

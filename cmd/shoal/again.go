@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // plain are the characters that mean nothing to a shell, beside letters and digits beyond ASCII.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 	"shoal/testnet"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // TestBenchStep runs the command: the parts of each peer's step add up to the step.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/report"
 	"shoal/internal/text"
+	"shoal/report"
 )
 
 func (a *app) checkpointCommand() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/report"
 	"shoal/kernel/cuda/testdriver"
+	"shoal/report"
 	"shoal/testnet"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/runfile"
 	"shoal/internal/source"
+	"shoal/runfile"
 )
 
 // dataUsage explains --data where a run's files are named.

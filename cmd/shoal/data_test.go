@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // Every process is told where the files are: the first by the run file, the others by --data.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal/internal/device"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 func (a *app) devicesCommand() *cobra.Command {

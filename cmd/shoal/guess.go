@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"shoal/internal/runfile"
 	"shoal/internal/text"
+	"shoal/runfile"
 )
 
 // otherFlags are names that torchrun, nanoGPT and others have for a flag. Their names for keys of the run file are in

@@ -12,7 +12,7 @@ import (
 
 	"shoal"
 	"shoal/internal/median"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

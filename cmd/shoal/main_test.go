@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 func TestWrongUsage(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/report"
 	"shoal/internal/text"
+	"shoal/report"
 )
 
 func (a *app) planCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // TestPlanSpeedOfLink: on links of 100 Mbit/s, which are slower than computing, a step takes what was planned within a

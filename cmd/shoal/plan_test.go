@@ -18,7 +18,7 @@ import (
 	"unicode/utf8"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

@@ -24,8 +24,8 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/runfile"
 	"shoal/peer"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

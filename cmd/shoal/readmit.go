@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/live"
+	"shoal/internal/localapi"
 	"shoal/swarm"
 )
 
@@ -27,7 +27,7 @@ func (a *app) readmitCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(list, func(p live.Process) bool { return p.RunID != list[0].RunID }) {
+			if slices.ContainsFunc(list, func(p localapi.Process) bool { return p.RunID != list[0].RunID }) {
 				return severalError(list)
 			}
 			return a.readmit(cmd.Context(), &list[0], args[0])
@@ -38,7 +38,7 @@ func (a *app) readmitCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) readmit(ctx context.Context, p *live.Process, peer string) error {
+func (a *app) readmit(ctx context.Context, p *localapi.Process, peer string) error {
 	asking, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	st, err := p.Status(asking)

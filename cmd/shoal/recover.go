@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/live"
-	"shoal/internal/status"
+	"shoal/internal/localapi"
 	"shoal/internal/text"
+	"shoal/status"
 )
 
 // recoverTime is how long a recovery may take: others are asked what they hold.
@@ -49,7 +49,7 @@ func (a *app) recoverCommand() *cobra.Command {
 }
 
 // recover has one process recover its run, after the user has agreed.
-func (a *app) recover(ctx context.Context, p *live.Process, yes bool) error {
+func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error {
 	asking, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	st, err := p.Status(asking)

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/runfile"
 	"shoal/internal/text"
+	"shoal/runfile"
 )
 
 func (a *app) initCommand() *cobra.Command {

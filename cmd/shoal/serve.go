@@ -6,7 +6,7 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
-	"shoal/internal/live"
+	"shoal/internal/localapi"
 	"shoal/internal/metrics"
 	"shoal/internal/version"
 )
@@ -34,7 +34,7 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 		}
 	}
 	var mu sync.Mutex
-	var server *live.Server
+	var server *localapi.Server
 	begun := cfg.OnLive
 	cfg.OnLive = func(l *shoal.Live) {
 		if begun != nil {
@@ -43,7 +43,7 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 		if exporter != nil {
 			exporter.Run(l.Status)
 		}
-		s, err := live.Serve(l)
+		s, err := localapi.Serve(l)
 		if err != nil {
 			notice(fmt.Sprintf("`shoal status` won't find this process: %v", err))
 			return

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // linkBound is a run whose bytes take longer than its computing on links of 100 Mbit/s, computeBound one with which it is

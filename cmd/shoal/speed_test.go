@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/live"
+	"shoal/internal/localapi"
 )
 
 // answerTime is how long a process of this machine may take to say how its run goes.
@@ -26,12 +26,12 @@ func (c *chosen) add(cmd *cobra.Command) {
 }
 
 // find has the processes that are meant: at least one.
-func (c *chosen) find(args []string) ([]live.Process, error) {
-	list, err := live.List()
+func (c *chosen) find(args []string) ([]localapi.Process, error) {
+	list, err := localapi.List()
 	if err != nil {
 		return nil, err
 	}
-	return live.Pick(list, c.pid, strings.Join(args, ""))
+	return localapi.Pick(list, c.pid, strings.Join(args, ""))
 }
 
 func (a *app) statusCommand() *cobra.Command {
@@ -77,7 +77,7 @@ func (a *app) statusCommand() *cobra.Command {
 }
 
 // listed shows several processes, of which the user must choose one.
-func (a *app) listed(list []live.Process, asJSON bool) error {
+func (a *app) listed(list []localapi.Process, asJSON bool) error {
 	if asJSON {
 		return severalError(list)
 	}
@@ -94,7 +94,7 @@ func (a *app) listed(list []live.Process, asJSON bool) error {
 }
 
 // severalError asks to choose.
-func severalError(list []live.Process) error {
+func severalError(list []localapi.Process) error {
 	const most = 8
 	var pids []string
 	for _, p := range list[:min(len(list), most)] {

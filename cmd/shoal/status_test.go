@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/live"
-	"shoal/internal/status"
+	"shoal/internal/localapi"
+	"shoal/status"
 )
 
 // aRun is one that is stuck until it is recovered.
@@ -71,7 +71,7 @@ func TestStatusAndRecover(t *testing.T) {
 	}
 	r := &aRun{status.Status{RunID: "5f0c9a", Name: "digits", PID: os.Getpid(), Step: 7, Steps: 9,
 		Members: []status.Member{{Peer: "me", Rank: 0}, {Peer: "other", Rank: 1}}}}
-	s, err := live.Serve(r)
+	s, err := localapi.Serve(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestStatusAndRecover(t *testing.T) {
 
 // Of several processes one is to be chosen.
 func TestSeveralProcesses(t *testing.T) {
-	list := []live.Process{{PID: 4, RunID: "5f0c", Name: "digits"}, {PID: 5, RunID: "77aa", Name: "text"}}
+	list := []localapi.Process{{PID: 4, RunID: "5f0c", Name: "digits"}, {PID: 5, RunID: "77aa", Name: "text"}}
 	var out bytes.Buffer
 	a := &app{stdout: &out}
 	if err := a.listed(list, false); err != nil {
@@ -143,7 +143,7 @@ func TestMetricsAddress(t *testing.T) {
 
 func TestReadmit(t *testing.T) {
 	ownCache(t)
-	s, err := live.Serve(&aRun{status.Status{RunID: "5f0c",
+	s, err := localapi.Serve(&aRun{status.Status{RunID: "5f0c",
 		Members: []status.Member{{Peer: "quick", Owned: 1}, {Peer: "slow", Rank: 1, Standby: true}},
 		Banned: []status.Ban{{Peer: "12D3KooWaaaaaaa1", Reason: "it got NaN"},
 			{Peer: "12D3KooWbbbbbbb1", Reason: "it lied"}}}})

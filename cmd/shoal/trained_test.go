@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

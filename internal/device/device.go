@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/internal/report"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/cuda"
 	"shoal/kernel/offload"
+	"shoal/report"
 )
 
 // The names of devices. CUDA may have the number of a GPU behind it, as in "cuda:1".

@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"shoal/internal/status"
+	"shoal/status"
 )
 
 // metric is one number of a status.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
-	"shoal/internal/report"
-	"shoal/internal/status"
+	"shoal/report"
+	"shoal/status"
 )
 
 func example() status.Status {

@@ -6,7 +6,7 @@ import (
 	"runtime"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/scripts/internal/page"
 	"shoal/testnet"
 )

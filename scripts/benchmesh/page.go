@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"shoal/internal/median"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // scale is how many samples a second several peers are to reach, of those of one peer with all cores.

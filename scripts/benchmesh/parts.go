@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 )
 
 // part is one table: a model, and who trains it.

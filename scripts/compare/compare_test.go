@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // sample is a report of two peers, of which the second one holds more.

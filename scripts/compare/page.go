@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 	"shoal/scripts/internal/page"
 )
 

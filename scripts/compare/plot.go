@@ -14,7 +14,7 @@ import (
 	"gonum.org/v1/plot/vg/vgsvg"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // A part of a bar.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"shoal"
-	"shoal/internal/runfile"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // samplePoints are what peers of a run hold and receive by the formulas, with 16 MiB for one.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/internal/report"
+	"shoal/report"
 	"shoal/scripts/internal/page"
 )
 

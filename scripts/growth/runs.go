@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/report"
-	"shoal/internal/runfile"
 	"shoal/internal/sysinfo"
+	"shoal/report"
+	"shoal/runfile"
 	"shoal/testnet"
 )
 

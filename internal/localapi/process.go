@@ -1,4 +1,4 @@
-package live
+package localapi
 
 import (
 	"encoding/json"

@@ -1,6 +1,6 @@
 //go:build !windows
 
-package live
+package localapi
 
 import (
 	"errors"

@@ -11,8 +11,8 @@ import (
 	"text/tabwriter"
 	"unicode/utf8"
 
-	"shoal/internal/report"
 	plain "shoal/internal/text"
+	"shoal/report"
 )
 
 const (

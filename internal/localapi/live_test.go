@@ -1,6 +1,6 @@
 //go:build !js
 
-package live
+package localapi
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/status"
+	"shoal/status"
 )
 
 // fake is a run that says what it is told to.

@@ -1,7 +1,7 @@
 // Package status is what a peer knows of the run that it is in, for people and for programs. docs/status.md has every field.
 package status
 
-import "shoal/internal/report"
+import "shoal/report"
 
 // Version is that of the JSON form. It changes when a field changes its meaning or goes.
 const Version = 1

@@ -1,4 +1,4 @@
-package live
+package localapi
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"strings"
 
-	"shoal/internal/status"
+	"shoal/status"
 )
 
 const maxAnswer = 4 << 20 // bytes

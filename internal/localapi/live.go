@@ -1,4 +1,4 @@
-// Package live lets other processes of the same user ask a process about the run that it is in, and act on it: HTTP on
+// Package localapi lets other processes of the same user ask a process about the run that it is in, and act on it: HTTP on
 // a port of the loopback interface, which a file with mode 0600 in the user's cache folder names, with a secret that each
 // question must have.
 //
@@ -6,7 +6,7 @@
 //	defer s.Close()
 //	list, err := live.List()        // in another one: who is there
 //	st, err := list[0].Status(ctx)
-package live
+package localapi
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/status"
+	"shoal/status"
 )
 
 // Source is a run while it lasts.

@@ -70,7 +70,7 @@ func TestFieldsCoverTheStruct(t *testing.T) {
 
 // The documentation has one row for each key, with its default and what is allowed.
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "run-file.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "run-file.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,7 +87,7 @@ func fieldsOf(t reflect.Type, prefix string) []string {
 }
 
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "report.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "report.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

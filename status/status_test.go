@@ -11,7 +11,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"shoal/internal/report"
+	"shoal/report"
 )
 
 // example is a run of four that has just lost a fifth.
@@ -40,7 +40,7 @@ func TestWrite(t *testing.T) {
 	if err := example().Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "status.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func TestJSON(t *testing.T) {
 
 // docs/status.md has a row for each field.
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "status.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

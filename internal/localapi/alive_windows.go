@@ -1,4 +1,4 @@
-package live
+package localapi
 
 import "golang.org/x/sys/windows"
 
