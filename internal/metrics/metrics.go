@@ -1,4 +1,4 @@
-// Package metrics shows a run to Prometheus. docs/metrics.md has every metric.
+// Package metrics shows a run to Prometheus. docs/status.md has every metric.
 package metrics
 
 import (
