@@ -1,0 +1,82 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"shoal"
+	"shoal/internal/durable"
+)
+
+// makeFolder makes a folder for a report that can be written, before training begins. undo removes it if it is empty.
+func makeFolder(folder string) (undo func(), err error) {
+	if folder == "" {
+		return func() {}, nil
+	}
+	if undo, err = durable.MakeFolder(folder); err != nil {
+		return nil, wrongInput{fmt.Errorf("--report: %w", err)}
+	}
+	return undo, nil
+}
+
+// finish writes and prints the report of a run that is done. What can't be written is no reason not to print it.
+func (a *app) finish(r *shoal.Report, folder string, asJSON bool) error {
+	var failed error
+	if folder != "" {
+		failed = r.Write(folder)
+	}
+	if asJSON {
+		text, err := r.JSON()
+		if err == nil {
+			_, err = a.stdout.Write(text)
+			err = unlessGone(err)
+		}
+		if err != nil {
+			err = fmt.Errorf("print the report: %w", err)
+		}
+		return errors.Join(failed, err)
+	}
+	if failed != nil {
+		folder = ""
+	}
+	return errors.Join(failed, a.summary(r, folder))
+}
+
+// summary prints what people want to know of a run. folder has its report, or is empty.
+func (a *app) summary(r *shoal.Report, folder string) error {
+	width := terminal(a.stdout)
+	if width == 0 {
+		width = defaultWidth
+	}
+	var b bytes.Buffer
+	fmt.Fprintln(&b)
+	if err := r.Table(&b, width); err != nil {
+		return err
+	}
+	fmt.Fprintln(&b)
+	if err := r.FaultTable(&b); err != nil {
+		return err
+	}
+	if e := r.Eval; e != nil {
+		fmt.Fprintf(&b, "accuracy    %.2f%% on held-out samples, loss %.4f\n", 100*e.Accuracy, float64(e.Loss))
+	}
+	if r.ResumedStep > 0 {
+		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples are those since then\n", r.ResumedStep)
+	}
+	fmt.Fprintf(&b, "time        %.1f s, %.0f samples/s\n", r.WallSeconds, r.SamplesPerSecond)
+	if p := r.Plan; p != nil && p.Step != nil {
+		fmt.Fprintf(&b, "plan        a step took %s instead of %s: %+.0f%%; bytes %+.1f%%, memory %+.1f%%\n",
+			seconds(p.Step.Measured), seconds(p.Step.Planned), 100*p.Step.Off(), 100*p.Received.Off(), 100*p.Rest.Off())
+	}
+	fmt.Fprintf(&b, "state hash  %s\n", r.StateHash)
+	if r.Tainted {
+		fmt.Fprintf(&b, "warning     %s\n", r.Warning())
+	}
+	if folder != "" {
+		fmt.Fprintf(&b, "report      %s\n", filepath.Join(folder, "report.html"))
+	}
+	_, err := a.stdout.Write(b.Bytes())
+	return unlessGone(err)
+}
