@@ -44,13 +44,13 @@ var rules = []rule{
 		why: "only kernel/cuda calls libraries in C"},
 	{from: []string{"shoal/..."}, except: []string{"shoal/cmd/...", "shoal/testnet", "shoal/wasm", "shoal/examples/...", "shoal/scripts/..."}, never: []string{"shoal/testnet", "shoal/cmd/..."},
 		why: "testnet, cmd and wasm are callers of package shoal"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/cmd/...", "shoal/kernel/cpu/gen", "shoal/kernel/cpu/gemm/gen", "shoal/examples/...", "shoal/scripts/..."}, never: []string{"flag", "github.com/spf13/..."}, code: true,
+	{from: []string{"shoal/..."}, except: []string{"shoal/cmd/...", "shoal/examples/...", "shoal/scripts/..."}, never: []string{"flag", "github.com/spf13/..."}, code: true,
 		why: "flags live in programs"},
 }
 
 // notForBrowser are the packages that need not build for js/wasm. All others must.
 var notForBrowser = []string{
-	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest", "shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cpu/gen", "shoal/kernel/cpu/gemm/gen", "shoal/kernel/cuda/...",
+	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest", "shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...",
 	"shoal/internal/page", "shoal/internal/tab", "shoal/internal/browsertest",
 }
 

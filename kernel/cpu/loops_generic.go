@@ -3,7 +3,7 @@ package cpu
 import (
 	"math"
 
-	"shoal/kernel/cpu/internal/coeff"
+	"shoal/internal/coeff"
 )
 
 // Plain Go for the elementwise loops. GELU works in three passes over blocks that stay in the first cache, so that the

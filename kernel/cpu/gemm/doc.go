@@ -18,4 +18,4 @@
 // files are current.
 package gemm
 
-//go:generate ./generate.sh
+//go:generate ../generate.sh

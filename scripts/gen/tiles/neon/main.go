@@ -1,12 +1,12 @@
 // Command neon writes the arm64 assembly of kernel/cpu/gemm: tiles by NEON, and a transposition. Every register has a
-// fixed place. kernel/cpu/gemm/generate.sh runs it with the folder to write to.
+// fixed place. kernel/cpu/generate.sh runs it with the folder to write to.
 package main
 
 import (
 	"log"
 	"os"
 
-	"shoal/kernel/cpu/internal/a64"
+	"shoal/scripts/gen/internal/a64"
 )
 
 const (

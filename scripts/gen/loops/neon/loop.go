@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"shoal/kernel/cpu/internal/a64"
+	"shoal/scripts/gen/internal/a64"
 )
 
 // vector is 8 elements in two values, which stand for registers until the loop is written. Two chains of operations side

@@ -6,7 +6,7 @@ import (
 	. "github.com/mmcloughlin/avo/build"
 	. "github.com/mmcloughlin/avo/operand"
 
-	"shoal/kernel/cpu/internal/coeff"
+	"shoal/internal/coeff"
 )
 
 // expOf is e^x.

@@ -6,7 +6,7 @@ import (
 	"log"
 	"os"
 
-	"shoal/kernel/cpu/internal/a64"
+	"shoal/scripts/gen/internal/a64"
 )
 
 func main() {

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"shoal/kernel/cpu/internal/a64"
+	"shoal/scripts/gen/internal/a64"
 )
 
 // General registers of a tile. R18 belongs to some systems, R27 and R28 to Go.

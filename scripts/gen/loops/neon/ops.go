@@ -1,8 +1,8 @@
 package main
 
 import (
-	"shoal/kernel/cpu/internal/a64"
-	"shoal/kernel/cpu/internal/coeff"
+	"shoal/internal/coeff"
+	"shoal/scripts/gen/internal/a64"
 )
 
 // floats are parameters, all pointers to float32, and n behind them.

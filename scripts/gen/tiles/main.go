@@ -1,5 +1,5 @@
 // Command gen writes the assembly of kernel/cpu/gemm: tiles by AVX-512 and AVX2 with FMA, a transposition and a copy.
-// kernel/cpu/gemm/generate.sh runs it.
+// kernel/cpu/generate.sh runs it.
 package main
 
 import (

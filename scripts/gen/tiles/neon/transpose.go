@@ -1,6 +1,6 @@
 package main
 
-import "shoal/kernel/cpu/internal/a64"
+import "shoal/scripts/gen/internal/a64"
 
 // transpose8 turns 8 rows of 8*blocks elements into 8*blocks rows of 8.
 func (w writer) transpose8() {
