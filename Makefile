@@ -32,7 +32,7 @@ TABS      := ^TestTab
 # The race detector makes loops over numbers some thirty times slower, and finds nothing there: what a device does with
 # goroutines has tests of its own. Only how they wait for each other must be seen, or all that they do looks like races; for the same
 # reason kernel/ has no sync.Map: the linker may take its copy, which the detector doesn't see, for all packages.
-UNWATCHED := -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' -gcflags='shoal/kernel/cpu/internal/crew='
+UNWATCHED := -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' -gcflags='shoal/kernel/cpu/internal/workers='
 # Packages without goroutines of their own, or whose tests start programs: the race detector watches what they have in the
 # tests of those who use them.
 ALONE     := swarm/member swarm/codec swarm/wire model report runfile status scripts examples \

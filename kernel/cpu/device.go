@@ -6,7 +6,7 @@ import (
 
 	"shoal/kernel"
 	"shoal/kernel/cpu/gemm"
-	"shoal/kernel/cpu/internal/crew"
+	"shoal/kernel/cpu/internal/workers"
 	"shoal/kernel/host"
 	"shoal/kernel/ref"
 )
@@ -41,9 +41,9 @@ func New(cfg Config) (*Device, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cpu: %w", err)
 	}
-	h, c := host.New(false), crew.New(cfg.Threads)
+	h, c := host.New(false), workers.New(cfg.Threads)
 	h.Limit = cfg.Bytes
-	o := &ops{gemm: k, loops: selectLoops(k.Name()), crew: c, scratch: make([]scratch, cfg.Threads)}
+	o := &ops{gemm: k, loops: selectLoops(k.Name()), pool: c, scratch: make([]scratch, cfg.Threads)}
 	return newDevice(h, k.Name(), o), nil
 }
 
@@ -65,7 +65,7 @@ type ops struct {
 	ref.Ops
 	gemm    *gemm.Kernel
 	loops   loops
-	crew    *crew.Crew
+	pool    *workers.Pool
 	scratch []scratch // one per worker
 	args    args
 }
@@ -100,13 +100,13 @@ type args struct {
 	adamW             adamW
 }
 
-// run has o's crew do the op that args are for. Then nothing holds the memory that it worked on.
+// run has o's pool do the op that args are for. Then nothing holds the memory that it worked on.
 func run[A any, T interface {
 	*A
-	crew.Task
+	workers.Task
 }](o *ops, place *A, args A, total, grain int) {
 	*place = args
-	o.crew.Split(total, grain, T(place))
+	o.pool.Split(total, grain, T(place))
 	var none A
 	*place = none
 }

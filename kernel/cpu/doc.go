@@ -4,6 +4,6 @@
 // assembly for AVX-512 and AVX2 (loops_amd64.s, made by gen through generate.sh), for NEON where plain Go is slowest
 // (loops_arm64.s, by gen/neon), plain Go elsewhere and with the build tag noasm (loops_generic.go, rows_generic.go).
 //
-// A crew of goroutines lives as long as the device; an op is cut into pieces by rows, columns or heads, never along a
+// A pool of goroutines lives as long as the device; an op is cut into pieces by rows, columns or heads, never along a
 // chain, so the number of threads doesn't change a bit.
 package cpu

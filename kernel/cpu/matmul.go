@@ -50,10 +50,10 @@ func (x *matMul) Do(w, lo, hi int) {
 // none very small.
 func (o *ops) grid(m, n, k int) (down, across int) {
 	down, across = 1, 1
-	if o.crew.Size() == 1 {
+	if o.pool.Size() == 1 {
 		return
 	}
-	pieces := min(2*o.crew.Size(), m*n/max(multiplyGrain/max(k, 1), 1))
+	pieces := min(2*o.pool.Size(), m*n/max(multiplyGrain/max(k, 1), 1))
 	for down*across < pieces {
 		switch tall := m / down; {
 		case tall >= n/across && tall >= 32:

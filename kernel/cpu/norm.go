@@ -23,7 +23,7 @@ func (a *layerNorm) Do(_, lo, hi int) {
 func (o *ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
 	dxs, dgs, dbs, dys, xs := f32(dx), f32(dgamma), f32(dbeta), f32(dy), f32(x)
 	ms, rs, gs := f32(mean), f32(rstd), f32(gamma)
-	if o.crew.Size() == 1 {
+	if o.pool.Size() == 1 {
 		o.loops.layerNormBackwardColumns(dxs, dgs, dbs, dys, xs, ms, rs, gs)
 		return
 	}

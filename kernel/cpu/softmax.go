@@ -2,7 +2,7 @@ package cpu
 
 import (
 	"shoal/kernel"
-	"shoal/kernel/cpu/internal/crew"
+	"shoal/kernel/cpu/internal/workers"
 )
 
 // SoftmaxLen is how many elements a matrix of scores (rows, cols) of Softmax has: rows are some further apart than they are long.
@@ -12,7 +12,7 @@ func SoftmaxLen(rows, cols int) int { return rows * apart(cols) }
 // exp(scale*e - max), which Attention divides by their sum later, and stats (rows, 2), their maxima and sums.
 func (d *Device) Softmax(e, stats kernel.Buffer, rows, cols int, scale float32) {
 	es, st, ld := f32(e), f32(stats), apart(cols)
-	d.ops.crew.Split(rows, grainHeavy/max(cols, 1), crew.TaskFunc(func(_, lo, hi int) {
+	d.ops.pool.Split(rows, grainHeavy/max(cols, 1), workers.TaskFunc(func(_, lo, hi int) {
 		d.ops.loops.softmax(es[lo*ld:hi*ld], ragged{rows: hi - lo, ld: ld, n: cols}, scale, st[2*lo:2*hi])
 	}))
 }
@@ -22,7 +22,7 @@ func (d *Device) Softmax(e, stats kernel.Buffer, rows, cols int, scale float32) 
 // weights, that of the scores: p*(ds - delta)*scale, with delta (rows).
 func (d *Device) SoftmaxBackward(e, ds, stats, delta kernel.Buffer, rows, cols int, scale float32) {
 	es, dss, st, dl, ld := f32(e), f32(ds), f32(stats), f32(delta), apart(cols)
-	d.ops.crew.Split(rows, grainHeavy/max(cols, 1), crew.TaskFunc(func(_, lo, hi int) {
+	d.ops.pool.Split(rows, grainHeavy/max(cols, 1), workers.TaskFunc(func(_, lo, hi int) {
 		d.ops.loops.softmaxBackward(es[lo*ld:hi*ld], dss[lo*ld:hi*ld], ragged{rows: hi - lo, ld: ld, n: cols}, scale,
 			st[2*lo:2*hi], dl[lo:hi])
 	}))

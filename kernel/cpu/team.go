@@ -2,12 +2,12 @@ package cpu
 
 import (
 	"shoal/kernel"
-	"shoal/kernel/cpu/internal/crew"
+	"shoal/kernel/cpu/internal/workers"
 )
 
 // team is a device's cores shared out to parts that compute at the same time, each at something else.
 type team struct {
-	crew  *crew.Crew // leads the parts: one goroutine for each
+	pool  *workers.Pool // leads the parts: one goroutine for each
 	parts []*Device
 
 	f     func(kernel.Device, int) // of the call of Each that runs
@@ -24,7 +24,7 @@ func (t *team) Do(worker, lo, hi int) {
 // Where fewer are left, each has several cores.
 func (d *Device) Each(n, most int, f func(kernel.Device, int)) {
 	for i := 0; i < n; {
-		parts := divisor(d.ops.crew.Size(), min(n-i, most))
+		parts := divisor(d.ops.pool.Size(), min(n-i, most))
 		if parts == 1 {
 			f(d, i)
 			i++
@@ -32,7 +32,7 @@ func (d *Device) Each(n, most int, f func(kernel.Device, int)) {
 		}
 		t, now := d.team(parts), (n-i)/parts*parts
 		t.f, t.first = f, i
-		t.crew.Split(now, 1, t)
+		t.pool.Split(now, 1, t)
 		t.f = nil
 		i += now
 	}
@@ -54,13 +54,13 @@ func (d *Device) team(parts int) *team {
 		return t
 	}
 	o := d.ops
-	t := &team{crew: o.crew}
-	if parts < o.crew.Size() {
-		t.crew = crew.New(parts)
+	t := &team{pool: o.pool}
+	if parts < o.pool.Size() {
+		t.pool = workers.New(parts)
 	}
-	each := o.crew.Size() / parts
+	each := o.pool.Size() / parts
 	for i := range parts {
-		part := &ops{gemm: o.gemm, loops: o.loops, crew: crew.New(each), scratch: o.scratch[i*each : (i+1)*each]}
+		part := &ops{gemm: o.gemm, loops: o.loops, pool: workers.New(each), scratch: o.scratch[i*each : (i+1)*each]}
 		t.parts = append(t.parts, newDevice(d.Heap, d.path, part))
 	}
 	d.teams[parts] = t
@@ -70,10 +70,10 @@ func (d *Device) team(parts int) *team {
 // stop ends the device's goroutines and waits for them.
 func (d *Device) stop() {
 	for _, t := range d.teams {
-		t.crew.Stop()
+		t.pool.Stop()
 		for _, part := range t.parts {
 			part.stop()
 		}
 	}
-	d.ops.crew.Stop()
+	d.ops.pool.Stop()
 }

@@ -1,4 +1,4 @@
-package crew
+package workers
 
 import (
 	"runtime"
@@ -64,7 +64,7 @@ func (a *addAll) Do(_, lo, hi int) {
 // Helpers come when they like here: in the midst of an op, long after the one that they were woken for, while the next one is
 // prepared. What they do is always a part of the op that runs.
 func TestHelpersThatComeLate(t *testing.T) {
-	c := &Crew{size: 3, shares: make([]share, 3), done: make(chan struct{}, 1)}
+	c := &Pool{size: 3, shares: make([]share, 3), done: make(chan struct{}, 1)}
 	var over atomic.Bool
 	var helpers sync.WaitGroup
 	for w := 1; w < c.size; w++ {

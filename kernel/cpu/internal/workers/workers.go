@@ -1,6 +1,6 @@
-// Package crew shares out the pieces of an op to goroutines. It is a package of its own since the race detector, which would slow
+// Package workers shares out the pieces of an op to goroutines. It is a package of its own since the race detector, which would slow
 // down the rest of kernel/cpu for nothing, must see how they wait for each other.
-package crew
+package workers
 
 import (
 	"runtime"
@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Crew runs pieces of an op on several goroutines: the caller's own and helpers that live until Stop. Pieces are taken
+// Pool runs pieces of an op on several goroutines: the caller's own and helpers that live until Stop. Pieces are taken
 // one by one, so a helper that wakes late (the machine is busy) delays nobody: the caller does its share.
-type Crew struct {
+type Pool struct {
 	size     int // goroutines, the caller included
 	patience time.Duration
 	helpers  []*helper
@@ -27,7 +27,7 @@ type Crew struct {
 	done   chan struct{} // capacity 1: gets one when undone is 0, and may have one of an op before
 }
 
-// Task is an op with its arguments, of which a crew does piece by piece: items lo to hi. worker < size tells which scratch
+// Task is an op with its arguments, of which a pool does piece by piece: items lo to hi. worker < size tells which scratch
 // memory it may use.
 type Task interface{ Do(worker, lo, hi int) }
 
@@ -64,40 +64,40 @@ func (s *share) take() (int, bool) {
 	return int(uint32(left)), uint32(left) < uint32(left>>32)
 }
 
-// New makes a crew of size goroutines, the caller's included. Stop ends the others.
-func New(size int) *Crew {
-	c := &Crew{size: size, patience: patience, shares: make([]share, size), done: make(chan struct{}, 1)}
+// New makes a pool of size goroutines, the caller's included. Stop ends the others.
+func New(size int) *Pool {
+	p := &Pool{size: size, patience: patience, shares: make([]share, size), done: make(chan struct{}, 1)}
 	if runtime.GOMAXPROCS(0) < size {
-		c.patience = 0 // looking would take a core from those who work
+		p.patience = 0 // looking would take a core from those who work
 	}
 	for w := 1; w < size; w++ {
 		h := &helper{wake: make(chan struct{}, 1)}
-		c.helpers = append(c.helpers, h)
-		c.running.Go(func() {
-			for round := h.next(c, 0); round >= 0; round = h.next(c, round) {
-				c.work(w)
+		p.helpers = append(p.helpers, h)
+		p.running.Go(func() {
+			for round := h.next(p, 0); round >= 0; round = h.next(p, round) {
+				p.work(w)
 			}
 		})
 	}
-	return c
+	return p
 }
 
 // next waits for another round than last.
-func (h *helper) next(c *Crew, last int64) int64 {
-	if c.look(func() bool { return c.round.Load() != last }) {
-		return c.round.Load()
+func (h *helper) next(p *Pool, last int64) int64 {
+	if p.look(func() bool { return p.round.Load() != last }) {
+		return p.round.Load()
 	}
 	h.sleeps.Store(true)
-	if c.round.Load() == last || !h.sleeps.CompareAndSwap(true, false) {
+	if p.round.Load() == last || !h.sleeps.CompareAndSwap(true, false) {
 		<-h.wake
 	}
-	return c.round.Load()
+	return p.round.Load()
 }
 
 // look waits for a moment until there is something.
-func (c *Crew) look(there func() bool) bool {
+func (p *Pool) look(there func() bool) bool {
 	for start := time.Now(); !there(); {
-		if time.Since(start) >= c.patience {
+		if time.Since(start) >= p.patience {
 			return false
 		}
 	}
@@ -105,8 +105,8 @@ func (c *Crew) look(there func() bool) bool {
 }
 
 // wake wakes n helpers, as far as they sleep.
-func (c *Crew) wake(n int) {
-	for _, h := range c.helpers[:min(n, len(c.helpers))] {
+func (p *Pool) wake(n int) {
+	for _, h := range p.helpers[:min(n, len(p.helpers))] {
 		if h.sleeps.CompareAndSwap(true, false) {
 			h.wake <- struct{}{}
 		}
@@ -114,53 +114,53 @@ func (c *Crew) wake(n int) {
 }
 
 // Size is the number of goroutines, the caller's included.
-func (c *Crew) Size() int { return c.size }
+func (p *Pool) Size() int { return p.size }
 
 // Stop ends the helpers and waits for them.
-func (c *Crew) Stop() {
-	c.round.Store(-1)
-	c.wake(len(c.helpers))
-	c.helpers = nil
-	c.running.Wait()
+func (p *Pool) Stop() {
+	p.round.Store(-1)
+	p.wake(len(p.helpers))
+	p.helpers = nil
+	p.running.Wait()
 }
 
 // Split does pieces of 0..total of at least about grain each, and returns when all are done.
-func (c *Crew) Split(total, grain int, t Task) {
-	pieces := min(total/max(grain, 1), 4*c.size)
-	if c.size == 1 || pieces < 2 {
+func (p *Pool) Split(total, grain int, t Task) {
+	pieces := min(total/max(grain, 1), 4*p.size)
+	if p.size == 1 || pieces < 2 {
 		if total > 0 {
 			t.Do(0, 0, total)
 		}
 		return
 	}
-	c.task, c.total, c.piece = t, total, (total+pieces-1)/pieces
-	pieces = (total + c.piece - 1) / c.piece
-	c.undone.Store(int64(pieces))
-	for w := range c.shares {
-		c.shares[w].set(pieces*w/c.size, pieces*(w+1)/c.size)
+	p.task, p.total, p.piece = t, total, (total+pieces-1)/pieces
+	pieces = (total + p.piece - 1) / p.piece
+	p.undone.Store(int64(pieces))
+	for w := range p.shares {
+		p.shares[w].set(pieces*w/p.size, pieces*(w+1)/p.size)
 	}
-	c.round.Add(1)
-	c.wake(pieces - 1)
-	c.work(0)
-	if !c.look(func() bool { return c.undone.Load() == 0 }) {
-		for c.undone.Load() > 0 {
-			<-c.done
+	p.round.Add(1)
+	p.wake(pieces - 1)
+	p.work(0)
+	if !p.look(func() bool { return p.undone.Load() == 0 }) {
+		for p.undone.Load() > 0 {
+			<-p.done
 		}
 	}
 }
 
 // work does pieces until none is left: first the worker's own share, then what others have not begun.
-func (c *Crew) work(worker int) {
-	for i := range c.shares {
-		s := &c.shares[(worker+i)%c.size]
+func (p *Pool) work(worker int) {
+	for i := range p.shares {
+		s := &p.shares[(worker+i)%p.size]
 		for n, ok := s.take(); ok; n, ok = s.take() {
-			lo := n * c.piece
-			c.task.Do(worker, lo, min(lo+c.piece, c.total))
-			if c.undone.Add(-1) > 0 {
+			lo := n * p.piece
+			p.task.Do(worker, lo, min(lo+p.piece, p.total))
+			if p.undone.Add(-1) > 0 {
 				continue
 			}
 			select {
-			case c.done <- struct{}{}:
+			case p.done <- struct{}{}:
 			default:
 			}
 		}
