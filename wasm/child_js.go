@@ -13,7 +13,7 @@ import (
 
 var errInterrupted = errors.New("interrupted")
 
-// lines are texts that a tab says, as messages of a type.
+// lines is a writer that posts its text as messages of one type.
 type lines struct {
 	post func(message any)
 	kind string
@@ -24,7 +24,7 @@ func (l lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// child takes part in a run as testnet's child, whose standard input, output and error are messages.
+// child runs a testnet's peer. Its standard input, output and error travel as messages.
 func child(post func(any), commands <-chan command, first command) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
@@ -40,7 +40,7 @@ func child(post func(any), commands <-chan command, first command) {
 	defer c.Close()
 	in, words := io.Pipe()
 	defer in.Close()
-	go c.Serve(in) // ends with words or in
+	go c.Serve(in) // ends when either end of the pipe closes
 	go func() {    // ends with the program
 		for m := range commands {
 			if m.Type != "input" {

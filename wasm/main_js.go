@@ -1,8 +1,8 @@
-// Command wasm is the peer that runs in a browser's worker, or in Node: package shoal behind messages. web/peer.mjs and
-// web/shoal-peer.mjs start it.
+// Command wasm is the peer that runs in a browser's worker or in Node. It wraps package shoal in JSON messages, which
+// docs/browser.md lists.
 //
-// Before they do, they set globalThis.shoalPeer.post, a function that takes a message as JSON. Once the program runs, it
-// has set globalThis.shoalPeer.receive, which does the same in the other direction. docs/browser.md lists the messages.
+// web/peer.mjs and web/shoal-peer.mjs start it. They first set globalThis.shoalPeer.post, the function that takes its
+// messages. The program then sets globalThis.shoalPeer.receive, which takes commands.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"shoal"
 )
 
-// commandsWaiting is how many commands wait at most: more than anybody clicks. Further ones are lost.
+// commandsWaiting is the length of the command queue. No user clicks that fast; further commands are dropped.
 const commandsWaiting = 64
 
 func main() {
@@ -48,7 +48,7 @@ func main() {
 	v.serve(first)
 }
 
-// shared says whether workers can share memory here: at secure addresses that isolate themselves, and in Node.
+// shared reports whether workers can share memory. They can on cross-origin isolated pages and in Node.
 func shared() bool {
 	return js.Global().Get("crossOriginIsolated").Truthy() || js.Global().Get("process").Truthy()
 }

@@ -5,22 +5,22 @@ import (
 	"shoal/report"
 )
 
-// command is what the page, or whoever else has started this program, wants.
+// command is a message from the page, or from the script that started this program.
 type command struct {
-	// Type is join, settings, pause, resume, leave or visible; child and input are testnet's.
+	// Type is join, settings, pause, resume, leave or visible. A testnet also uses child and input.
 	Type string `json:"type"`
 
 	Link    string `json:"link"`
-	Cores   int    `json:"cores"`   // to compute with; 0: all
-	Memory  int64  `json:"memory"`  // to offer, in bytes; 0: what the browser says, at most 2 GiB
-	Visible bool   `json:"visible"` // whether somebody looks: pieces are for eyes
+	Cores   int    `json:"cores"`   // cores to compute with; 0 means all
+	Memory  int64  `json:"memory"`  // bytes to offer; 0 means the browser's figure, up to 2 GiB
+	Visible bool   `json:"visible"` // whether the page is visible; pieces are only sent then
 
 	Points []string `json:"points"` // where a child waits, see testnet.NewChild
-	Slow   float64  `json:"slow"`   // as of shoal.Config
-	Text   string   `json:"text"`   // of an input: lines for the child; empty at its end
+	Slow   float64  `json:"slow"`   // same as shoal.Config.Slow
+	Text   string   `json:"text"`   // input for the child; empty at the end of the input
 }
 
-// states are what a volunteer can be in.
+// The states of a volunteer.
 const (
 	connecting   = "connecting"
 	waiting      = "waiting"
@@ -69,12 +69,12 @@ type (
 	usageMessage struct {
 		Type    string  `json:"type"`
 		Memory  int64   `json:"memory"`  // bytes in use
-		Cores   float64 `json:"cores"`   // that computed, on average since the last one
-		Program int64   `json:"program"` // bytes of the program itself, Go's memory
-		Samples int64   `json:"samples"` // of committed steps that were computed here, since "self"
+		Cores   float64 `json:"cores"`   // average number of busy cores since the last usage message
+		Program int64   `json:"program"` // bytes of Go's own memory
+		Samples int64   `json:"samples"` // samples computed here in committed steps, since "self"
 	}
 	textMessage struct {
-		Type string `json:"type"` // "notice"; "output" and "log" of a child
+		Type string `json:"type"` // "notice", or a child's "output" or "log"
 		Text string `json:"text"`
 	}
 	reportMessage struct {

@@ -14,11 +14,11 @@ import (
 
 const (
 	viewPause  = 100 * time.Millisecond
-	statusEach = 5 // of these pauses
-	mostPieces = 64
+	statusEach = 5 // send the status on every fifth tick
+	maxPieces  = 64
 )
 
-// view tells the page of one part in a run. What the run calls is only noted down; a goroutine of its own tells it.
+// view reports one session to the page. The run's callbacks only record events, and a separate goroutine posts them.
 type view struct {
 	post    func(message any)
 	shared  bool
@@ -30,21 +30,21 @@ type view struct {
 	peer    string
 	live    *shoal.Live // nil before this peer is in the run
 	at      shoal.Progress
-	news    bool   // at is not told yet
-	state   string // told last
+	news    bool   // at has not been posted yet
+	state   string // the last state posted
 	told    selfMessage
 	visible bool
 	pieces  [][2]any
-	busy    time.Duration // that was computed since the last usage
+	busy    time.Duration // compute time since the last usage message
 }
 
 func newView(post func(any), shared, visible bool) *view {
 	v := &view{post: post, shared: shared, visible: visible, stop: make(chan struct{})}
-	v.done.Go(v.tell)
+	v.done.Go(v.postUpdates)
 	return v
 }
 
-// watch has cfg's run be shown.
+// watch installs the view's callbacks in cfg.
 func (v *view) watch(cfg *shoal.Config) {
 	cfg.OnSelf = func(id string) {
 		v.mu.Lock()
@@ -56,13 +56,13 @@ func (v *view) watch(cfg *shoal.Config) {
 		v.live, v.workers = l, l.Workers()
 		v.mu.Unlock()
 		v.self()
-		v.is(waiting, "")
+		v.setState(waiting, "")
 	}
-	cfg.OnWait = func(have, want int) { v.is(waiting, "") }
-	cfg.OnLost = func(reason string) { v.is(reconnecting, reason) }
+	cfg.OnWait = func(have, want int) { v.setState(waiting, "") }
+	cfg.OnLost = func(reason string) { v.setState(reconnecting, reason) }
 	cfg.OnNotice = func(text string) { v.post(textMessage{"notice", text}) }
 	cfg.Progress = func(p shoal.Progress) {
-		v.is(computing, "")
+		v.setState(computing, "")
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.at, v.news = p, true
@@ -70,7 +70,7 @@ func (v *view) watch(cfg *shoal.Config) {
 	cfg.Trace = v.trace
 }
 
-// self tells what this peer is, if that has changed.
+// self posts this peer's description if it has changed.
 func (v *view) self() {
 	v.mu.Lock()
 	l := v.live
@@ -86,7 +86,7 @@ func (v *view) self() {
 	}
 }
 
-// trace notes down what moved between peers, and how long was computed.
+// trace records the pieces that moved between peers, and the compute time.
 func (v *view) trace(e fsdp.Event) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -100,13 +100,13 @@ func (v *view) trace(e fsdp.Event) {
 	default:
 		return
 	}
-	if v.visible && len(v.pieces) < mostPieces {
+	if v.visible && len(v.pieces) < maxPieces {
 		v.pieces = append(v.pieces, [2]any{string(e.Kind), e.Unit})
 	}
 }
 
-// is tells a state unless it is the last one that was told.
-func (v *view) is(state, reason string) {
+// setState posts a state if it has changed.
+func (v *view) setState(state, reason string) {
 	v.mu.Lock()
 	told := v.state == state
 	v.state = state
@@ -116,15 +116,15 @@ func (v *view) is(state, reason string) {
 	}
 }
 
-// show says whether somebody looks.
+// show records whether the page is visible.
 func (v *view) show(visible bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.visible, v.pieces = visible, nil
 }
 
-// tell posts what is new until close.
-func (v *view) tell() {
+// postUpdates posts changes until close is called.
+func (v *view) postUpdates() {
 	t := time.NewTicker(viewPause)
 	defer t.Stop()
 	since := time.Now()
@@ -150,14 +150,15 @@ func (v *view) progress() {
 	v.news, v.pieces = false, nil
 	v.mu.Unlock()
 	if news {
-		v.post(progressMessage{"progress", p.Step, p.Steps, report.Number(p.Loss), p.Samples, p.Elapsed.Milliseconds(), p.Peers})
+		v.post(progressMessage{"progress", p.Step, p.Steps, report.Number(p.Loss), p.Samples,
+			p.Elapsed.Milliseconds(), p.Peers})
 	}
 	if len(pieces) > 0 {
 		v.post(piecesMessage{"pieces", pieces})
 	}
 }
 
-// status posts how the run stands. took is the time since the last time.
+// status posts the run's status and this peer's usage. took is the time since the last call.
 func (v *view) status(took time.Duration) {
 	v.mu.Lock()
 	live, busy, state := v.live, v.busy, v.state
@@ -175,7 +176,7 @@ func (v *view) status(took time.Duration) {
 	}
 	v.post(usageMessage{"usage", live.Memory(), cores, sysinfo.RSS(), live.Computed()})
 	if state == computing && s.Stuck != "" {
-		v.is(waiting, s.Stuck)
+		v.setState(waiting, s.Stuck)
 	}
 }
 
@@ -185,7 +186,7 @@ func (v *view) close() {
 	v.done.Wait()
 }
 
-// links are those by way of members that were there last.
+// links returns links to the run through its last known members.
 func (v *view) links() []string {
 	v.mu.Lock()
 	live := v.live
@@ -196,8 +197,8 @@ func (v *view) links() []string {
 	return live.Links()
 }
 
-// been says whether this peer was in the run.
-func (v *view) been() bool {
+// joined reports whether this peer got into the run.
+func (v *view) joined() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.live != nil

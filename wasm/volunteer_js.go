@@ -13,15 +13,15 @@ import (
 	"shoal/swarm"
 )
 
-// How long a volunteer that has lost a run waits before it tries again, at first and at most, and how often it does in a row.
+// The backoff of a volunteer that has lost its run: the first pause, the longest pause, and the number of tries.
 const (
 	firstPause = time.Second
-	mostPause  = 15 * time.Second
-	mostTries  = 40
+	maxPause   = 15 * time.Second
+	maxTries   = 40
 )
 
-// leastMemory is below what a smaller offer is of use, in bytes.
-const leastMemory = 32 << 20
+// minMemory is the smallest useful offer, in bytes.
+const minMemory = 32 << 20
 
 var (
 	errPaused   = errors.New("paused by the user")
@@ -29,7 +29,7 @@ var (
 	errSettings = errors.New("joins again with another offer")
 )
 
-// volunteer takes part in a run as its user wants. One goroutine, serve's, has all of it.
+// volunteer joins and leaves a run on its user's commands. Only serve's goroutine touches it.
 type volunteer struct {
 	post     func(message any)
 	commands <-chan command
@@ -37,30 +37,30 @@ type volunteer struct {
 	run      func(context.Context, shoal.Config) (*shoal.Report, error) // shoal.Run
 	after    func(time.Duration) <-chan time.Time                       // time.After
 
-	link   string   // of the user
-	links  []string // by way of members that were there last
+	link   string   // the link that the user gave
+	links  []string // links through the last known members
 	cores  int
 	memory int64
 
-	stop    context.CancelCauseFunc // of the part that goes on; nil if there is none
-	ended   chan outcome            // of that part
-	why     error                   // what the user wants it to end for; nil: nothing
-	view    *view                   // shows it
-	been    bool                    // in the run, since the user wanted to join
-	tries   int                     // to come back, without having been there
-	retry   <-chan time.Time        // when to try again; nil: not
+	stop    context.CancelCauseFunc // stops the current session; nil if there is none
+	ended   chan outcome            // receives that session's outcome
+	why     error                   // why the user stopped it, or nil
+	view    *view                   // reports it to the page
+	joined  bool                    // got into the run since the last join command
+	tries   int                     // failed reconnects in a row
+	retry   <-chan time.Time        // fires at the next reconnect; nil if none is due
 	visible bool
 }
 
-// outcome is how a part in a run ended.
+// outcome is how a session ended.
 type outcome struct {
 	report *shoal.Report
 	err    error
 	links  []string
-	been   bool
+	joined bool
 }
 
-// serve does what is wanted. It doesn't return: whoever has started this program ends it.
+// serve handles commands. It never returns; the script that started this program ends it.
 func (v *volunteer) serve(first command) {
 	v.visible = true
 	v.obey(first)
@@ -80,13 +80,13 @@ func (v *volunteer) state(state, reason string) {
 	v.post(stateMessage{Type: "state", State: state, Reason: text.Line(reason)})
 }
 
-// obey takes a command. One that makes no sense now is ignored.
+// obey handles a command, or ignores it if it makes no sense in the current state.
 func (v *volunteer) obey(c command) {
 	running := v.stop != nil
 	switch c.Type {
 	case "join":
 		if !running && v.retry == nil {
-			v.link, v.links, v.cores, v.memory, v.been, v.tries = c.Link, nil, c.Cores, c.Memory, false, 0
+			v.link, v.links, v.cores, v.memory, v.joined, v.tries = c.Link, nil, c.Cores, c.Memory, false, 0
 			v.begin(connecting, "")
 		}
 	case "settings":
@@ -120,8 +120,8 @@ func (v *volunteer) obey(c command) {
 	}
 }
 
-// end has the part in the run end politely. What the user wants meanwhile undoes no earlier wish that ends more: other
-// settings don't undo a pause, and neither of them undoes leaving.
+// end makes the session hand over and stop. A weaker command doesn't override a stronger one: new settings don't undo a
+// pause, and neither undoes leaving.
 func (v *volunteer) end(why error, state string) {
 	if v.why == errLeft || v.why == errPaused && why != errLeft {
 		return
@@ -131,7 +131,7 @@ func (v *volunteer) end(why error, state string) {
 	v.stop(why)
 }
 
-// begin takes part in the run from now on.
+// begin starts a session.
 func (v *volunteer) begin(state, reason string) {
 	v.retry, v.why = nil, nil
 	v.state(state, reason)
@@ -139,26 +139,26 @@ func (v *volunteer) begin(state, reason string) {
 	v.stop, v.ended = stop, make(chan outcome, 1)
 	v.view = newView(v.post, v.shared, v.visible)
 	cfg := shoal.Config{Link: v.link, Cores: v.cores, Memory: v.memory}
-	if n := len(v.links); n > 0 && v.tries > 0 { // each of them in turn, the user's first
+	if n := len(v.links); n > 0 && v.tries > 0 { // try each link in turn, the user's first
 		if i := v.tries % (n + 1); i > 0 {
 			cfg.Link = v.links[i-1]
 		}
 	}
 	view, ended, run := v.view, v.ended, v.run
 	view.watch(&cfg)
-	go func() { // ends with the part in the run, which stop ends
+	go func() { // ends with the session
 		r, err := run(ctx, cfg)
 		view.close()
-		ended <- outcome{r, err, view.links(), view.been()}
+		ended <- outcome{r, err, view.links(), view.joined()}
 	}()
 }
 
-// finished says how a part in the run ended, and begins another one if there is to be one.
+// finished reports how a session ended, and starts the next one if one is due.
 func (v *volunteer) finished(o outcome) {
 	v.stop(nil)
 	v.stop, v.ended, v.view = nil, nil, nil
-	if o.been {
-		v.been, v.tries = true, 0
+	if o.joined {
+		v.joined, v.tries = true, 0
 	}
 	if len(o.links) > 0 {
 		v.links = o.links
@@ -180,22 +180,22 @@ func (v *volunteer) finished(o outcome) {
 	case errors.Is(o.err, shoal.ErrEnded):
 		v.state(refused, o.err.Error())
 	case errors.Is(o.err, wasm.ErrMemory) && v.shrink():
-		v.begin(connecting, fmt.Sprintf("this browser does not give so much memory: it offers %d MiB now", v.memory>>20))
-	case errors.As(o.err, &wrong) || errors.Is(o.err, peer.ErrBadLink) || !v.been || v.tries >= mostTries:
+		v.begin(connecting, fmt.Sprintf("this browser refused that much memory: offering %d MiB instead", v.memory>>20))
+	case errors.As(o.err, &wrong) || errors.Is(o.err, peer.ErrBadLink) || !v.joined || v.tries >= maxTries:
 		v.state(failed, o.err.Error())
 	default:
-		pause := min(mostPause, firstPause<<min(v.tries, 10))
+		pause := min(maxPause, firstPause<<min(v.tries, 10))
 		v.tries++
 		v.retry = v.after(pause)
 		v.state(reconnecting, o.err.Error())
 	}
 }
 
-// shrink offers less memory than before, if that can be of use.
+// shrink lowers the memory offer, and reports whether it is still useful.
 func (v *volunteer) shrink() bool {
 	if v.memory == 0 {
 		v.memory = shoal.DefaultMemory()
 	}
 	v.memory = v.memory * 3 / 4
-	return v.memory >= leastMemory
+	return v.memory >= minMemory
 }

@@ -13,7 +13,7 @@ import (
 	"shoal/swarm"
 )
 
-// stage is a volunteer whose runs and pauses are the test's.
+// stage is a volunteer whose sessions and timers the test controls.
 type stage struct {
 	*testing.T
 	commands chan command
@@ -23,16 +23,17 @@ type stage struct {
 	again    chan time.Time // ends a pause
 }
 
-// part is a part in a run: the test says how it ends.
+// part is a fake session. The test decides how it ends.
 type part struct {
 	ctx context.Context
 	cfg shoal.Config
 	end chan outcome
 }
 
-// newStage starts one. Nothing ends it but the test program.
+// newStage starts a volunteer, which runs until the test binary exits.
 func newStage(t *testing.T) *stage {
-	s := &stage{t, make(chan command), make(chan stateMessage, 100), make(chan *part), make(chan time.Duration, 100), make(chan time.Time)}
+	s := &stage{t, make(chan command), make(chan stateMessage, 100), make(chan *part),
+		make(chan time.Duration, 100), make(chan time.Time)}
 	v := &volunteer{commands: s.commands, shared: true,
 		post: func(m any) {
 			if m, ok := m.(stateMessage); ok {
@@ -54,7 +55,7 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-// becomes waits for states, one after the other, and returns the reason of the last one.
+// becomes waits for the given states in order, and returns the last one's reason.
 func (s *stage) becomes(states ...string) (reason string) {
 	s.Helper()
 	for _, want := range states {
@@ -71,19 +72,19 @@ func (s *stage) becomes(states ...string) (reason string) {
 	return reason
 }
 
-// begins waits until a part in a run begins.
+// begins waits until a session starts.
 func (s *stage) begins() *part {
 	s.Helper()
 	select {
 	case p := <-s.runs:
 		return p
 	case <-time.After(10 * time.Second):
-		s.Fatal("no part in a run begins")
+		s.Fatal("no session starts")
 		return nil
 	}
 }
 
-// enters says that the part is in the run.
+// enters makes the session report that it has joined.
 func (s *stage) enters(p *part) {
 	s.Helper()
 	p.cfg.OnLive(new(shoal.Live))
@@ -92,7 +93,7 @@ func (s *stage) enters(p *part) {
 	s.becomes(computing)
 }
 
-// leaves ends a part as soon as the volunteer wants it to.
+// leaves ends a session once the volunteer cancels it.
 func (s *stage) leaves(p *part) {
 	s.Helper()
 	<-p.ctx.Done()
@@ -136,23 +137,26 @@ func TestPauseAndLeave(t *testing.T) {
 	s.becomes(done)
 }
 
-// What a user wants while a part in a run ends is noted for a later one, and undoes nothing.
+// Commands that arrive while a session ends apply to the next one, and don't undo a pause or a leave.
 func TestWishesWhileItEnds(t *testing.T) {
 	less := command{Type: "settings", Cores: 1, Memory: 1 << 29}
 	for _, c := range []struct {
 		name   string
 		wishes []command // one after another
-		told   []string  // states until the part has ended
+		told   []string  // states posted until the session ends
 		end    string
 		resume bool
 	}{
 		{"settings while pausing", []command{{Type: "pause"}, less}, []string{leaving}, paused, true},
-		{"pausing and settings twice", []command{{Type: "pause"}, less, {Type: "pause"}, less}, []string{leaving}, paused, true},
+		{"pausing and settings twice", []command{{Type: "pause"}, less, {Type: "pause"}, less},
+			[]string{leaving}, paused, true},
 		{"settings while leaving", []command{{Type: "leave"}, less}, []string{leaving}, left, true},
 		{"pausing while leaving", []command{{Type: "leave"}, {Type: "pause"}, less}, []string{leaving}, left, true},
-		{"leaving while pausing", []command{{Type: "pause"}, less, {Type: "leave"}, less}, []string{leaving, leaving}, left, true},
+		{"leaving while pausing", []command{{Type: "pause"}, less, {Type: "leave"}, less},
+			[]string{leaving, leaving}, left, true},
 		{"leaving while it changes", []command{less, {Type: "leave"}, less}, []string{connecting, leaving}, left, true},
-		{"settings while it changes", []command{{Type: "settings", Cores: 2, Memory: 1 << 28}, less}, []string{connecting, connecting}, connecting, false},
+		{"settings while it changes", []command{{Type: "settings", Cores: 2, Memory: 1 << 28}, less},
+			[]string{connecting, connecting}, connecting, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStage(t)
@@ -163,7 +167,7 @@ func TestWishesWhileItEnds(t *testing.T) {
 			for _, w := range c.wishes {
 				s.commands <- w
 			}
-			s.commands <- command{Type: "visible", Visible: true} // once it is taken, so are the others
+			s.commands <- command{Type: "visible", Visible: true} // once this is received, the others have been handled
 			s.becomes(c.told...)
 			s.leaves(p)
 			s.becomes(c.end)
@@ -172,13 +176,14 @@ func TestWishesWhileItEnds(t *testing.T) {
 				s.becomes(connecting)
 			}
 			if p := s.begins(); p.cfg.Cores != less.Cores || p.cfg.Memory != less.Memory {
-				t.Errorf("later it joins with %d cores and %d bytes, want %d and %d", p.cfg.Cores, p.cfg.Memory, less.Cores, less.Memory)
+				t.Errorf("later it joins with %d cores and %d bytes, want %d and %d",
+					p.cfg.Cores, p.cfg.Memory, less.Cores, less.Memory)
 			}
 		})
 	}
 }
 
-// What ends a first try is told, and nothing is tried again by itself.
+// If the first try to join fails, the volunteer reports why and doesn't retry.
 func TestRefusedAndFailed(t *testing.T) {
 	for _, c := range []struct {
 		err    error
@@ -203,7 +208,7 @@ func TestRefusedAndFailed(t *testing.T) {
 	}
 }
 
-// A volunteer that has lost its run tries to come back, more and more rarely, until it can or its user wants something else.
+// A volunteer that has lost its run reconnects with backoff, until it succeeds or the user stops it.
 func TestReconnects(t *testing.T) {
 	s := newStage(t)
 	s.commands <- join
@@ -217,7 +222,7 @@ func TestReconnects(t *testing.T) {
 	last := time.Duration(0)
 	for range 6 {
 		pause := <-s.pauses
-		if pause < last || pause > mostPause {
+		if pause < last || pause > maxPause {
 			t.Errorf("a pause of %v after one of %v", pause, last)
 		}
 		last = pause
@@ -228,8 +233,8 @@ func TestReconnects(t *testing.T) {
 			t.Errorf("the reason is %q", reason)
 		}
 	}
-	if last != mostPause {
-		t.Errorf("the last pause is %v, want %v", last, mostPause)
+	if last != maxPause {
+		t.Errorf("the last pause is %v, want %v", last, maxPause)
 	}
 	<-s.pauses
 	s.again <- time.Time{}
@@ -253,7 +258,7 @@ func TestGivesUp(t *testing.T) {
 	s.enters(p)
 	p.end <- outcome{err: errors.New("lost")}
 	s.becomes(reconnecting)
-	for range mostTries - 1 {
+	for range maxTries - 1 {
 		<-s.pauses
 		s.again <- time.Time{}
 		s.becomes(reconnecting)
@@ -267,7 +272,7 @@ func TestGivesUp(t *testing.T) {
 	s.becomes(failed)
 }
 
-// A browser that doesn't give the memory that was offered is offered for less.
+// If the browser refuses the memory, the volunteer offers less.
 func TestLessMemory(t *testing.T) {
 	s := newStage(t)
 	s.commands <- join
@@ -288,7 +293,7 @@ func TestLessMemory(t *testing.T) {
 			t.Fatalf("it is %s (%s)", m.State, m.Reason)
 		}
 	}
-	if offer > 2*leastMemory {
+	if offer > 2*minMemory {
 		t.Errorf("it gives up at %d bytes", offer)
 	}
 }

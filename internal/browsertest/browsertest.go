@@ -1,6 +1,6 @@
 //go:build !js
 
-// Package browsertest runs pages in a headless Chromium for tests, and takes in what they say.
+// Package browsertest runs test pages in a headless Chromium and collects their messages.
 package browsertest
 
 import (
@@ -22,31 +22,31 @@ import (
 	"shoal/internal/chromium"
 )
 
-// Message is what a page or worker posts to /said: fetch("/said", {method: "POST", body: JSON.stringify({log: "..."})}).
+// Message is the JSON that a page or worker posts to /said.
 type Message struct {
-	Log  string          `json:"log,omitempty"`  // shown
-	Done json.RawMessage `json:"done,omitempty"` // ends the test: its result
-	Fail string          `json:"fail,omitempty"` // ends the test: what was wrong
+	Log  string          `json:"log,omitempty"`  // a line for the test's log
+	Done json.RawMessage `json:"done,omitempty"` // ends the test with this result
+	Fail string          `json:"fail,omitempty"` // fails the test with this reason
 }
 
 // Page is a test that runs in a browser.
 type Page struct {
-	Files   map[string]fs.FS        // by path prefix, as "/" or "/kernel/"
-	Handle  map[string]http.Handler // further paths, as for a http.ServeMux
-	Path    string                  // what is opened, as "/test.html?x=1"
+	Files   map[string]fs.FS        // by path prefix, such as "/" or "/kernel/"
+	Handle  map[string]http.Handler // more handlers, by http.ServeMux pattern
+	Path    string                  // the page to open, such as "/test.html?x=1"
 	Plain   bool                    // without COOP and COEP: no SharedArrayBuffer
-	Host    string                  // in the address instead of 127.0.0.1: other addresses of this machine are no secure contexts
+	Host    string                  // replaces 127.0.0.1 in the URL, to get an insecure context
 	Timeout time.Duration           // 0: 2 minutes
 }
 
-// NeedChromium skips a test where there is no Chromium, unless SHOAL_BROWSER is set, as CI does: then the test fails.
+// NeedChromium skips the test if Chromium is missing. If SHOAL_BROWSER is set, as in CI, it fails the test instead.
 func NeedChromium(t testing.TB) {
 	t.Helper()
 	_, err := chromium.Find()
 	need(t, err)
 }
 
-// NeedNode is NeedChromium for Node, whose path it returns.
+// NeedNode is like NeedChromium, and returns the path of Node.
 func NeedNode(t testing.TB) string {
 	t.Helper()
 	path, err := exec.LookPath("node")
@@ -65,7 +65,7 @@ func need(t testing.TB, err error) {
 	}
 }
 
-// Run opens the page and returns its result. Without Chromium the test is skipped, unless SHOAL_BROWSER is set, as CI does.
+// Run opens the page and returns its result. It calls NeedChromium first.
 func (p Page) Run(t testing.TB) json.RawMessage {
 	t.Helper()
 	NeedChromium(t)
@@ -140,7 +140,7 @@ func (p Page) serve(t testing.TB, said chan<- Message) *httptest.Server {
 	return anywhere(t, h)
 }
 
-// anywhere is a server on all addresses; its URL names 127.0.0.1.
+// anywhere starts a server on all addresses. Its URL uses 127.0.0.1.
 func anywhere(t testing.TB, h http.Handler) *httptest.Server {
 	t.Helper()
 	s := httptest.NewUnstartedServer(h)
@@ -155,8 +155,8 @@ func anywhere(t testing.TB, h http.Handler) *httptest.Server {
 	return s
 }
 
-// Build compiles a package (or a test of it, with test) for js/wasm into a folder of the test's, as main.wasm, with Go's
-// wasm_exec.js beside it, and returns the folder.
+// Build compiles a package, or its tests, for js/wasm. It returns a temporary folder that holds main.wasm and Go's
+// wasm_exec.js.
 func Build(t testing.TB, pkg string, test bool) string {
 	t.Helper()
 	dir := t.TempDir()

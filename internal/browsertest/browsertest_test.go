@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 )
 
-// TestPage: a page runs, says something and has a result; whether it is isolated depends on the headers.
+// A page can log and return a result. The headers decide whether it is cross-origin isolated.
 func TestPage(t *testing.T) {
 	page := `<!doctype html><title>t</title><script type="module">
 	const say = m => fetch("/said", {method: "POST", body: JSON.stringify(m)});

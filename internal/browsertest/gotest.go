@@ -17,7 +17,7 @@ import (
 // GoTest is a test binary for js/wasm that runs in a dedicated Worker of a page, or in Node.
 type GoTest struct {
 	Dir  string            // from Build
-	Args []string          // as of a test binary: "-test.run=TestX", "-test.v"
+	Args []string          // flags for the test binary, such as "-test.run=TestX"
 	Env  map[string]string // its environment
 	Page Page              // Files, Handle and Path are not used
 }
@@ -25,7 +25,7 @@ type GoTest struct {
 //go:embed gotest
 var gotest embed.FS
 
-// Run runs it in a browser and shows what it prints. The test fails if it does.
+// Run runs the binary in a browser and logs its output. If the binary fails, so does t.
 func (g GoTest) Run(t testing.TB) {
 	t.Helper()
 	files, err := fs.Sub(gotest, "gotest")
@@ -34,15 +34,15 @@ func (g GoTest) Run(t testing.TB) {
 	}
 	p := g.Page
 	p.Files = map[string]fs.FS{"/": os.DirFS(g.Dir), "/gotest/": files}
-	p.Handle = map[string]http.Handler{"/gotest/setup.json": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	setup := func(w http.ResponseWriter, _ *http.Request) {
 		json.NewEncoder(w).Encode(map[string]any{"args": g.Args, "env": g.Env})
-	})}
+	}
+	p.Handle = map[string]http.Handler{"/gotest/setup.json": http.HandlerFunc(setup)}
 	p.Path = "/gotest/gotest.html"
 	p.Run(t)
 }
 
-// RunNode runs it in Node, whose own arguments are node. The test is skipped where there is no Node, unless SHOAL_BROWSER
-// is set.
+// RunNode runs the binary in Node, with the given flags for Node itself. It calls NeedNode first.
 func (g GoTest) RunNode(t testing.TB, node ...string) {
 	t.Helper()
 	path := NeedNode(t)

@@ -1,15 +1,17 @@
 // Package checkpoint keeps checkpoints of a run in a folder, and reads them for any number of peers.
 //
-//	DIR/run.json                 whose checkpoints these are
-//	DIR/lock                     which start of the run its living processes belong to
+//	DIR/run.json                 the run that these checkpoints belong to
+//	DIR/lock                     the id of the run that is using the folder
 //	DIR/step-000000020/unit-0003.rank-01.k7qxw2ma.safetensors
-//	                             what one owner had of one unit: parameters, and AdamW's m and v, all float32
+//	                             one owner's shard of one unit: parameters, and AdamW's m and v, all float32
 //	DIR/step-000000020/history.k7qxw2ma.safetensors
 //	                             the losses so far
 //	DIR/step-000000020/manifest.json
 //	                             written last: the position, and the SHA-256 of every file
 //
-// A folder without a manifest is partial: it is never read, and swept. Peers may share one DIR or have one each; one that
-// is resumed from needs the files of all owners. Every file is written beside its place, synced and renamed. The letters in
-// its name are its writer's own: a view may change while a checkpoint is saved, and then other members save it again.
+// A checkpoint without a manifest is partial. It is never read, and Sweep removes it. Peers may share one DIR or have
+// one each, but resuming needs the files of all owners in one DIR.
+//
+// Every file is written under a temporary name, synced and renamed. The random letters in its name identify the writer.
+// They are needed because the view may change during a save, and other members then save the same step again.
 package checkpoint

@@ -21,23 +21,23 @@ const (
 	manifestFile = "manifest.json"
 	historyName  = "history"
 	runFile      = "run.json"
-	damaged      = ".damaged" // behind the name of a checkpoint that was set aside
+	damaged      = ".damaged" // suffix of a checkpoint that was set aside
 )
 
-// ErrPartial is what is wrong with a checkpoint that was never finished.
+// ErrPartial marks a checkpoint that was never finished.
 var ErrPartial = errors.New("it was not finished")
 
 // OtherRunError says that a folder has the checkpoints of another run.
 type OtherRunError struct {
 	Dir     string
-	RunFile string // the other run's, if it is known
+	RunFile string // the other run's run file, if known
 }
 
 func (e *OtherRunError) Error() string {
 	return fmt.Sprintf("%s has the checkpoints of another run: give a folder of its own", e.Dir)
 }
 
-// Claim makes dir the folder of run, or says whose it is. It makes the folder if need be.
+// Claim reserves dir for run, and creates it if necessary. It fails if dir belongs to another run.
 func Claim(dir string, run Run) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
@@ -75,7 +75,7 @@ func Claim(dir string, run Run) error {
 	return writeFile(path, append(text, '\n'))
 }
 
-// DataOf is the data set that the run whose folder dir is learns from; nil if that isn't known.
+// DataOf returns the data set of the run that dir belongs to, or nil if it isn't known.
 func DataOf(dir string) *data.Identity {
 	var owner Run
 	if text, err := readSmall(filepath.Join(dir, runFile)); err == nil && json.Unmarshal(text, &owner) == nil {
@@ -83,7 +83,7 @@ func DataOf(dir string) *data.Identity {
 	}
 	entries, err := List(dir)
 	if err != nil {
-		return nil // whoever opens the folder says so
+		return nil // Claim reports this error
 	}
 	for _, e := range entries {
 		if e.Manifest != nil {
@@ -97,9 +97,9 @@ func DataOf(dir string) *data.Identity {
 type Entry struct {
 	Step     int
 	Path     string
-	Manifest *Manifest // nil if Err is not
-	Hash     string    // the manifest's
-	Err      error     // why it can't be used, as far as its manifest tells; ErrPartial if there is none
+	Manifest *Manifest // nil if Err is set
+	Hash     string    // hash of the manifest
+	Err      error     // why the manifest can't be used; ErrPartial if it is missing
 }
 
 var stepName = regexp.MustCompile(`^step-([0-9]{9,10})$`)
@@ -108,7 +108,7 @@ func stepFolder(dir string, step int) string {
 	return filepath.Join(dir, fmt.Sprintf("step-%09d", step))
 }
 
-// List lists the checkpoints in dir by step. Only their manifests are looked at.
+// List returns the checkpoints in dir, sorted by step. It reads only their manifests.
 func List(dir string) ([]Entry, error) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -142,7 +142,7 @@ func readManifest(path string, step int) (*Manifest, string, error) {
 	}
 	m, hash, err := Decode(text)
 	if err == nil && m.Step != step {
-		err = fmt.Errorf("manifest is of step %d", m.Step)
+		err = fmt.Errorf("manifest is for step %d", m.Step)
 	}
 	if err != nil {
 		return nil, "", err
@@ -157,12 +157,14 @@ func readSmall(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxManifest {
-		return nil, fmt.Errorf("%s is no file, or of %d bytes, at most %d", path, info.Size(), maxManifest)
+		return nil, fmt.Errorf("%s is not a regular file or is too large (%d bytes, limit %d)",
+			path, info.Size(), maxManifest)
 	}
 	return os.ReadFile(path)
 }
 
-// Sweep removes what is partial or belongs to no checkpoint, and returns the steps of the former. Nobody may be saving.
+// Sweep removes partial checkpoints and stray files, and returns the steps of the partial checkpoints. It must not run
+// while a peer is saving.
 func Sweep(dir string) (steps []int, err error) {
 	entries, err := List(dir)
 	if err != nil {
@@ -184,7 +186,7 @@ func Sweep(dir string) (steps []int, err error) {
 	return steps, nil
 }
 
-// tidy removes from a whole checkpoint's folder the files of members that began to save it and are not in its manifest.
+// tidy removes the files that a checkpoint's manifest doesn't list. They come from saves that were interrupted.
 func tidy(path string, m *Manifest) error {
 	list, err := os.ReadDir(path)
 	if err != nil {
@@ -206,8 +208,7 @@ func tidy(path string, m *Manifest) error {
 	return errors.Join(errs...)
 }
 
-// SetAside renames a checkpoint that can't be used, so that it is no longer found. It goes away when the run has gone on
-// to its step.
+// SetAside renames an unusable checkpoint so that List skips it. It is removed once the run reaches its step again.
 func SetAside(e Entry) error {
 	if err := os.RemoveAll(e.Path + damaged); err != nil {
 		return err
@@ -215,8 +216,8 @@ func SetAside(e Entry) error {
 	return durable.Rename(e.Path, e.Path+damaged)
 }
 
-// prune leaves the newest keep checkpoints up to step, without what others have left in their folders, and whatever is
-// newer. Others may prune the same folder.
+// prune removes all but the newest keep checkpoints up to step, and tidies the ones it keeps. It leaves later steps
+// alone. Other peers may prune the same folder at the same time.
 func prune(dir string, step, keep int) error {
 	entries, err := List(dir)
 	if err != nil {
@@ -239,7 +240,7 @@ func prune(dir string, step, keep int) error {
 	return errors.Join(append(errs, pruneDamaged(dir, step))...)
 }
 
-// pruneDamaged removes what was set aside, up to step.
+// pruneDamaged removes the checkpoints up to step that were set aside.
 func pruneDamaged(dir string, step int) error {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -256,7 +257,7 @@ func pruneDamaged(dir string, step int) error {
 	return err
 }
 
-// remove removes a checkpoint, its manifest first: what is left of it if that fails is partial.
+// remove deletes a checkpoint. The manifest goes first, so that a failure leaves only a partial checkpoint.
 func remove(path string) error {
 	if err := os.Remove(filepath.Join(path, manifestFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -264,7 +265,7 @@ func remove(path string) error {
 	return os.RemoveAll(path)
 }
 
-// writeFile makes a file appear whole. One that has these bytes already stays.
+// writeFile writes a file atomically, unless it already has these bytes.
 func writeFile(path string, text []byte) error {
 	if old, err := readSmall(path); err == nil && bytes.Equal(old, text) {
 		return nil

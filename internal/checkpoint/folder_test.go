@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// put makes a checkpoint of task in dir, a partial one if task is empty.
+// put creates a checkpoint for task in dir. If task is empty, the checkpoint is partial.
 func put(t *testing.T, dir, task string, step int) string {
 	t.Helper()
 	path := stepFolder(dir, step)
@@ -34,7 +34,7 @@ func put(t *testing.T, dir, task string, step int) string {
 	return path
 }
 
-// names are what is in dir.
+// names lists the entries of dir.
 func names(t *testing.T, dir string) (list []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -56,7 +56,8 @@ func TestClaim(t *testing.T) {
 		}
 	}
 	var other *OtherRunError
-	if err := Claim(dir, Run{Task: "theirs"}); !errors.As(err, &other) || other.RunFile != "a" || !strings.Contains(err.Error(), dir) {
+	if err := Claim(dir, Run{Task: "theirs"}); !errors.As(err, &other) || other.RunFile != "a" ||
+		!strings.Contains(err.Error(), dir) {
 		t.Errorf("another run: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, runFile), []byte("{"), 0o666); err != nil {
@@ -77,7 +78,7 @@ func TestClaim(t *testing.T) {
 		t.Errorf("another run's checkpoint: %v", err)
 	}
 	dir = t.TempDir()
-	path := put(t, dir, "", 10) // who knows what that is
+	path := put(t, dir, "", 10) // its run is unknown
 	if err := Claim(dir, mine); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("a partial checkpoint of nobody: %v", err)
 	}
@@ -92,7 +93,8 @@ func TestSweepAndPrune(t *testing.T) {
 		t.Fatal(err)
 	}
 	entries, err := List(dir)
-	if err != nil || len(entries) != 6 || entries[2].Err != ErrPartial || entries[3].Manifest == nil || entries[3].Hash == "" {
+	if err != nil || len(entries) != 6 || entries[2].Err != ErrPartial ||
+		entries[3].Manifest == nil || entries[3].Hash == "" {
 		t.Fatalf("%+v, %v", entries, err)
 	}
 	if err := SetAside(entries[3]); err != nil {
@@ -107,8 +109,9 @@ func TestSweepAndPrune(t *testing.T) {
 	if err := prune(dir, 20, 2); err != nil {
 		t.Error(err)
 	}
-	want("step-000000010", "step-000000020", "step-000000030", "step-000000040.damaged", "step-000000050", "step-000000060")
-	if err := prune(dir, 50, 2); err != nil { // 60 may be in the making
+	want("step-000000010", "step-000000020", "step-000000030", "step-000000040.damaged",
+		"step-000000050", "step-000000060")
+	if err := prune(dir, 50, 2); err != nil { // step 60 may still be being written
 		t.Error(err)
 	}
 	want("step-000000020", "step-000000050", "step-000000060")

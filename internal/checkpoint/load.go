@@ -20,12 +20,12 @@ import (
 	"shoal/kernel"
 )
 
-// Checkpoint is a whole checkpoint. It belongs to one goroutine.
+// Checkpoint is a complete checkpoint, open for reading. It is not safe for concurrent use.
 type Checkpoint struct {
 	Entry
 	pieces  map[string][]piece // by prefixed name of the tensor, ascending
-	checked map[string]bool    // files whose hash was found right
-	name    string             // of the file that is open
+	checked map[string]bool    // files whose hash has been verified
+	name    string             // name of the open file
 	file    *safetensors.File
 }
 
@@ -33,10 +33,10 @@ type Checkpoint struct {
 type piece struct {
 	first, n int
 	file     string
-	name     string // there, prefixed
+	name     string // its prefixed name in that file
 }
 
-// Open opens a checkpoint that List has found, once all its files are there. Their contents are looked at when they are
+// Open opens a checkpoint that List found, and fails if any file is missing. A file's hash is checked when it is first
 // read, or by Verify.
 func Open(e Entry) (*Checkpoint, error) {
 	if e.Err != nil {
@@ -58,8 +58,8 @@ func Open(e Entry) (*Checkpoint, error) {
 	return c, nil
 }
 
-// Newest is the hash of the newest checkpoint in dir that fits and whose files are all there, or "". What is in them is not
-// looked at.
+// Newest returns the hash of the newest checkpoint in dir that fits and has all its files, or "". It doesn't verify the
+// files.
 func Newest(dir string, fits func(e Entry) bool) string {
 	entries, err := List(dir)
 	if err != nil {
@@ -77,7 +77,7 @@ func Newest(dir string, fits func(e Entry) bool) string {
 	return ""
 }
 
-// present says which files are missing or cut short.
+// present returns an error if files are missing or have the wrong size.
 func (e *Entry) present() error {
 	var missing []string
 	for _, f := range e.Manifest.Files {
@@ -88,7 +88,8 @@ func (e *Entry) present() error {
 		case err != nil:
 			return err
 		case info.Size() != f.Bytes:
-			return fmt.Errorf("%s has %d bytes, want %d: it was cut short or changed", filepath.Join(e.Path, f.Name), info.Size(), f.Bytes)
+			return fmt.Errorf("%s has %d bytes, want %d: it was cut short or changed",
+				filepath.Join(e.Path, f.Name), info.Size(), f.Bytes)
 		}
 	}
 	if len(missing) == 0 {
@@ -98,7 +99,7 @@ func (e *Entry) present() error {
 	if len(missing) > 3 {
 		more = fmt.Sprintf(" and %d more", len(missing)-3)
 	}
-	return fmt.Errorf("%s has not %s%s, which other peers may have: copy the files of all peers into one folder",
+	return fmt.Errorf("%s lacks %s%s, which other peers may have: copy the files of all peers into one folder",
 		e.Path, strings.Join(missing[:min(3, len(missing))], ", "), more)
 }
 
@@ -112,7 +113,7 @@ func (c *Checkpoint) open(name string) error {
 	return err
 }
 
-// Close closes what is open.
+// Close closes the open file, if any.
 func (c *Checkpoint) Close() {
 	if c.file != nil {
 		c.file.Close()
@@ -144,7 +145,7 @@ func (c *Checkpoint) index(file string) error {
 	return nil
 }
 
-// Verify compares the hash of every file. It returns when ctx ends.
+// Verify checks the hash of every file. It stops early if ctx ends.
 func (c *Checkpoint) Verify(ctx context.Context) error {
 	for _, f := range c.Manifest.Files {
 		if err := c.verify(ctx, f); err != nil {
@@ -166,7 +167,7 @@ func (c *Checkpoint) verify(ctx context.Context, f File) error {
 	return nil
 }
 
-// trust opens a file whose hash is right.
+// trust verifies a file's hash and opens it.
 func (c *Checkpoint) trust(name string) error {
 	if !c.checked[name] {
 		i := slices.IndexFunc(c.Manifest.Files, func(f File) bool { return f.Name == name })
@@ -177,7 +178,7 @@ func (c *Checkpoint) trust(name string) error {
 	return c.open(name)
 }
 
-// Read fills dst with a tensor's numbers from element first on, whoever owned them.
+// Read fills dst with a tensor's elements, starting at first. They may come from the files of several owners.
 func (c *Checkpoint) Read(s fsdp.State, name string, first int, dst []float32) error {
 	key := prefix[s] + name
 	for len(dst) > 0 {
@@ -198,7 +199,7 @@ func (c *Checkpoint) Read(s fsdp.State, name string, first int, dst []float32) e
 	return nil
 }
 
-// History is the loss of every step so far, and the state hashes that were recorded, by step.
+// History returns the loss of every step so far, and the recorded state hashes in order of step.
 func (c *Checkpoint) History() (losses []float64, hashes []fsdp.StepHash, err error) {
 	name := c.Manifest.history()
 	if err := c.trust(name); err != nil {
@@ -206,7 +207,8 @@ func (c *Checkpoint) History() (losses []float64, hashes []fsdp.StepHash, err er
 	}
 	t, ok := c.file.Tensor(lossName)
 	if !ok || t.DType != safetensors.F64 || t.Elements() != c.Manifest.Step {
-		return nil, nil, fmt.Errorf("%s is damaged: it has not the losses of %d steps", filepath.Join(c.Path, name), c.Manifest.Step)
+		return nil, nil, fmt.Errorf("%s is damaged: it doesn't hold the losses of %d steps",
+			filepath.Join(c.Path, name), c.Manifest.Step)
 	}
 	b := make([]byte, t.Bytes())
 	if err := c.file.ReadAt(lossName, 0, b); err != nil {
@@ -219,7 +221,7 @@ func (c *Checkpoint) History() (losses []float64, hashes []fsdp.StepHash, err er
 		if text, ok := strings.CutPrefix(key, hashKey); ok {
 			step, err := strconv.Atoi(text)
 			if err != nil {
-				return nil, nil, fmt.Errorf("%s is damaged: %.80q is no step", filepath.Join(c.Path, name), key)
+				return nil, nil, fmt.Errorf("%s is damaged: %.80q is not a step", filepath.Join(c.Path, name), key)
 			}
 			var hash fsdp.Hash
 			if err := hash.UnmarshalText([]byte(h)); err != nil {

@@ -11,16 +11,17 @@ import (
 
 const lockFile = "lock"
 
-// Lock is a process's hold on a folder, together with all others of its run. It ends with the process, however that ends.
+// Lock reserves a folder for one run. All processes of the run share it. It is released when the process ends, even in
+// a crash.
 type Lock struct{ f *os.File }
 
-// holder is what the file says about the run whose processes have the folder.
+// holder is the content of the lock file.
 type holder struct {
 	ID  string `json:"run_id"`
-	PID int    `json:"pid"` // of the first one; it may be gone
+	PID int    `json:"pid"` // the first process to take the lock; it may have ended
 }
 
-// InUseError says that living processes of another start of the run, or of another run, have a folder.
+// InUseError says that running processes with another run id are using a folder.
 type InUseError struct {
 	Dir, Run string
 	PID      int
@@ -31,18 +32,19 @@ func (e *InUseError) Error() string {
 	if e.Run != "" {
 		who = fmt.Sprintf("run %.16s (process %d began it)", e.Run, e.PID)
 	}
-	return fmt.Sprintf("%s is in use by %s, which has not ended: end its processes on this machine, or give another folder", e.Dir, who)
+	return fmt.Sprintf("%s is in use by %s, which has not ended: "+
+		"end its processes on this machine, or give another folder", e.Dir, who)
 }
 
 const (
 	lockTries = 100
-	lockPause = 20 * time.Millisecond // others have the exclusive lock while they write a line, or look whether they can
+	lockPause = 20 * time.Millisecond // others hold the exclusive lock only briefly
 )
 
 var errLocked = errors.New("locked")
 
-// TryLock gets dir for the run with the given id, unless living processes of another one have it. The folder must be there.
-// Whoever is alone writes the id; all of one run share the lock.
+// TryLock locks dir for the run with the given id, unless another run holds it. The folder must exist. The first
+// process writes the id, and later processes of the same run share the lock.
 func TryLock(dir, id string) (*Lock, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
@@ -54,7 +56,7 @@ func TryLock(dir, id string) (*Lock, error) {
 			err = writeHolder(f, holder{id, os.Getpid()})
 		}
 		if err == nil || errors.Is(err, errLocked) {
-			err = lock(f, false) // which lets go of the other for a moment: so the line is read again
+			err = lock(f, false) // downgrading releases the lock for a moment, so read the id again
 		}
 		if err == nil {
 			in, err = readHolder(f)
@@ -90,14 +92,14 @@ func writeHolder(f *os.File, h holder) error {
 
 func readHolder(f *os.File) (h holder, err error) {
 	text := make([]byte, 4<<10)
-	n, _ := f.ReadAt(text, 0) // it is shorter
+	n, _ := f.ReadAt(text, 0) // the file is shorter than the buffer
 	if err := json.Unmarshal(text[:n], &h); err != nil {
 		return h, fmt.Errorf("%s can't be read, so it isn't known which run has the folder: %w", f.Name(), err)
 	}
 	return h, nil
 }
 
-// Close lets go of the folder. It may be called on nil.
+// Close releases the lock. It may be called on nil.
 func (l *Lock) Close() {
 	if l != nil {
 		l.f.Close()

@@ -4,5 +4,5 @@ package checkpoint
 
 import "os"
 
-// lock does nothing where there are no locks.
+// lock does nothing on systems without file locks.
 func lock(*os.File, bool) error { return nil }

@@ -26,7 +26,8 @@ func TestLock(t *testing.T) {
 	inUse := func() {
 		t.Helper()
 		var e *InUseError
-		if _, err := TryLock(dir, "theirs"); !errors.As(err, &e) || e.Run != "mine" || e.PID != os.Getpid() || !strings.Contains(err.Error(), dir+" is in use by run mine") {
+		if _, err := TryLock(dir, "theirs"); !errors.As(err, &e) || e.Run != "mine" || e.PID != os.Getpid() ||
+			!strings.Contains(err.Error(), dir+" is in use by run mine") {
 			t.Errorf("another run: %v", err)
 		}
 	}
@@ -39,13 +40,13 @@ func TestLock(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, lockFile), []byte("{"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	take("mine").Close() // what a dead process has half written is no matter
+	take("mine").Close() // a half-written file from a dead process does no harm
 	if _, err := TryLock(filepath.Join(dir, "none"), "mine"); err == nil {
 		t.Error("a folder that is not there can be locked")
 	}
 }
 
-// Many processes begin at the same moment: those of one run share the folder, and there is one run only.
+// When processes of two runs start at once, exactly one run gets the folder, for all of its processes.
 func TestLockRace(t *testing.T) {
 	dir := t.TempDir()
 	type got struct {
@@ -78,7 +79,7 @@ func TestLockRace(t *testing.T) {
 	}
 }
 
-// A process that is killed lets go.
+// Killing a process releases its lock.
 func TestLockOfTheDead(t *testing.T) {
 	if dir := os.Getenv("SHOAL_TEST_LOCK"); dir != "" {
 		if _, err := TryLock(dir, "dead"); err != nil {

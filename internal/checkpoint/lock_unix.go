@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lock locks f at once, shared or exclusive, until it is closed in whatever way, or returns errLocked.
+// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases it.
 func lock(f *os.File, exclusive bool) error {
 	how := unix.LOCK_SH
 	if exclusive {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lock locks f at once, shared or exclusive, until it is closed in whatever way, or returns errLocked. Windows' locks are
-// mandatory, so it takes a byte far behind the content; and one must let go of a lock to have the other.
+// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases it. Windows
+// locks are mandatory, so it locks a byte far past the content. They can't be converted, so it unlocks first.
 func lock(f *os.File, exclusive bool) error {
 	at := &windows.Overlapped{OffsetHigh: 1}
 	how := uint32(windows.LOCKFILE_FAIL_IMMEDIATELY)

@@ -24,16 +24,16 @@ const (
 	maxStep      = 1_000_000_000
 )
 
-// Run says whose checkpoints they are.
+// Run identifies the run that checkpoints belong to.
 type Run struct {
-	Task    string `json:"task"`     // fingerprint of what is trained: only the same task goes on from them
+	Task    string `json:"task"`     // fingerprint of the task; only the same task can resume
 	RunFile string `json:"run_file"` // without data.path
-	ID      string `json:"run_id"`   // of the start that wrote them
+	ID      string `json:"run_id"`   // the run's id when it wrote them
 
-	Data *data.Identity `json:"data,omitempty"` // the files that it learns from
+	Data *data.Identity `json:"data,omitempty"` // the training data
 }
 
-// Manifest is what makes a checkpoint whole.
+// Manifest lists a checkpoint's files. A checkpoint is complete once its manifest is written.
 type Manifest struct {
 	Version int `json:"version"`
 	Run
@@ -48,9 +48,9 @@ type File struct {
 	SHA256 string `json:"sha256"` // hex
 }
 
-// sealed is a manifest's file. A manifest has the hashes of all others, and its own beside it.
+// sealed is a manifest as stored, together with its own hash.
 type sealed struct {
-	SHA256   string          `json:"sha256"` // of the bytes of manifest
+	SHA256   string          `json:"sha256"` // hash of the bytes of Manifest
 	Manifest json.RawMessage `json:"manifest"`
 }
 
@@ -62,7 +62,7 @@ func newManifest(run Run, s *fsdp.Saved) *Manifest {
 	return m
 }
 
-// encode is the manifest's file, and its hash. Equal manifests give equal bytes.
+// encode returns the manifest's file and its hash. Equal manifests give equal bytes.
 func (m *Manifest) encode() (file []byte, hash string, err error) {
 	if err := m.check(); err != nil {
 		return nil, "", err
@@ -103,7 +103,7 @@ func Decode(file []byte) (m *Manifest, hash string, err error) {
 	return m, s.SHA256, m.check()
 }
 
-// strict decodes all of text, without keys that it doesn't know.
+// strict decodes text, and refuses unknown keys and trailing data.
 func strict(text []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
@@ -111,16 +111,16 @@ func strict(text []byte, v any) error {
 		return fmt.Errorf("manifest is damaged: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("manifest is damaged: it goes on behind its end")
+		return errors.New("manifest is damaged: there is data after its end")
 	}
 	return nil
 }
 
-// fileName is the only form of a file's name that is taken from others or from a disk: behind a dot is what tells the files
-// of several members apart.
+// fileName matches the only file names that are accepted from other members or from disk. The part before the extension
+// identifies the writer.
 var fileName = regexp.MustCompile(`^(unit-[0-9]{4,9}\.rank-[0-9]{2,9}|history)(\.[0-9a-z]{1,32})?\.safetensors$`)
 
-// isHistory says whether a file has the losses so far.
+// isHistory reports whether name is the file of losses.
 func isHistory(name string) bool { return strings.HasPrefix(name, historyName+".") }
 
 var hexHash = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -157,7 +157,7 @@ func (m *Manifest) check() error {
 	return nil
 }
 
-// history is the name of the file with the losses so far.
+// history returns the name of the file of losses.
 func (m *Manifest) history() string {
 	return m.Files[slices.IndexFunc(m.Files, func(f File) bool { return isHistory(f.Name) })].Name
 }

@@ -29,7 +29,7 @@ func TestManifest(t *testing.T) {
 			t.Fatalf("the first %d of %d bytes are a manifest", n, len(text))
 		}
 	}
-	// Whatever bit flips, it is noticed, or means nothing.
+	// Any flipped bit is either detected or harmless.
 	for i := range text {
 		for bit := range 8 {
 			text[i] ^= 1 << bit
@@ -93,7 +93,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzDecodeSealed gets past the hash.
+// FuzzDecodeSealed adds a correct hash, so that the fuzzer reaches the later checks.
 func FuzzDecodeSealed(f *testing.F) {
 	text, _, err := sample().encode()
 	if err != nil {

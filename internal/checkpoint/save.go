@@ -18,35 +18,36 @@ import (
 	"shoal/internal/safetensors"
 )
 
-// Saver keeps one member's parts of a run's checkpoints in a folder. It belongs to the engine's goroutine.
+// Saver writes one member's part of each checkpoint to a folder. Only the engine's goroutine may use it.
 type Saver struct {
 	Dir    string
 	Run    Run
-	Keep   int               // how many checkpoints stay
-	Notice func(text string) // gets what a person should know: a checkpoint that fails, the first time in a row
-	Wrote  func()            // called while files are written, with each piece; may be nil
+	Keep   int               // how many checkpoints to keep
+	Notice func(text string) // warns the user; of several failures in a row, only the first is reported
+	Wrote  func()            // called for each piece written; may be nil
 
-	tag     string // in the names of this member's files
+	tag     string // identifies this member in its file names
 	failing bool
 }
 
 var _ fsdp.Saver = (*Saver)(nil)
 
-// prefix is that of a tensor's name in a file, by State.
+// prefix holds the prefix of tensor names for each State.
 var prefix = [...]string{fsdp.Params: "params:", fsdp.AdamM: "m:", fsdp.AdamV: "v:"}
 
+// Prefixes of metadata keys, and other names.
 const (
-	firstKey = "first:" // metadata: before a piece's name, the element of its tensor at which it begins
-	ofKey    = "of:"    // metadata: before a piece's name, its tensor's, where that is another
-	hashKey  = "hash:"  // metadata of the history: before a step, the state hash after it
+	firstKey = "first:" // + piece name: the piece's offset in its tensor
+	ofKey    = "of:"    // + piece name: the name of its tensor, if that differs
+	hashKey  = "hash:"  // + step: the state hash after that step
 	lossName = "loss"
 
 	tagLetters = 8 // 40 random bits
 )
 
-// Save writes the member's files, one for each unit. In another view the same step is saved again, by other ranks; and a
-// member that was taken out while it was saving may go on with that at any time. So no two members ever use one name, and
-// what is not in the manifest in the end is removed.
+// Save writes this member's files, one for each unit. After a view change other members save the same step again, while
+// a removed member may still be writing. So each member uses unique file names, and files that the manifest doesn't
+// list are removed later.
 func (s *Saver) Save(p *fsdp.Part) ([]fsdp.SavedFile, error) {
 	if s.tag == "" {
 		s.tag = strings.ToLower(rand.Text()[:tagLetters])
@@ -68,7 +69,8 @@ func (s *Saver) Save(p *fsdp.Part) ([]fsdp.SavedFile, error) {
 	}
 	for i := range p.Units {
 		u := &p.Units[i]
-		err := add(fmt.Sprintf("unit-%04d.rank-%02d.%s.safetensors", u.Unit, p.Rank, s.tag), func(path string) error { return s.writeUnit(path, u) })
+		name := fmt.Sprintf("unit-%04d.rank-%02d.%s.safetensors", u.Unit, p.Rank, s.tag)
+		err := add(name, func(path string) error { return s.writeUnit(path, u) })
 		if err != nil {
 			return nil, err
 		}
@@ -81,11 +83,11 @@ func (s *Saver) Save(p *fsdp.Part) ([]fsdp.SavedFile, error) {
 	return files, durable.SyncFolder(s.Dir)
 }
 
-// writeUnit writes what a member owns of a unit, piece by piece. Of one tensor that may be several: the first has the
-// tensor's name, the others have a number behind it.
+// writeUnit writes this member's shard of a unit. A tensor may have several pieces in it. The first takes the tensor's
+// name, and later ones add a number.
 func (s *Saver) writeUnit(path string, u *fsdp.UnitPart) error {
 	var tensors []safetensors.Tensor
-	var names []string // of the pieces
+	var names []string // one for each piece
 	count, metadata := map[string]int{}, map[string]string{}
 	states := func(p fsdp.Piece) []fsdp.State {
 		if p.Frozen {
@@ -131,7 +133,8 @@ func writeHistory(path string, p *fsdp.Part) error {
 	for _, h := range p.StepHashes {
 		hashes[hashKey+strconv.Itoa(h.Step)] = h.Hash.String()
 	}
-	w, err := safetensors.Create(path, []safetensors.Tensor{{Name: lossName, DType: safetensors.F64, Shape: []int{len(p.Losses)}}}, hashes)
+	losses := safetensors.Tensor{Name: lossName, DType: safetensors.F64, Shape: []int{len(p.Losses)}}
+	w, err := safetensors.Create(path, []safetensors.Tensor{losses}, hashes)
 	if err != nil {
 		return err
 	}
@@ -150,7 +153,7 @@ func writeHistory(path string, p *fsdp.Part) error {
 	return w.Close()
 }
 
-// hashFile is the length and hash of a file.
+// hashFile returns the length and hash of a file.
 func hashFile(ctx context.Context, path string) (out fsdp.SavedFile, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -165,7 +168,7 @@ func hashFile(ctx context.Context, path string) (out fsdp.SavedFile, err error) 
 	return out, nil
 }
 
-// untilDone is a reader that ends with a context.
+// untilDone is a reader that fails once its context ends.
 type untilDone struct {
 	ctx context.Context
 	r   io.Reader
@@ -178,17 +181,17 @@ func (u untilDone) Read(p []byte) (int, error) {
 	return u.r.Read(p)
 }
 
-// Manifest is the hash of s's manifest, for fsdp.Decider.
+// Manifest returns the hash of a checkpoint's manifest, for fsdp.Decider.
 func (s *Saver) Manifest(saved *fsdp.Saved) (string, error) { return ManifestHash(s.Run, saved) }
 
-// ManifestHash is the hash of the manifest that a checkpoint of run gets.
+// ManifestHash returns the hash that the manifest of this checkpoint will have.
 func ManifestHash(run Run, saved *fsdp.Saved) (string, error) {
 	_, hash, err := newManifest(run, saved).encode()
 	return hash, err
 }
 
-// Finish writes the manifest of a checkpoint whose files are all there, and removes older checkpoints; or it removes what
-// there is of one that failed.
+// Finish completes a checkpoint by writing its manifest, and removes older ones. If the checkpoint failed, it removes
+// the files instead.
 func (s *Saver) Finish(saved *fsdp.Saved) {
 	step := saved.Position.Step
 	if saved.Failed != "" {
@@ -200,7 +203,7 @@ func (s *Saver) Finish(saved *fsdp.Saved) {
 		return
 	}
 	if err := s.seal(saved); err != nil {
-		s.tell(step, err.Error()) // what is there is partial: it goes with the next one, or at the next start
+		s.tell(step, err.Error()) // the next checkpoint or the next start removes the partial one
 		return
 	}
 	s.failing = false
@@ -209,8 +212,8 @@ func (s *Saver) Finish(saved *fsdp.Saved) {
 	}
 }
 
-// Forget removes what there is of a checkpoint that failed here.
-func (s *Saver) Forget(step int) { _ = forget(s.Dir, step) } // what is partial is no checkpoint
+// Forget removes the files of a checkpoint that failed on this peer.
+func (s *Saver) Forget(step int) { _ = forget(s.Dir, step) } // leftovers are partial, so nobody reads them
 
 func (s *Saver) tell(step int, why string) {
 	if !s.failing {
@@ -230,8 +233,7 @@ func (s *Saver) seal(saved *fsdp.Saved) error {
 	return writeFile(filepath.Join(stepFolder(s.Dir, saved.Position.Step), manifestFile), text)
 }
 
-// forget removes what there is of a checkpoint, but not one that is whole all the same: members that were cut off may have
-// finished it in another view.
+// forget removes a checkpoint unless it is complete. Other members may have finished it in another view.
 func forget(dir string, step int) error {
 	path := stepFolder(dir, step)
 	if m, _, err := readManifest(path, step); err == nil {

@@ -11,12 +11,13 @@ import (
 	"shoal/fsdp"
 )
 
-// finished is a checkpoint of which all members have said that they saved it.
+// finished returns a checkpoint that all members have reported as saved.
 func finished(t *testing.T, s *Saver, step int) *fsdp.Saved {
 	t.Helper()
 	put(t, s.Dir, "", step)
 	m := sample()
-	saved := &fsdp.Saved{Position: m.Position, Files: []fsdp.SavedFile{{Name: "unit-0000.rank-00.safetensors"}, {Name: "history.safetensors"}}}
+	saved := &fsdp.Saved{Position: m.Position,
+		Files: []fsdp.SavedFile{{Name: "unit-0000.rank-00.safetensors"}, {Name: "history.safetensors"}}}
 	saved.Position.Step, saved.Position.Updates = step, step
 	var err error
 	if saved.Manifest, err = s.Manifest(saved); err != nil {
@@ -25,7 +26,7 @@ func finished(t *testing.T, s *Saver, step int) *fsdp.Saved {
 	return saved
 }
 
-// TestFinishFails: what goes wrong is said once until it goes well again, and what was written of it goes away.
+// Failures in a row are reported once, and their files are removed.
 func TestFinishFails(t *testing.T) {
 	var said []string
 	s := &Saver{Dir: t.TempDir(), Run: Run{Task: "mine"}, Keep: 2, Notice: func(text string) { said = append(said, text) }}
@@ -53,18 +54,19 @@ func TestFinishFails(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(stepFolder(s.Dir, 30), manifestFile)); err != nil {
 		t.Fatal(err)
 	}
-	s.Finish(finished(t, s, 40)) // it sweeps what is partial before it
+	s.Finish(finished(t, s, 40)) // removes earlier partial checkpoints
 	want(1, "step 20", "step-000000010", "step-000000040")
 	other := finished(t, s, 50)
 	other.Manifest = "ff"
 	s.Finish(other)
-	want(2, "step 50 was not saved, training goes on: its manifest has hash", "step-000000010", "step-000000040", "step-000000050")
+	want(2, "step 50 was not saved, training goes on: its manifest has hash",
+		"step-000000010", "step-000000040", "step-000000050")
 	s.Finish(finished(t, s, 50)) // another peer that shares the folder
 	s.Finish(finished(t, s, 50))
 	want(2, "step 50", "step-000000040", "step-000000050")
 }
 
-// Names that other members made up go nowhere.
+// File names that other members make up are refused.
 func TestManifestOfForeignNames(t *testing.T) {
 	s := &Saver{Dir: t.TempDir()}
 	saved := finished(t, s, 10)
@@ -76,18 +78,19 @@ func TestManifestOfForeignNames(t *testing.T) {
 	}
 }
 
-// part is what rank r gives to its Saver, in a run whose parameters are all frozen and none are here.
+// part returns what a rank passes to its Saver when it owns no parameters.
 func part(step, rank int) *fsdp.Part {
 	return &fsdp.Part{Step: step, Rank: rank, History: rank == 0, Losses: make([]float64, step)}
 }
 
-// TestSavedAgain: while a step is being saved, rank 0 is stopped and taken out; another member becomes rank 0 and saves the
-// step again, into the same folder. What the first has written or writes later is no part of the checkpoint, and goes.
+// Rank 0 is stopped and removed during a save. The new rank 0 saves the step again into the same folder. The old
+// member's files are not part of the checkpoint and are removed, whenever it writes them.
 func TestSavedAgain(t *testing.T) {
 	dir := t.TempDir()
 	var said []string
 	saver := func() *Saver {
-		return &Saver{Dir: dir, Run: Run{Task: "mine", ID: "r"}, Keep: 2, Notice: func(text string) { said = append(said, text) }}
+		return &Saver{Dir: dir, Run: Run{Task: "mine", ID: "r"}, Keep: 2,
+			Notice: func(text string) { said = append(said, text) }}
 	}
 	save := func(s *Saver, step int) []fsdp.SavedFile {
 		t.Helper()
@@ -137,12 +140,12 @@ func TestSavedAgain(t *testing.T) {
 	saved := finish(now, 10, files)
 	whole(10, files)
 
-	save(old, 10) // it goes on
+	save(old, 10) // the old member wakes up
 	if err := os.WriteFile(filepath.Join(stepFolder(dir, 10), late[0].Name+".partABC"), nil, 0o666); err != nil {
 		t.Fatal(err)
 	}
 	saved.Failed = "it was cut off"
-	old.Finish(saved) // and believes that nothing came of it
+	old.Finish(saved) // and believes that the checkpoint failed
 	whole(10, files)
 
 	save(old, 10)

@@ -13,9 +13,10 @@ import (
 )
 
 // ErrMissing says that there is no Chromium on this machine.
-var ErrMissing = errors.New("no chromium, google-chrome or chrome on the PATH (Debian: apt-get install chromium); CHROMIUM names another")
+var ErrMissing = errors.New("no chromium, google-chrome or chrome on the PATH: " +
+	"install one (Debian: apt-get install chromium), or set CHROMIUM to its path")
 
-// Find is the path of this machine's Chromium: what CHROMIUM in the environment names, or the first on the PATH.
+// Find returns the path of Chromium: $CHROMIUM if it is set, or else the first one on the PATH.
 func Find() (string, error) {
 	if name := os.Getenv("CHROMIUM"); name != "" {
 		path, err := exec.LookPath(name)
@@ -34,27 +35,27 @@ func Find() (string, error) {
 
 // Options say how a browser is started. The zero value is a browser that shows an empty page.
 type Options struct {
-	URL     string    // what the first tab opens
-	Flags   []string  // further ones
-	Verbose io.Writer // gets what the browser says; nil: nobody
-	Profile string    // folder for its profile; empty: one that goes with it
-	// Together has the browser be in this process's group, which a kill or a stop may be meant for.
+	URL     string    // the page for the first tab
+	Flags   []string  // extra command-line flags
+	Verbose io.Writer // receives the browser's output; may be nil
+	Profile string    // folder for the profile; if empty, a temporary one
+	// Together keeps the browser in this process's group, so that a signal to the group reaches it too.
 	Together bool
 }
 
-// Browser is a process of Chromium with its helpers, and a profile of its own that goes with it.
+// Browser is a running Chromium with its child processes and its own profile.
 type Browser struct {
 	cmd     *exec.Cmd
-	group   bool // it leads one of its own
+	group   bool // it leads its own process group
 	profile string
-	remove  bool // the profile, in the end
+	remove  bool // remove the profile on Close
 	exited  chan struct{}
 	once    sync.Once
 }
 
 const goneWithin = 5 * time.Second
 
-// Start starts one. Close ends it.
+// Start starts a browser. Close ends it.
 func Start(o Options) (*Browser, error) {
 	path, err := Find()
 	if err != nil {
@@ -66,10 +67,11 @@ func Start(o Options) (*Browser, error) {
 			return nil, fmt.Errorf("chromium: %w", err)
 		}
 	}
-	args := []string{"--headless=new", "--user-data-dir=" + filepath.Join(b.profile, "profile"), "--no-first-run", "--no-default-browser-check",
-		"--disable-gpu", "--disable-extensions", "--disable-sync", "--disable-background-networking", "--disable-component-update",
+	args := []string{"--headless=new", "--user-data-dir=" + filepath.Join(b.profile, "profile"),
+		"--no-first-run", "--no-default-browser-check", "--disable-gpu", "--disable-extensions", "--disable-sync",
+		"--disable-background-networking", "--disable-component-update",
 		"--disable-dev-shm-usage", "--mute-audio", "--password-store=basic"}
-	if os.Geteuid() == 0 { // its sandbox refuses to be root's
+	if os.Geteuid() == 0 { // the sandbox doesn't run as root
 		args = append(args, "--no-sandbox")
 	}
 	args = append(args, o.Flags...)
@@ -91,10 +93,10 @@ func Start(o Options) (*Browser, error) {
 	return b, nil
 }
 
-// PID is that of the browser's main process, which leads a process group of its own where there are such.
+// PID returns the id of the browser's main process.
 func (b *Browser) PID() int { return b.cmd.Process.Pid }
 
-// Profile is the browser's folder; "profile/DevToolsActivePort" in it tells the port if --remote-debugging-port=0 was given.
+// Profile returns the browser's folder. With --remote-debugging-port=0, the port is in profile/DevToolsActivePort.
 func (b *Browser) Profile() string { return b.profile }
 
 // Exited is closed once the browser is gone.
@@ -103,7 +105,7 @@ func (b *Browser) Exited() <-chan struct{} { return b.exited }
 // Kill ends the browser and all its tabs at once, as a power cut would.
 func (b *Browser) Kill() { kill(b.cmd, b.group) }
 
-// clean removes a profile that nobody else has named.
+// clean removes a temporary profile.
 func (b *Browser) clean() {
 	if b.remove {
 		os.RemoveAll(b.profile)
@@ -120,7 +122,7 @@ func (b *Browser) Close() {
 		case <-b.exited:
 		case <-t.C:
 		}
-		b.Kill() // its helpers, too
+		b.Kill() // also ends its child processes
 		<-b.exited
 		b.clean()
 	})

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// bind makes the process the leader of a group, if it is to have one. It does not outlive its parent.
+// bind makes the process die with its parent. If group is set, it leads its own process group.
 func bind(cmd *exec.Cmd, group bool) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group, Pdeathsig: syscall.SIGKILL}
 }

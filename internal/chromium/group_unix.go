@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// bind makes the process the leader of a group, if it is to have one.
+// bind gives the process its own process group if group is set.
 func bind(cmd *exec.Cmd, group bool) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group} }

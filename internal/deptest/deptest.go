@@ -1,3 +1,3 @@
-// Package deptest holds the rules on what may import what, as a test. The rules are those of a program whose parts stay
-// apart: a network that knows no training, a training engine that knows no network, models that know neither.
+// Package deptest tests the import rules. They keep the parts separate: the network knows nothing of training, the
+// engine knows nothing of the network, and models know neither.
 package deptest

@@ -27,7 +27,7 @@ func goTool(t *testing.T, env []string, args ...string) []byte {
 	return out
 }
 
-// list is all packages of the module and all that they import.
+// list returns the module's packages and all their dependencies.
 func list(t *testing.T, env ...string) map[string]*pkg {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(
@@ -84,11 +84,13 @@ func TestFaultsAreFound(t *testing.T) {
 		rule rule
 		want []string
 	}{
-		{"by way of others", rule{from: []string{"shoal/a"}, never: []string{"net"}, deep: true}, []string{"shoal/a -> shoal/b -> shoal/c/d -> net: "}},
+		{"by way of others", rule{from: []string{"shoal/a"}, never: []string{"net"}, deep: true},
+			[]string{"shoal/a -> shoal/b -> shoal/c/d -> net: "}},
 		{"not by way of others", rule{from: []string{"shoal/a"}, never: []string{"net"}}, nil},
 		{"below a path", rule{from: []string{"shoal/b"}, never: []string{"shoal/c/..."}}, []string{"shoal/b -> shoal/c/d: "}},
-		{"in a test", rule{from: []string{"shoal/..."}, except: []string{"shoal/b"}, never: []string{"shoal/c/d"}}, []string{"shoal/cc -> shoal/c/d: "}},
-		{"a like name is no match", rule{from: []string{"shoal/c/..."}, never: []string{"fmt"}}, nil},
+		{"in a test", rule{from: []string{"shoal/..."}, except: []string{"shoal/b"}, never: []string{"shoal/c/d"}},
+			[]string{"shoal/cc -> shoal/c/d: "}},
+		{"a similar name doesn't match", rule{from: []string{"shoal/c/..."}, never: []string{"fmt"}}, nil},
 	} {
 		if got := faults(pkgs, []rule{tc.rule}); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
@@ -110,6 +112,6 @@ func TestBuildsForBrowser(t *testing.T) {
 	if !slices.Contains(build, "shoal") {
 		t.Fatalf("package shoal is not among %v", build)
 	}
-	build = append(build, "shoal/wasm") // which is for nothing else
+	build = append(build, "shoal/wasm") // builds only for js/wasm, so it wasn't listed
 	goTool(t, []string{"GOOS=js", "GOARCH=wasm"}, append([]string{"build", "-o", os.DevNull}, build...)...)
 }

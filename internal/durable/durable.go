@@ -1,6 +1,5 @@
-// Package durable puts files in their place, so that a reader sees all of a file or nothing, also after a power cut,
-// and so that what keeps a rename or a sync from working for a moment, or on some file systems always, costs nobody a
-// file.
+// Package durable writes files atomically. A reader sees the whole file or none, even after a power cut. It copes with
+// renames that fail for a moment, and with file systems that can't sync.
 package durable
 
 import (
@@ -15,8 +14,8 @@ import (
 	"time"
 )
 
-// Place renames a file that is whole and synced, and makes the new name last. A file at the new name is replaced. If it
-// fails, the file is still at its old name, or already at the new one.
+// Place renames a complete, synced file and syncs its folder. It replaces any file with the new name. If it fails, the
+// file exists under one of the two names.
 func Place(from, to string) error {
 	if err := Rename(from, to); err != nil {
 		return err
@@ -24,26 +23,26 @@ func Place(from, to string) error {
 	return SyncFolder(filepath.Dir(to))
 }
 
-// How long a rename is tried again, and the pauses in between.
+// How long a rename is retried, and the pauses between tries.
 const (
 	renameFor  = 5 * time.Second
 	firstPause = time.Millisecond
-	mostPause  = 200 * time.Millisecond
+	maxPause   = 200 * time.Millisecond
 )
 
-// Rename is os.Rename that doesn't give up at once. On Windows a file can't be renamed or replaced while a virus
-// scanner, an indexer or a reader has it open, which is usual for files that are new; Go's own tools try again, too.
+// Rename is os.Rename with retries. Windows can't rename or replace a file while a virus scanner, an indexer or a
+// reader has it open. That often happens to new files, and Go's own tools retry too.
 func Rename(from, to string) error { return rename(os.Rename, from, to) }
 
 func rename(try func(from, to string) error, from, to string) error {
 	start := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, mostPause) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		err := try(from, to)
 		if err == nil || !exists(from) || isFolder(to) {
 			return err
 		}
 		if time.Since(start) >= renameFor {
-			if os.Link(from, to) != nil { // which an open file permits, if the new name is free
+			if os.Link(from, to) != nil { // linking works on an open file, if the new name is free
 				return err
 			}
 			os.Remove(from)
@@ -63,7 +62,7 @@ func isFolder(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// Write makes a file with this text appear at path, whole and on disk.
+// Write writes text to path atomically and syncs it.
 func Write(path string, text []byte, mode fs.FileMode) error {
 	temp, err := WriteBeside(path, text, mode)
 	if err != nil {
@@ -76,7 +75,7 @@ func Write(path string, text []byte, mode fs.FileMode) error {
 	return nil
 }
 
-// WriteBeside writes a synced file for Place, named like path with ".part" and random letters behind.
+// WriteBeside writes a synced temporary file for Place. Its name is path, then ".part" and random letters.
 func WriteBeside(path string, text []byte, mode fs.FileMode) (temp string, err error) {
 	temp = path + ".part" + rand.Text()
 	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
@@ -91,16 +90,16 @@ func WriteBeside(path string, text []byte, mode fs.FileMode) (temp string, err e
 	return temp, nil
 }
 
-// Sync waits until a file is on disk, where the file system can tell.
+// Sync waits until a file is on disk, if the file system supports that.
 func Sync(f *os.File) error { return unlessUnable(f.Sync()) }
 
-// SyncFolder makes the names in a folder last. Windows and browsers have no such call, and some file systems neither.
+// SyncFolder syncs a folder's entries. It does nothing on Windows, in browsers and on file systems that can't.
 func SyncFolder(dir string) error {
 	if runtime.GOOS == "windows" || runtime.GOOS == "js" {
 		return nil
 	}
 	d, err := os.Open(dir)
-	if errors.Is(err, fs.ErrPermission) { // one may write into it, but not read it
+	if errors.Is(err, fs.ErrPermission) { // the folder is writable but not readable
 		return nil
 	}
 	if err != nil {
@@ -110,7 +109,7 @@ func SyncFolder(dir string) error {
 	return unlessUnable(d.Sync())
 }
 
-// unlessUnable passes over what a file system says that has no such call.
+// unlessUnable drops the error if it only means that the file system doesn't support the call.
 func unlessUnable(err error) error {
 	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		return nil
@@ -118,8 +117,8 @@ func unlessUnable(err error) error {
 	return err
 }
 
-// MakeFolder makes the folder dir, if need be, and puts a file in place there and removes it: what can't be done is
-// noticed before hours of training. undo removes the folders that it made, those that are empty.
+// MakeFolder creates dir if necessary and tests writing a file there, so that a problem shows up before hours of
+// training. undo removes the folders that it created, if they are empty.
 func MakeFolder(dir string) (undo func(), err error) {
 	var made []string // the deepest one first
 	for at := filepath.Clean(dir); !exists(at); at = filepath.Dir(at) {
@@ -149,7 +148,7 @@ func probe(dir string) error {
 	return os.Remove(path)
 }
 
-// NewFolder makes a folder that was not there: path, or path-2, path-3 and so on where that name is taken.
+// NewFolder creates a new folder named path. If that name is taken, it tries path-2, path-3 and so on.
 func NewFolder(path string) (string, error) {
 	path = filepath.Clean(path)
 	for i := 1; ; i++ {

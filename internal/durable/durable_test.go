@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// What keeps a rename from working for a moment, as virus scanners do on Windows, costs no file.
+// No file is lost when a rename fails for a moment, as it does under a virus scanner on Windows.
 func TestRenameTriesAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		refusedFor time.Duration
-		taken      string // what is at the new name before
+		taken      string // content of the file that is replaced
 		want       string
 		fails      bool
 	}{
@@ -53,7 +53,7 @@ func TestRenameTriesAgain(t *testing.T) {
 	}
 }
 
-// What no waiting can change is said at once.
+// Permanent errors are returned at once.
 func TestRenameGivesUp(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
@@ -65,7 +65,7 @@ func TestRenameGivesUp(t *testing.T) {
 		}
 	}
 	if time.Since(start) >= renameFor {
-		t.Error("it was tried for long")
+		t.Error("the rename was retried")
 	}
 }
 
@@ -87,7 +87,7 @@ func TestSyncThatFileSystemsLack(t *testing.T) {
 	}
 }
 
-// list is the names in dir.
+// list returns the names in dir.
 func list(t *testing.T, dir string) string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)

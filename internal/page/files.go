@@ -17,29 +17,30 @@ import (
 	"shoal/wasm/web"
 )
 
-// ErrNotBuilt says that this program has no peer for browsers inside.
-var ErrNotBuilt = errors.New("this program was built without the browser's peer: run `make wasm` in its source and build it again")
+// ErrNotBuilt says that the browser's peer is not embedded in this program.
+var ErrNotBuilt = errors.New("this program was built without the browser's peer: " +
+	"run `make wasm` in its source and build it again")
 
-// file is something that is served, as it is and compressed.
+// file is a file to serve, in plain and compressed forms.
 type file struct {
 	kind   string            // media type
-	etag   string            // of the content
-	coded  map[string][]byte // by content coding; "" as it is
+	etag   string            // hash of the content
+	coded  map[string][]byte // by content coding; "" is uncompressed
 	maxAge string
 }
 
 const (
 	immutable  = "public, max-age=31536000, immutable"
-	revalidate = "no-cache" // ask each time, by the content's hash
+	revalidate = "no-cache" // the browser checks the ETag each time
 )
 
-// smallest is below what compressing is of no use, in bytes.
+// smallest is the size in bytes below which compression doesn't pay.
 const smallest = 256
 
-// codings are those that are made at build, by the ending of their files, best first.
+// codings lists the content codings that the build produces and their file extensions, best first.
 var codings = []struct{ name, ending string }{{"br", ".br"}, {"gzip", ".gz"}}
 
-// load has all files by the path at which they are served.
+// load returns all files, keyed by URL path.
 func load(c Config) (map[string]*file, error) {
 	dist := c.Dist
 	if dist == nil {
@@ -63,7 +64,7 @@ func load(c Config) (map[string]*file, error) {
 		err := fs.WalkDir(from, ".", func(name string, d fs.DirEntry, err error) error {
 			switch {
 			case err == nil && prefix == "/" && name == "dist":
-				return fs.SkipDir // it is a part of its own
+				return fs.SkipDir // added separately
 			case err != nil || d.IsDir():
 				return err
 			}
@@ -85,7 +86,7 @@ func load(c Config) (map[string]*file, error) {
 	return files, nil
 }
 
-// add takes in a file. One whose name ends as a coding's is that coding of the file without the ending.
+// add adds a file. NAME.br and NAME.gz become compressed forms of NAME.
 func add(files map[string]*file, name string, data []byte) error {
 	coding := ""
 	for _, c := range codings {
@@ -121,7 +122,7 @@ func add(files map[string]*file, name string, data []byte) error {
 	return nil
 }
 
-// mediaType is a file's type by its name: those that matter here don't depend on the machine's tables.
+// mediaType returns a file's media type. The types that matter are fixed here, since system tables vary.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".mjs", ".js":

@@ -1,7 +1,7 @@
 //go:build !js
 
-// Package page serves what a browser needs to look at a run and to join it: the page, the peer, the kernels, and, to whoever
-// has the run's secret, how the run goes. docs/browser.md describes it.
+// Package page serves what a browser needs to watch or join a run: the page, the peer and the kernels. It also serves
+// the run's progress to clients that know its secret. See docs/browser.md.
 package page
 
 import (
@@ -29,34 +29,35 @@ const (
 	readTime   = time.Minute
 	writeTime  = 5 * time.Minute // for a slow download of the peer
 	idleTime   = time.Minute
-	closeTime  = time.Second     // for answers that are under way when the server closes
-	lingerTime = 4 * time.Second // a page looks each 3 s, see askEvery in wasm/web/page/main.mjs
+	closeTime  = time.Second     // for responses in flight when the server closes
+	lingerTime = 4 * time.Second // a page polls every 3 s; see askEvery in wasm/web/page/main.mjs
 	maxHeader  = 16 << 10        // bytes
-	maxAnswers = 64              // at the same time
+	maxAnswers = 64              // concurrent requests
 )
 
-// policy lets the page run its own scripts and modules, start its workers, and connect to peers wherever they are; nothing else.
-const policy = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; worker-src 'self' blob:; style-src 'self'; img-src 'self' data:; " +
-	"font-src 'self'; manifest-src 'self'; connect-src 'self' ws: wss: https:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// policy allows only the page's own scripts and workers, and connections to peers at any address.
+const policy = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; worker-src 'self' blob:; " +
+	"style-src 'self'; img-src 'self' data:; font-src 'self'; manifest-src 'self'; " +
+	"connect-src 'self' ws: wss: https:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // Config says what is served.
 type Config struct {
-	Dist fs.FS // the built peer; nil: the one inside this program
-	More fs.FS // further files, at /; nil: none
+	Dist fs.FS // the built peer; if nil, the embedded one
+	More fs.FS // extra files, served at /; may be nil
 }
 
 // Handler serves the page. Its methods may be called from any goroutine.
 type Handler struct {
 	files   map[string]*file
-	answers chan struct{} // one for each that is under way
+	answers chan struct{} // semaphore for requests in flight
 
 	mu     sync.Mutex
-	about  func() any // nil until the run is there
+	about  func() any // nil until the run exists
 	secret string
-	told   time.Time // when run.json was given last
+	told   time.Time // when run.json was last served
 }
 
-// NewHandler makes one, or fails with ErrNotBuilt.
+// NewHandler returns a Handler, or ErrNotBuilt.
 func NewHandler(c Config) (*Handler, error) {
 	files, err := load(c)
 	if err != nil {
@@ -65,15 +66,15 @@ func NewHandler(c Config) (*Handler, error) {
 	return &Handler{files: files, answers: make(chan struct{}, maxAnswers)}, nil
 }
 
-// Run begins to tell of a run: what about returns, as JSON, to whoever knows the run's secret.
+// Run starts serving the result of about as /run.json, to clients that know the secret.
 func (h *Handler) Run(about func() any, secret string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.about, h.secret = about, secret
 }
 
-// Linger returns once the pages that look at the run have had the time to see that it is over: at once if none has looked
-// of late, else after 4 seconds, or when ctx ends.
+// Linger gives open pages time to see that the run is over. It waits for lingerTime or until ctx ends. If no page has
+// polled recently, it returns at once.
 func (h *Handler) Linger(ctx context.Context) {
 	h.mu.Lock()
 	told := h.told
@@ -87,7 +88,7 @@ func (h *Handler) Linger(ctx context.Context) {
 	}
 }
 
-// Authorization is the header with which run.json is asked for, by those who know the run's secret.
+// Authorization returns the value of the header that a request for run.json must carry.
 func Authorization(secret string) string {
 	sum := sha256.Sum256([]byte("shoal page\x00" + secret))
 	return "Shoal " + hex.EncodeToString(sum[:])
@@ -106,12 +107,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-h.answers }()
 	default:
 		head.Set("Retry-After", "1")
-		http.Error(w, "too many at a time, try again", http.StatusServiceUnavailable)
+		http.Error(w, "too many requests, try again", http.StatusServiceUnavailable)
 		return
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		head.Set("Allow", "GET, HEAD")
-		http.Error(w, "there is nothing to send here", http.StatusMethodNotAllowed)
+		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
 	if r.URL.Path == "/run.json" {
@@ -126,7 +127,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.serve(w, r)
 }
 
-// tell answers how the run goes.
+// tell serves run.json.
 func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
 	about, secret := h.about, h.secret
@@ -136,9 +137,9 @@ func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 	code, what := http.StatusOK, any(nil)
 	switch {
 	case about == nil:
-		code, what = http.StatusServiceUnavailable, failure{"the run is not there yet"}
+		code, what = http.StatusServiceUnavailable, failure{"the run has not started yet"}
 	case subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte(Authorization(secret))) != 1:
-		code, what = http.StatusUnauthorized, failure{"only those who have the run's link may know"}
+		code, what = http.StatusUnauthorized, failure{"you need the run's link to see this"}
 	default:
 		h.mu.Lock()
 		h.told = time.Now()
@@ -147,17 +148,17 @@ func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 	}
 	text, err := json.Marshal(what)
 	if err != nil {
-		code, text = http.StatusInternalServerError, []byte(`{"error":"it can't be said in JSON"}`)
+		code, text = http.StatusInternalServerError, []byte(`{"error":"the run's state can't be encoded as JSON"}`)
 	}
 	w.WriteHeader(code)
-	w.Write(append(text, '\n')) // who has gone gets nothing
+	w.Write(append(text, '\n')) // fails only if the client is gone
 }
 
 type failure struct {
 	Error string `json:"error"`
 }
 
-// serve sends the file in the best coding that the browser takes.
+// serve sends the file in the best coding that the browser accepts.
 func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
 	head.Set("Content-Type", f.kind)
@@ -170,14 +171,14 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	if body == nil { // only compressed, and the browser doesn't take that
+	if body == nil { // the file exists only in codings that the browser doesn't accept
 		z, err := gzip.NewReader(bytes.NewReader(f.coded["gzip"]))
 		if err != nil {
-			http.Error(w, "it can't be unpacked here", http.StatusInternalServerError)
+			http.Error(w, "the file can't be decompressed", http.StatusInternalServerError)
 			return
 		}
 		if r.Method == http.MethodGet {
-			io.Copy(w, z) // who has gone gets nothing
+			io.Copy(w, z) // fails only if the client is gone
 		}
 		return
 	}
@@ -190,7 +191,7 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// best is the coding to send and the content in it; no content if none that there is will do.
+// best returns the coding to send and the content. The content is nil if no stored coding is acceptable.
 func (f *file) best(accepted string) (coding string, body []byte) {
 	for _, c := range codings {
 		if body := f.coded[c.name]; body != nil && accepts(accepted, c.name) {
@@ -200,7 +201,7 @@ func (f *file) best(accepted string) (coding string, body []byte) {
 	return "", f.coded[""]
 }
 
-// accepts says whether a browser that sends Accept-Encoding takes a coding.
+// accepts reports whether an Accept-Encoding header allows a coding.
 func accepts(header, coding string) bool {
 	for _, part := range strings.Split(header, ",") {
 		name, q, _ := strings.Cut(part, ";")
@@ -221,13 +222,13 @@ type Server struct {
 	served   sync.WaitGroup
 }
 
-// ServeNear tries near and the ports after it, which people can remember.
+// ServeNear prefers these ports, because people can remember them.
 const (
 	near     = 4780
 	nearMost = 20
 )
 
-// ServeNear is Serve at a host, empty for all of this machine's addresses, and the first free port from 4780 on, or any.
+// ServeNear serves h on the first free port from 4780, or else on any port. An empty host means all addresses.
 func ServeNear(host string, h *Handler) (s *Server, err error) {
 	for i := range nearMost + 1 {
 		port := near + i
@@ -241,7 +242,7 @@ func ServeNear(host string, h *Handler) (s *Server, err error) {
 	return s, err
 }
 
-// Serve serves h at addr, host:port. around, if not nil, is what answers, and hands on to h what it doesn't answer itself.
+// Serve serves h at addr (host:port). If around is not nil, it gets all requests and should pass the page's on to h.
 func Serve(addr string, h *Handler, around http.Handler) (*Server, error) {
 	if around == nil {
 		around = h
@@ -257,7 +258,7 @@ func Serve(addr string, h *Handler, around http.Handler) (*Server, error) {
 	return s, nil
 }
 
-// Addresses are those of the page, without a run's link: that of this machine for itself first, then those for others.
+// Addresses returns the page's URLs without a run's link. The local one comes first.
 func (s *Server) Addresses() (list []string) {
 	at := s.listener.Addr().(*net.TCPAddr)
 	port := strconv.Itoa(at.Port)
@@ -267,7 +268,7 @@ func (s *Server) Addresses() (list []string) {
 	}
 	list = append(list, url("localhost"))
 	addrs, err := net.InterfaceAddrs()
-	if err != nil { // it can't be told: this machine's own address is there
+	if err != nil { // the local address still works
 		return list
 	}
 	for _, a := range addrs {
@@ -279,12 +280,12 @@ func (s *Server) Addresses() (list []string) {
 	return list
 }
 
-// Close ends the answers.
+// Close stops the server.
 func (s *Server) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
 	defer cancel()
 	err := s.http.Shutdown(ctx)
-	if errors.Is(err, context.DeadlineExceeded) { // something was still being answered
+	if errors.Is(err, context.DeadlineExceeded) { // a response was still in flight
 		err = s.http.Close()
 	}
 	s.served.Wait()

@@ -33,7 +33,7 @@ func packed(t *testing.T, data []byte) []byte {
 	return b.Bytes()
 }
 
-// built is a folder as buildwasm makes it.
+// built returns a folder like the one that buildwasm writes.
 func built(t *testing.T) fstest.MapFS {
 	return fstest.MapFS{
 		"build.mjs":          {Data: []byte(`export const wasm = "shoal-01.wasm";`)},
@@ -74,7 +74,8 @@ func body(t *testing.T, r *http.Response) string {
 }
 
 func TestNotBuilt(t *testing.T) {
-	if _, err := NewHandler(Config{Dist: fstest.MapFS{}}); !errors.Is(err, ErrNotBuilt) || !strings.Contains(err.Error(), "make wasm") {
+	if _, err := NewHandler(Config{Dist: fstest.MapFS{}}); !errors.Is(err, ErrNotBuilt) ||
+		!strings.Contains(err.Error(), "make wasm") {
 		t.Errorf("without a built peer: %v", err)
 	}
 }
@@ -99,14 +100,16 @@ func TestFiles(t *testing.T) {
 		if r.StatusCode != http.StatusOK || r.Header.Get("Content-Type") != kind {
 			t.Errorf("%s: %d, %s, want %s", path, r.StatusCode, r.Header.Get("Content-Type"), kind)
 		}
-		for name, want := range map[string]string{"Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Embedder-Policy": "require-corp",
+		for name, want := range map[string]string{
+			"Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Embedder-Policy": "require-corp",
 			"X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer", "Content-Security-Policy": policy} {
 			if got := r.Header.Get(name); got != want {
 				t.Errorf("%s: %s is %q, want %q", path, name, got, want)
 			}
 		}
 	}
-	for _, path := range []string{"/nothing", "/dist", "/dist/", "/dist/shoal-01.wasm.gz", "/dist/../build.mjs", "/page", "/embed.go"} {
+	for _, path := range []string{"/nothing", "/dist", "/dist/", "/dist/shoal-01.wasm.gz", "/dist/../build.mjs",
+		"/page", "/embed.go"} {
 		if r := get(h, "GET", path); r.StatusCode != http.StatusNotFound {
 			t.Errorf("%s: %d", path, r.StatusCode)
 		}
@@ -116,7 +119,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// The built peer travels in the best coding that a browser takes, and its name may be kept for ever.
+// The peer is sent in the best coding that the browser accepts, and may be cached forever.
 func TestCodings(t *testing.T) {
 	h := handler(t)
 	for _, c := range []struct{ accepts, coding, want string }{
@@ -126,13 +129,16 @@ func TestCodings(t *testing.T) {
 		{"", "", string(wasm)},
 	} {
 		r := get(h, "GET", "/dist/shoal-01.wasm", "Accept-Encoding", c.accepts)
-		if got := body(t, r); got != c.want || r.Header.Get("Content-Encoding") != c.coding || r.Header.Get("Vary") != "Accept-Encoding" {
-			t.Errorf("%q: coding %q, %d bytes, want %q and %d", c.accepts, r.Header.Get("Content-Encoding"), len(got), c.coding, len(c.want))
+		if got := body(t, r); got != c.want || r.Header.Get("Content-Encoding") != c.coding ||
+			r.Header.Get("Vary") != "Accept-Encoding" {
+			t.Errorf("%q: coding %q, %d bytes, want %q and %d",
+				c.accepts, r.Header.Get("Content-Encoding"), len(got), c.coding, len(c.want))
 		}
 		if r.Header.Get("Cache-Control") != immutable {
 			t.Errorf("%q: %s", c.accepts, r.Header.Get("Cache-Control"))
 		}
-		if head := get(h, "HEAD", "/dist/shoal-01.wasm", "Accept-Encoding", c.accepts); body(t, head) != "" || head.Header.Get("ETag") != r.Header.Get("ETag") {
+		if head := get(h, "HEAD", "/dist/shoal-01.wasm", "Accept-Encoding", c.accepts); body(t, head) != "" ||
+			head.Header.Get("ETag") != r.Header.Get("ETag") {
 			t.Errorf("%q: HEAD has a body or another tag", c.accepts)
 		}
 	}
@@ -145,11 +151,13 @@ func TestCaching(t *testing.T) {
 	if tag == "" || first.Header.Get("Cache-Control") != revalidate || first.Header.Get("Content-Encoding") != "gzip" {
 		t.Fatalf("peer.mjs: %v", first.Header)
 	}
-	if again := get(h, "GET", "/peer.mjs", "Accept-Encoding", "gzip", "If-None-Match", tag); again.StatusCode != http.StatusNotModified || body(t, again) != "" {
+	again := get(h, "GET", "/peer.mjs", "Accept-Encoding", "gzip", "If-None-Match", tag)
+	if again.StatusCode != http.StatusNotModified || body(t, again) != "" {
 		t.Errorf("with its tag: %d", again.StatusCode)
 	}
 	for _, other := range []string{`"other"`, strings.TrimSuffix(tag, `-gzip"`) + `"`} {
-		if again := get(h, "GET", "/peer.mjs", "Accept-Encoding", "gzip", "If-None-Match", other); again.StatusCode != http.StatusOK {
+		again := get(h, "GET", "/peer.mjs", "Accept-Encoding", "gzip", "If-None-Match", other)
+		if again.StatusCode != http.StatusOK {
 			t.Errorf("with the tag %s: %d", other, again.StatusCode)
 		}
 	}
@@ -170,13 +178,13 @@ func TestRun(t *testing.T) {
 	}
 	r := get(h, "GET", "/run.json", "Authorization", Authorization("secret"))
 	var got map[string]int
-	if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got["asked"] != 1 || r.Header.Get("Cache-Control") != "no-store" {
+	if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got["asked"] != 1 ||
+		r.Header.Get("Cache-Control") != "no-store" {
 		t.Errorf("%d, %v, %v", r.StatusCode, got, err)
 	}
 }
 
-// Whoever asks for more at a time than is served is told to come again.
-// After the end a page that looks at the run has the time to look once more, and nobody else is waited for.
+// After the run, the server waits for one more poll, but only if a page is watching.
 func TestLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, err := NewHandler(Config{Dist: built(t)})
@@ -211,6 +219,7 @@ func TestLinger(t *testing.T) {
 	})
 }
 
+// Requests beyond the limit are told to retry.
 func TestTooMany(t *testing.T) {
 	h := handler(t)
 	for range maxAnswers {

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 )
 
-// DType is a tensor's type by its name in the file.
+// DType is a tensor's element type, as named in the file.
 type DType string
 
 // The types of the format whose elements are whole bytes.
@@ -41,17 +41,17 @@ var sizes = map[DType]int{
 	U64: 8, I64: 8, F64: 8, C64: 8,
 }
 
-// Size is the number of bytes of one element, 0 if the type is not known.
+// Size returns the bytes per element, or 0 for an unknown type.
 func (d DType) Size() int { return sizes[d] }
 
-// Tensor says what a tensor is, not what is in it.
+// Tensor describes a tensor. It holds no data.
 type Tensor struct {
 	Name  string
 	DType DType
 	Shape []int // empty: a single element
 }
 
-// Elements is the number of elements. It is right for tensors of a File and for those that Create took.
+// Elements returns the number of elements. It can't overflow for tensors that Open or Create accepted.
 func (t Tensor) Elements() int {
 	n := 1
 	for _, d := range t.Shape {
@@ -60,10 +60,10 @@ func (t Tensor) Elements() int {
 	return n
 }
 
-// Bytes is the number of bytes of the data, under the same condition.
+// Bytes returns the size of the tensor's data.
 func (t Tensor) Bytes() int64 { return int64(t.Elements()) * int64(t.DType.Size()) }
 
-// check returns the number of bytes of the data, or what is wrong with the tensor.
+// check validates the tensor and returns the size of its data.
 func (t Tensor) check() (int64, error) {
 	size := uint64(t.DType.Size())
 	switch {
@@ -74,7 +74,7 @@ func (t Tensor) check() (int64, error) {
 	case len(t.Shape) > maxDims:
 		return 0, fmt.Errorf("tensor %.80q has %d dimensions, at most %d", t.Name, len(t.Shape), maxDims)
 	}
-	// A product with a zero in it must not hide that the other dimensions overflow: strides would.
+	// A zero dimension must not hide an overflow of the others, since strides would still overflow.
 	n, zero := size, false
 	for _, d := range t.Shape {
 		if d < 0 {

@@ -21,17 +21,16 @@ const (
 	metadataKey = "__metadata__"
 )
 
-// header is what stands before the data.
+// header describes the data that follows it.
 type header struct {
 	tensors  []Tensor
 	begins   []int64 // where each tensor's data begins, counted from the end of the header; ascending
 	size     int64   // bytes of data
 	metadata map[string]string
-	index    map[string]int // of a name in tensors
+	index    map[string]int // position in tensors, by name
 }
 
-// layOut places the tensors: wide elements first, so that every tensor is aligned to its elements; equally wide ones in
-// the order given.
+// layOut places the tensors with the widest elements first, so that every tensor is aligned. Ties keep their order.
 func layOut(tensors []Tensor, metadata map[string]string) (*header, error) {
 	h := &header{tensors: slices.Clone(tensors), metadata: metadata, index: map[string]int{}}
 	for key, value := range metadata {
@@ -69,7 +68,7 @@ type entry struct {
 	Offsets [2]int64 `json:"data_offsets"`
 }
 
-// encode is the header with its length in front, such that the data begins at a multiple of 8.
+// encode returns the header with its length prefix, padded so that the data begins at a multiple of 8.
 func (h *header) encode() ([]byte, error) {
 	var b bytes.Buffer
 	b.Write(make([]byte, lengthBytes))
@@ -115,7 +114,7 @@ func (h *header) encode() ([]byte, error) {
 	return out, nil
 }
 
-// parseHeader reads the JSON of a file that has size bytes of data, and checks it against that.
+// parseHeader parses a header and checks that it describes exactly size bytes of data.
 func parseHeader(text []byte, size int64) (*header, error) {
 	if len(text) == 0 || text[0] != '{' {
 		return nil, errors.New("the header does not begin with {")
@@ -129,7 +128,7 @@ func parseHeader(text []byte, size int64) (*header, error) {
 		return nil, err
 	}
 	if rest := bytes.TrimRight(text[p.d.InputOffset():], " "); len(rest) > 0 {
-		return nil, fmt.Errorf("the header goes on behind its end, with %.20q", rest)
+		return nil, fmt.Errorf("the header has data after its end: %.20q", rest)
 	}
 	return p.h, p.finish()
 }
@@ -199,7 +198,8 @@ func (p *headerParser) tensor(name string) error {
 		return err
 	}
 	if begin, end := offsets[0], offsets[1]; begin > end || end > p.h.size || end-begin != n {
-		return fmt.Errorf("%s of %d bytes (%s, shape %v) can't be at %d to %d of %d bytes of data", what, n, t.DType, t.Shape, begin, end, p.h.size)
+		return fmt.Errorf("%s of %d bytes (%s, shape %v) can't be at %d to %d of %d bytes of data",
+			what, n, t.DType, t.Shape, begin, end, p.h.size)
 	}
 	p.h.index[name] = len(p.h.tensors)
 	p.h.tensors = append(p.h.tensors, t)
@@ -240,7 +240,7 @@ func (p *headerParser) finish() error {
 	return nil
 }
 
-// object reads an object and has value read the value of each key.
+// object reads a JSON object and calls value to read each key's value.
 func (p *headerParser) object(what string, value func(key string) error) error {
 	if err := p.delim(what, '{'); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What testdata/interop.py has too.
+// These must match testdata/interop.py.
 var (
 	interopTensors = []Tensor{
 		{"wte.weight", F32, []int{7, 3}},

@@ -9,7 +9,7 @@ import (
 
 func lock(*os.File) {}
 
-// removeIfFree can't remove a file on Windows that a process has open. Elsewhere nothing is known of others.
+// removeIfFree relies on Windows refusing to remove an open file. Other systems can't tell, so the file stays.
 func removeIfFree(path string) error {
 	if runtime.GOOS == "windows" {
 		os.Remove(path)

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lock marks f as being written, until it is closed or the process ends. Who looks whether it may be removed has it for a
-// moment at most. A file system without locks is no reason not to write.
+// lock marks f as being written until it is closed or the process ends. It may wait briefly for removeIfFree. Errors
+// are ignored, so that writing works on file systems without locks.
 func lock(f *os.File) { unix.Flock(int(f.Fd()), unix.LOCK_EX) }
 
 func removeIfFree(path string) error {

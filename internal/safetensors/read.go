@@ -40,7 +40,7 @@ func Open(path string) (*File, error) {
 	return out, nil
 }
 
-// NewFile checks the size bytes that r has. It never holds more memory than a small multiple of size.
+// NewFile checks the first size bytes of r. It never uses more memory than a small multiple of size.
 func NewFile(r io.ReaderAt, size int64) (*File, error) { return newFile("file", r, size) }
 
 func newFile(name string, r io.ReaderAt, size int64) (*File, error) {
@@ -53,7 +53,8 @@ func newFile(name string, r io.ReaderAt, size int64) (*File, error) {
 	}
 	n := binary.LittleEndian.Uint64(length[:])
 	if n > maxHeader || int64(n) > size-lengthBytes {
-		return nil, fmt.Errorf("safetensors: %s is cut short or no safetensors file: it has %d bytes and says that its header has %d, at most %d",
+		return nil, fmt.Errorf("safetensors: %s is cut short or not a safetensors file: "+
+			"it has %d bytes and claims a header of %d (limit %d)",
 			name, size, n, maxHeader)
 	}
 	text := make([]byte, n)
@@ -68,7 +69,7 @@ func newFile(name string, r io.ReaderAt, size int64) (*File, error) {
 	return &File{name: name, r: r, data: data, header: h}, nil
 }
 
-// readFull fills p. Unlike ReadAt it takes an EOF behind p for no error.
+// readFull fills p. Unlike ReadAt, it never returns EOF when p was filled.
 func readFull(r io.ReaderAt, p []byte, at int64) error {
 	n, err := r.ReadAt(p, at)
 	switch {
@@ -83,7 +84,7 @@ func readFull(r io.ReaderAt, p []byte, at int64) error {
 // Tensors lists the tensors in the order of their data. The caller must not change the shapes.
 func (f *File) Tensors() []Tensor { return slices.Clone(f.header.tensors) }
 
-// Metadata is what the file's writer said about it. The map is the caller's.
+// Metadata returns a copy of the file's metadata.
 func (f *File) Metadata() map[string]string { return maps.Clone(f.header.metadata) }
 
 // Tensor finds a tensor by name.
@@ -95,7 +96,7 @@ func (f *File) Tensor(name string) (Tensor, bool) {
 	return f.header.tensors[i], true
 }
 
-// ReadAt fills p with a tensor's elements from the given one on. p must be whole elements.
+// ReadAt fills p with a tensor's elements, starting at the given one. p must hold whole elements.
 func (f *File) ReadAt(name string, element int, p []byte) error {
 	at, err := f.header.place(name, element, len(p))
 	if err == nil {
@@ -107,7 +108,7 @@ func (f *File) ReadAt(name string, element int, p []byte) error {
 	return nil
 }
 
-// Close closes what Open has opened.
+// Close closes the file if Open opened it.
 func (f *File) Close() error {
 	if f.close == nil {
 		return nil
@@ -115,7 +116,7 @@ func (f *File) Close() error {
 	return f.close()
 }
 
-// place is where n bytes of a tensor are in the data, from the given element on.
+// place returns the offset of a tensor's element in the data, and checks that n bytes from there are in range.
 func (h *header) place(name string, element, n int) (int64, error) {
 	i, ok := h.index[name]
 	if !ok {

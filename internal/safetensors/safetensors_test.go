@@ -18,7 +18,7 @@ import (
 	"testing"
 )
 
-// example is tensors of several types and shapes, none of them in the order in which they are laid out.
+// example has tensors of several types and shapes, in a different order than the file will have.
 var example = []Tensor{
 	{"flags", Bool, []int{3}},
 	{"h.0.attn.weight", BF16, []int{5, 7}},
@@ -28,7 +28,7 @@ var example = []Tensor{
 	{"ids", I64, []int{2, 1, 2}},
 }
 
-// values are random bytes for each tensor.
+// values returns random bytes for each tensor.
 func values(tensors []Tensor) map[string][]byte {
 	out := map[string][]byte{}
 	for _, t := range tensors {
@@ -149,7 +149,7 @@ func checkFile(t *testing.T, path string, data map[string][]byte, meta map[strin
 func TestIncomplete(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
-		write map[int]int // element: how many, of tensor b; a is whole
+		write map[int]int // offset -> count of the elements of b to write; a is written in full
 		want  string
 	}{
 		{"nothing", nil, `"b" was not written from element 0 on`},
@@ -159,7 +159,8 @@ func TestIncomplete(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
-			w, err := Create(filepath.Join(dir, "x"), []Tensor{{"a", F32, []int{4}}, {"none", F32, []int{0}}, {"b", F32, []int{10}}}, nil)
+			w, err := Create(filepath.Join(dir, "x"),
+				[]Tensor{{"a", F32, []int{4}}, {"none", F32, []int{0}}, {"b", F32, []int{10}}}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -179,7 +180,7 @@ func TestIncomplete(t *testing.T) {
 	}
 }
 
-// A file that is there stays until a new one is whole.
+// An existing file stays until the new one is complete.
 func TestAbortLeavesTheOldFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "x")
@@ -256,7 +257,7 @@ func TestCreateRefuses(t *testing.T) {
 	}
 }
 
-// file is a file with that header and so many bytes of data.
+// file returns a file with the given header, followed by data zero bytes.
 func file(head string, data int) []byte {
 	b := binary.LittleEndian.AppendUint64(nil, uint64(len(head)))
 	return append(append(b, head...), make([]byte, data)...)
@@ -279,29 +280,37 @@ func TestReadRefuses(t *testing.T) {
 		{"space first", file(` {}`, 0), "begin with {"},
 		{"not JSON", file(`{"a"`, 0), "not JSON"},
 		{"not UTF-8", file("{\"\xff\":1}", 0), "not UTF-8"},
-		{"more behind", file(`{}{}`, 0), "behind its end"},
+		{"trailing data", file(`{}{}`, 0), "after its end"},
 		{"spaces behind", file(`{}   `, 0), ""},
 		{"data of no tensor", file(`{}`, 1), "has 1 bytes"},
 		{"good", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`, 8), ""},
-		{"key order, metadata", file(`{"a":{"data_offsets":[0,8],"shape":[2],"dtype":"F32"},"__metadata__":{"x":"y"}}`, 8), ""},
-		{"any order of offsets", file(`{"b":{"dtype":"U8","shape":[1],"data_offsets":[8,9]},"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`, 9), ""},
+		{"key order, metadata",
+			file(`{"a":{"data_offsets":[0,8],"shape":[2],"dtype":"F32"},"__metadata__":{"x":"y"}}`, 8), ""},
+		{"any order of offsets", file(`{"b":{"dtype":"U8","shape":[1],"data_offsets":[8,9]},`+
+			`"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`, 9), ""},
 		{"cut data", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`, 7), "can't be at"},
 		{"more data", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`, 9), "has 9 bytes"},
 		{"wrong size", file(`{"a":{"dtype":"F32","shape":[3],"data_offsets":[0,8]}}`, 8), "can't be at"},
 		{"backwards", file(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[8,0]}}`, 8), "can't be at"},
-		{"overlap", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},"b":{"dtype":"U8","shape":[4],"data_offsets":[2,6]}}`, 6), "overlaps"},
-		{"hole", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},"b":{"dtype":"U8","shape":[1],"data_offsets":[5,6]}}`, 6), "1 bytes of no tensor"},
+		{"overlap", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},`+
+			`"b":{"dtype":"U8","shape":[4],"data_offsets":[2,6]}}`, 6), "overlaps"},
+		{"hole", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},`+
+			`"b":{"dtype":"U8","shape":[1],"data_offsets":[5,6]}}`, 6), "1 bytes of no tensor"},
 		{"hole first", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[1,5]}}`, 5), "1 bytes of no tensor"},
-		{"twice", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},"a":{"dtype":"U8","shape":[1],"data_offsets":[1,2]}}`, 2), "two tensors"},
-		{"twice, escaped", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},"\u0061":{"dtype":"U8","shape":[1],"data_offsets":[1,2]}}`, 2), "two tensors"},
+		{"twice", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},`+
+			`"a":{"dtype":"U8","shape":[1],"data_offsets":[1,2]}}`, 2), "two tensors"},
+		{"twice, escaped", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},`+
+			`"\u0061":{"dtype":"U8","shape":[1],"data_offsets":[1,2]}}`, 2), "two tensors"},
 		{"key twice", file(`{"a":{"dtype":"U8","shape":[1],"shape":[1],"data_offsets":[0,1]}}`, 1), "twice"},
 		{"unknown key", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1],"x":1}}`, 1), "unknown"},
 		{"key missing", file(`{"a":{"dtype":"U8","data_offsets":[0,1]}}`, 1), "needs"},
 		{"one offset", file(`{"a":{"dtype":"U8","shape":[],"data_offsets":[0]}}`, 1), "needs"},
 		{"three offsets", file(`{"a":{"dtype":"U8","shape":[],"data_offsets":[0,1,1]}}`, 1), "more than 2"},
 		{"dtype of half bytes", file(`{"a":{"dtype":"F4","shape":[2],"data_offsets":[0,1]}}`, 1), "not supported"},
-		{"overflow", file(`{"a":{"dtype":"F32","shape":[4294967296,4294967296],"data_offsets":[0,0]}}`, 0), "larger than any file"},
-		{"overflow to a fit", file(`{"a":{"dtype":"U8","shape":[4294967297,4294967297],"data_offsets":[0,8589934593]}}`, 0), "larger than any file"},
+		{"overflow", file(`{"a":{"dtype":"F32","shape":[4294967296,4294967296],"data_offsets":[0,0]}}`, 0),
+			"larger than any file"},
+		{"overflow to a fit", file(`{"a":{"dtype":"U8","shape":[4294967297,4294967297],"data_offsets":[0,8589934593]}}`, 0),
+			"larger than any file"},
 		{"negative", file(`{"a":{"dtype":"U8","shape":[-1],"data_offsets":[0,1]}}`, 1), "whole number"},
 		{"fraction", file(`{"a":{"dtype":"U8","shape":[1.0],"data_offsets":[0,1]}}`, 1), "whole number"},
 		{"null", file(`{"a":null}`, 0), "where { should be"},
@@ -384,7 +393,7 @@ func TestAddSpan(t *testing.T) {
 	}
 }
 
-// Whatever the header says: no panic, and what is accepted is sound and comes out the same when it is written again.
+// No header causes a panic. An accepted header is consistent and survives a round trip.
 func FuzzHeader(f *testing.F) {
 	h, err := layOut(example, map[string]string{"a": "b"})
 	if err != nil {
@@ -396,7 +405,8 @@ func FuzzHeader(f *testing.F) {
 	}
 	f.Add(b[lengthBytes:], h.size)
 	f.Add([]byte(`{"a":{"dtype":"F32","shape":[2],"data_offsets":[0,8]}}`), int64(8))
-	f.Add([]byte(`{"a":{"dtype":"F32","shape":[],"data_offsets":[0,4]},"b":{"dtype":"U8","shape":[0],"data_offsets":[4,4]}}`), int64(4))
+	f.Add([]byte(`{"a":{"dtype":"F32","shape":[],"data_offsets":[0,4]},`+
+		`"b":{"dtype":"U8","shape":[0],"data_offsets":[4,4]}}`), int64(4))
 	f.Fuzz(func(t *testing.T, text []byte, size int64) {
 		h, err := parseHeader(text, size)
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-const partMark = ".part" // then partRandom letters: a file that is not whole
+const partMark = ".part" // marks an incomplete file; partRandom letters follow
 const partRandom = 26
 
 func there(path string) bool {
@@ -15,8 +15,8 @@ func there(path string) bool {
 	return err == nil
 }
 
-// RemoveStale removes what writers of the file at path left behind that were killed. What a living process still writes
-// stays: it holds a lock (on Windows, the file itself). Where that can't be told, all stays.
+// RemoveStale removes the temporary files that killed writers of path left behind. A running writer's file stays,
+// because it is locked (on Windows, open). On systems without locks, all files stay.
 func RemoveStale(path string) error {
 	names, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
@@ -25,7 +25,8 @@ func RemoveStale(path string) error {
 	var errs []error
 	for _, e := range names {
 		random, ok := strings.CutPrefix(e.Name(), filepath.Base(path)+partMark)
-		if !ok || len(random) != partRandom || strings.Trim(random, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") != "" || !e.Type().IsRegular() {
+		if !ok || len(random) != partRandom || strings.Trim(random, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") != "" ||
+			!e.Type().IsRegular() {
 			continue
 		}
 		errs = append(errs, removeIfFree(filepath.Join(filepath.Dir(path), e.Name())))

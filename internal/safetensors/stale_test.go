@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What a killed process left goes; what a living one writes, and files of others, stay.
+// A killed writer's file is removed. A running writer's file and unrelated files stay.
 func TestRemoveStale(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "m")
@@ -18,7 +18,8 @@ func TestRemoveStale(t *testing.T) {
 	}
 	defer w.Abort()
 	left := path + ".partABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	others := []string{path, path + ".part", path + ".partial", path + ".partabcdefghijklmnopqrstuvwxyz", filepath.Join(dir, "n.partABCDEFGHIJKLMNOPQRSTUVWXYZ")}
+	others := []string{path, path + ".part", path + ".partial", path + ".partabcdefghijklmnopqrstuvwxyz",
+		filepath.Join(dir, "n.partABCDEFGHIJKLMNOPQRSTUVWXYZ")}
 	for _, p := range append(others, left) {
 		if err := os.WriteFile(p, nil, 0o600); err != nil {
 			t.Fatal(err)

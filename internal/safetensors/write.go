@@ -14,22 +14,22 @@ import (
 	"shoal/internal/durable"
 )
 
-// Writer writes a safetensors file. Until Close there is only a temporary file beside it, named like it with ".part" and
-// random letters behind. WriteAt may be called from any goroutine; Close and Abort once all WriteAt have returned.
+// Writer writes a safetensors file. Until Close, the file has a temporary name that ends in ".part" and random letters.
+// WriteAt is safe for concurrent use. Call Close or Abort only after all calls of WriteAt have returned.
 type Writer struct {
 	path   string
-	at     string // where the file is now: under a temporary name until it is placed
-	placed bool   // or given up
+	at     string // the file's current path, which is temporary until it is placed
+	placed bool   // also set by Abort
 	f      *os.File
 	data   int64 // where the data begins
 	header *header
 
 	mu      sync.Mutex
-	written []span // what is written of the data: ascending, with a gap between any two
-	err     error  // the first one of a write
+	written []span // the data written so far, ascending and merged
+	err     error  // the first write error
 }
 
-// span is bytes begin to end of the data.
+// span is a byte range of the data.
 type span struct{ begin, end int64 }
 
 // Create begins a file with the given tensors and metadata (may be nil). An existing file at path stays until Close.
@@ -47,7 +47,7 @@ func Create(path string, tensors []Tensor, metadata map[string]string) (*Writer,
 	if err != nil {
 		return nil, fmt.Errorf("safetensors: %w", err)
 	}
-	if lock(f); !there(temp) { // between the two, RemoveStale elsewhere took it for left behind
+	if lock(f); !there(temp) { // another process's RemoveStale got there before the lock
 		f.Close()
 		return nil, fmt.Errorf("safetensors: %s was removed by another process that writes here, try again", temp)
 	}
@@ -62,8 +62,8 @@ func Create(path string, tensors []Tensor, metadata map[string]string) (*Writer,
 	return w, nil
 }
 
-// WriteAt writes a tensor's elements from the given one on. p must be whole elements; it is the caller's again
-// afterwards. What was written before may be written again.
+// WriteAt writes a tensor's elements, starting at the given one. p must hold whole elements and is not retained.
+// Elements may be written more than once.
 func (w *Writer) WriteAt(name string, element int, p []byte) error {
 	at, err := w.header.place(name, element, len(p))
 	if err != nil {
@@ -82,8 +82,8 @@ func (w *Writer) WriteAt(name string, element int, p []byte) error {
 	return nil
 }
 
-// Move goes on with the file at another path, which may be on another disk, with what was written so far. A write that
-// failed has to be repeated. If Move fails the file stays where it was.
+// Move copies the data written so far to another path, possibly on another disk, and continues there. The caller must
+// repeat any write that failed. If Move fails, the file stays where it was.
 func (w *Writer) Move(path string) error {
 	to, err := Create(path, w.header.tensors, w.header.metadata)
 	if err != nil {
@@ -105,8 +105,8 @@ func (w *Writer) Move(path string) error {
 	return nil
 }
 
-// Close makes the file appear at path, on disk and whole. If a byte was not written, or a write has failed, it removes
-// the temporary file and says so.
+// Close syncs the file and gives it its final name. If any byte is missing or a write has failed, it removes the
+// temporary file and returns an error.
 func (w *Writer) Close() error {
 	defer w.Abort()
 	if err := w.Finish(); err != nil {
@@ -115,7 +115,7 @@ func (w *Writer) Close() error {
 	return w.Place(w.path)
 }
 
-// Finish makes sure that all of the file is on disk, still under its temporary name. Place gives it its own.
+// Finish checks that the file is complete and syncs it. It keeps its temporary name until Place.
 func (w *Writer) Finish() error {
 	if w.placed {
 		return errors.New("safetensors: the file is closed already")
@@ -129,10 +129,9 @@ func (w *Writer) Finish() error {
 	return err
 }
 
-// Place puts a file that is finished at path. It may be called again, to move the file or if it has failed, with
-// another path on the same disk.
+// Place renames a finished file to path. It may be called again with another path on the same disk.
 func (w *Writer) Place(path string) error {
-	if runtime.GOOS == "windows" { // which renames no open file; elsewhere the lock on it keeps RemoveStale away
+	if runtime.GOOS == "windows" { // Windows can't rename an open file; elsewhere the lock keeps RemoveStale away
 		w.f.Close()
 	}
 	if err := durable.Place(w.at, path); err != nil {
@@ -143,14 +142,14 @@ func (w *Writer) Place(path string) error {
 	return nil
 }
 
-// Keep has a finished file stay where it is, and returns where that is.
+// Keep leaves a finished file where it is, and returns its path.
 func (w *Writer) Keep() string {
 	w.f.Close()
 	w.placed = true
 	return w.at
 }
 
-// Abort removes the file, unless it has its place.
+// Abort removes the file, unless it was placed or kept.
 func (w *Writer) Abort() {
 	if w.placed {
 		return
@@ -160,7 +159,7 @@ func (w *Writer) Abort() {
 	w.placed = true
 }
 
-// complete says what is missing.
+// complete returns an error if a write failed or data is missing.
 func (w *Writer) complete() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -174,14 +173,14 @@ func (w *Writer) complete() error {
 	if gap == w.header.size {
 		return nil
 	}
-	// The tensor in which the gap begins: the last one that begins there or before. Empty ones come before it.
+	// The gap is in the last tensor that begins at or before it. Empty tensors sort before that one.
 	i, _ := slices.BinarySearch(w.header.begins, gap+1)
 	t := w.header.tensors[i-1]
 	return fmt.Errorf("safetensors: %s is not complete: tensor %.80q was not written from element %d on", w.path, t.Name,
 		(gap-w.header.begins[i-1])/int64(t.DType.Size()))
 }
 
-// failed names the file and how much room it needs, which is what one wants to know when the disk is full.
+// failed adds the file's name and size to err, which helps when the disk is full.
 func (w *Writer) failed(err error) error {
 	return fmt.Errorf("safetensors: write %s (%d bytes in all): %w", w.path, w.data+w.header.size, err)
 }

@@ -1,7 +1,7 @@
 //go:build !js
 
-// Package tab runs a peer in a tab of a headless Chromium, as testnet's child: its standard streams are those of the program
-// that calls Run, by way of a little page (tab.html) that is served to nobody else.
+// Package tab runs a testnet peer in a tab of a headless Chromium. A small local page, tab.html, connects the peer to
+// the caller's standard streams.
 package tab
 
 import (
@@ -24,11 +24,11 @@ import (
 var files embed.FS
 
 const (
-	maxSaid  = 64 << 20        // bytes of one message: a report of many steps
-	patience = 4 * time.Second // for a tab that is to leave politely
+	maxSaid  = 64 << 20        // bytes per message; enough for a report of many steps
+	patience = 4 * time.Second // how long a tab may take to leave the run
 )
 
-// Child is what the peer is told to do, see command in wasm/messages_js.go.
+// Child is the command for the peer. See command in wasm/messages_js.go.
 type Child struct {
 	Type   string   `json:"type"` // "child"
 	Link   string   `json:"link"`
@@ -38,18 +38,18 @@ type Child struct {
 	Slow   float64  `json:"slow,omitempty"`
 }
 
-// Config is one tab.
+// Config describes one tab.
 type Config struct {
 	Child   Child
-	Dist    fs.FS  // the built peer; nil: the one inside this program
-	Profile string // folder for the browser's profile; empty: one that goes with it
+	Dist    fs.FS  // the built peer; if nil, the embedded one
+	Profile string // folder for the browser's profile; if empty, a temporary one
 	In      io.Reader
 	Out     io.Writer
 	Err     io.Writer
-	Verbose bool // what the browser says goes to Err, too
+	Verbose bool // also send the browser's own output to Err
 }
 
-// said is a message of the peer's worker.
+// said is a message from the peer's worker.
 type said struct {
 	Type   string `json:"type"`
 	Text   string `json:"text"`
@@ -57,15 +57,15 @@ type said struct {
 	Reason string `json:"reason"`
 }
 
-// tab is one while it lasts.
+// tab is a running tab.
 type tab struct {
 	Config
 	input io.ReadCloser
 	ended chan error
 }
 
-// Run opens the tab and returns when its peer is out of the run. The peer leaves politely when ctx or Config.In ends, and has
-// seconds for it.
+// Run opens the tab and returns when its peer is out of the run. When ctx or Config.In ends, the peer gets a few
+// seconds to leave.
 func Run(ctx context.Context, c Config) error {
 	c.Child.Type = "child"
 	h, err := page.NewHandler(page.Config{Dist: c.Dist, More: files})
@@ -84,7 +84,7 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	defer s.Close()
-	defer input.Close() // before the server, which waits for whoever reads it
+	defer input.Close() // runs before s.Close, which waits for the handler that reads input
 	go func() {         // ends with In, or with the process
 		_, err := io.Copy(words, c.In)
 		words.CloseWithError(err)
@@ -118,13 +118,13 @@ func Run(ctx context.Context, c Config) error {
 	}
 }
 
-// child tells the tab what it is to do.
+// child serves the tab's command.
 func (t *tab) child(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(t.Child) // who has gone gets nothing
+	json.NewEncoder(w).Encode(t.Child) // fails only if the tab is gone
 }
 
-// give sends what comes in, as it comes.
+// give streams the input to the tab.
 func (t *tab) give(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	flush := http.NewResponseController(w)
@@ -144,7 +144,7 @@ func (t *tab) give(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// take passes on what the peer says.
+// take forwards the peer's messages.
 func (t *tab) take(w http.ResponseWriter, r *http.Request) {
 	var list []said
 	if err := json.NewDecoder(io.LimitReader(r.Body, maxSaid)).Decode(&list); err != nil {
@@ -164,7 +164,7 @@ func (t *tab) take(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// state takes note of the peer's end.
+// state ends the tab when the peer reaches a final state.
 func (t *tab) state(m said) {
 	var err error
 	switch m.State {

@@ -1,11 +1,11 @@
-// A tab of a testnet: it starts the peer's worker as testnet's child and carries its standard streams to and from the program
-// that has opened it (tab.go).
+// A testnet's tab. It starts the peer's worker and connects its standard streams to the program that opened the tab
+// (tab.go).
 const worker = new Worker("/peer.mjs", { type: "module" });
 
 const unsent = [];
 let sending = false;
 
-// say hands over messages in order, all that there are at a time.
+// say sends messages in order, in batches.
 async function say(message) {
   unsent.push(message);
   if (sending) return;
@@ -21,7 +21,7 @@ worker.onerror = (e) => say({ type: "state", state: "failed", reason: e.message 
 
 worker.postMessage(await (await fetch("/tab/child")).json());
 
-// What the program says goes to the worker as it comes; an empty text is its end.
+// Stream the program's input to the worker. An empty text marks the end.
 const input = (await fetch("/tab/input")).body.pipeThrough(new TextDecoderStream()).getReader();
 for (;;) {
   const { value, done } = await input.read();

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A page that goes away, without a word from its peer before, has crashed.
+// If the page goes away before its peer reports an end, the tab has crashed.
 func TestCrash(t *testing.T) {
 	input, words := io.Pipe()
 	tab := &tab{input: input, ended: make(chan error, 1)}

@@ -5,12 +5,12 @@ import (
 	"unicode"
 )
 
-// mostLine is how many bytes a Line has at most.
-const mostLine = 2000
+// maxLine is the maximum length of a Line in bytes.
+const maxLine = 2000
 
-// Line is s, which may come from other members of a run, as one line that only says something: without control
-// characters, and so without escape sequences, without marks that change the direction of text or can't be seen, and
-// not endless. Each text from others goes through it before it reaches a terminal, a page, a log or a report.
+// Line turns s into one harmless line. It removes control characters (and so escape sequences), direction marks and
+// invisible characters, and limits the length. All text from other members goes through Line before it reaches a
+// terminal, a page, a log or a report.
 func Line(s string) string {
 	var parts []string
 	for line := range strings.Lines(s) {
@@ -19,8 +19,8 @@ func Line(s string) string {
 		}
 	}
 	s = strings.Join(parts, "; ")
-	if len(s) > mostLine {
-		s = strings.ToValidUTF8(s[:mostLine], "") + "…"
+	if len(s) > maxLine {
+		s = strings.ToValidUTF8(s[:maxLine], "") + "…"
 	}
 	return s
 }

@@ -4,9 +4,8 @@ import (
 	"strings"
 )
 
-// Near is which of the words somebody meant who typed another one: the same but for capitals and what separates its
-// parts, or else the one with the fewest wrong letters, at most so many, and in short words 1. It is "" if there is
-// none.
+// Near returns the word that typed is most likely a typo of, or "". It ignores case and separators. wrong is the number
+// of typos to allow; short words get at most one.
 func Near(typed string, words []string, wrong int) string {
 	typed = letters(typed)
 	if len(typed) < 5 {
@@ -25,12 +24,12 @@ func Near(typed string, words []string, wrong int) string {
 	return best
 }
 
-// letters leaves out what people separate words with.
+// letters lowercases word and drops separators.
 func letters(word string) string {
 	return strings.ToLower(strings.NewReplacer("-", "", "_", "", ".", "", " ", "", "\u00a0", "").Replace(word))
 }
 
-// edits counts the letters that must be put in, left out, changed, or swapped with the next one, to turn a into b.
+// edits counts the insertions, deletions, substitutions and swaps of neighbours that turn a into b.
 func edits(a, b string) int {
 	var before []int // the row before last
 	last := make([]int, len(b)+1)

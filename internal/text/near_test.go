@@ -5,8 +5,10 @@ import "testing"
 func TestNear(t *testing.T) {
 	words := []string{"steps", "batch", "lr", "weight_decay", "checkpoint-every", "seed"}
 	for typed, want := range map[string]string{
-		"steps": "steps", "step": "steps", "setps": "steps", "Steps": "steps", "weight-decay": "weight_decay", "weightdecay": "weight_decay",
-		"checkpoint_evry": "checkpoint-every", "lt": "lr", "batches": "batch", "fly": "", "": "", "speed": "seed", "xyz": "", "hydra": "",
+		"steps": "steps", "step": "steps", "setps": "steps", "Steps": "steps",
+		"weight-decay": "weight_decay", "weightdecay": "weight_decay",
+		"checkpoint_evry": "checkpoint-every", "lt": "lr", "batches": "batch",
+		"fly": "", "": "", "speed": "seed", "xyz": "", "hydra": "",
 	} {
 		if got := Near(typed, words, 2); got != want {
 			t.Errorf("%q is taken for %q, want %q", typed, got, want)

@@ -1,5 +1,5 @@
-// Package text reads the text files that people hand in, as the programs of their systems save them, and shows what
-// other members of a run say.
+// Package text decodes users' text files, suggests corrections for typos, and makes text from other members safe to
+// show.
 package text
 
 import (
@@ -8,9 +8,9 @@ import (
 	"unicode/utf16"
 )
 
-// UTF8 is a file's text in UTF-8 without a byte-order mark. Windows PowerShell writes UTF-16 for `program > file`, and
-// some editors put a mark before UTF-8. UTF-16 without a mark is known by the zero in its first letter. Any other text
-// stays as it is.
+// UTF8 converts a file's text to UTF-8 without a byte-order mark. Windows PowerShell writes UTF-16 for `program >
+// file`, and some editors put a mark before UTF-8. UTF-16 without a mark is recognized by the zero byte in its first
+// character. Any other text is returned unchanged.
 func UTF8(b []byte) []byte {
 	if rest, marked := bytes.CutPrefix(b, []byte("\uFEFF")); marked {
 		return rest

@@ -1,4 +1,4 @@
-// Package version tells which build of Shoal this is.
+// Package version identifies this build of Shoal.
 package version
 
 import (
@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 )
 
-// Version is that of this build, see Of. Nothing changes it.
+// Version is this build's version; see Of. It never changes.
 var Version = read()
 
 func read() string {
@@ -18,8 +18,8 @@ func read() string {
 	return Of(info)
 }
 
-// Of is the version of a build in one word: the module's version if it was built as one, which has the commit unless it
-// was tagged, else the commit ("+dirty" if files were changed), else "dev".
+// Of returns a build's version as one word. That is the module version if there is one, or else the commit (with
+// "+dirty" if files were changed), or else "dev".
 func Of(info *debug.BuildInfo) string {
 	if v := info.Main.Version; v != "" && v != "(devel)" {
 		return v
@@ -39,7 +39,7 @@ func Of(info *debug.BuildInfo) string {
 	return commit + dirty
 }
 
-// Long is what `shoal version` prints: version, Go version and platform.
+// Long returns the text for `shoal version`: version, Go version and platform.
 func Long() string {
 	return fmt.Sprintf("shoal %s %s %s/%s", Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

@@ -1,9 +1,9 @@
-// A real browser with the page in it.
+// Opens the page in a real browser.
 
 import { chromium, firefox } from 'playwright-core';
 import { execFileSync } from 'node:child_process';
 
-const patience = 10000; // milliseconds that a page has for whatever is waited for
+const patience = 10000; // timeout of each wait, in milliseconds
 const names = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable', 'chrome'];
 
 function find(list, what, debian) {
@@ -20,10 +20,10 @@ const options = () => ({
   args: ['--host-resolver-rules=MAP shoal.test 127.0.0.1', ...(process.getuid?.() === 0 ? ['--no-sandbox'] : [])],
 });
 
-/** Starts Chromium, or what CHROMIUM names. The page is reachable as shoal.test, too, which is no secure address. */
+/** Starts Chromium, or $CHROMIUM. The page is also reachable as shoal.test, which is not a secure context. */
 export const launch = () => chromium.launch(options());
 
-/** Starts one that can be killed, as by a power cut. */
+/** Starts a Chromium that a test can kill. */
 export async function launchApart() {
   const server = await chromium.launchServer(options());
   return { browser: await chromium.connect(server.wsEndpoint()), kill: () => server.kill() };
@@ -32,13 +32,14 @@ export async function launchApart() {
 /** Starts the distribution's Firefox, which is driven by WebDriver BiDi. */
 export function launchFirefox() {
   return firefox.launch({
-    executablePath: find([process.env.FIREFOX, 'firefox-esr', 'firefox'], 'Firefox', 'firefox-esr'), headless: true, channel: 'moz-firefox',
+    executablePath: find([process.env.FIREFOX, 'firefox-esr', 'firefox'], 'Firefox', 'firefox-esr'),
+      headless: true, channel: 'moz-firefox',
   });
 }
 
 /**
- * Opens the page of a server in a context of its own. What it asks for, says on the console
- * and throws is kept in page.seen. url is what to open instead of page.address.
+ * Opens a server's page in a new context. page.seen records its requests, console messages and errors.
+ * If url is given, it is opened instead of page.address.
  */
 export async function open(browser, server, { hash = '', host = '127.0.0.1', init, url, ...options } = {}) {
   const context = await browser.newContext(options);
@@ -55,7 +56,8 @@ export async function open(browser, server, { hash = '', host = '127.0.0.1', ini
     toldChannel.onmessage = (e) => told.push(e.data);
     globalThis.shifts = [];
     if (PerformanceObserver.supportedEntryTypes.includes('layout-shift')) {
-      new PerformanceObserver((l) => shifts.push(...l.getEntries().filter((e) => !e.hadRecentInput).map((e) => e.value))).observe({ type: 'layout-shift', buffered: true });
+      new PerformanceObserver((l) => shifts.push(...l.getEntries().filter((e) => !e.hadRecentInput).map((e) => e.value)))
+        .observe({ type: 'layout-shift', buffered: true });
     }
   });
   if (init) await page.addInitScript(init);
@@ -64,13 +66,13 @@ export async function open(browser, server, { hash = '', host = '127.0.0.1', ini
   return page;
 }
 
-/** Has the invented peer say something to the page. */
+/** Makes the fake peer send a message to the page. */
 export const say = (page, message) => page.evaluate((m) => sayChannel.postMessage(m), message);
 
-/** What the page told the invented peer so far. */
+/** Returns the messages that the page has sent to the fake peer. */
 export const told = (page) => page.evaluate(() => told);
 
-/** Presses Join and waits until the invented peer is there. */
+/** Presses Join and waits until the fake peer is there. */
 export async function joined(page) {
   await page.click('#main');
   await page.waitForFunction(() => told.some((m) => m.type === 'join'));

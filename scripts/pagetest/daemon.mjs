@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 const root = path.join(path.dirname(fileURLToPath(import.meta.url)), '../..');
 const program = process.env.SHOAL_PROGRAM || path.join(root, 'build/shoal');
 const patience = 30000; // milliseconds until the page's address is printed
-const last = 200;       // lines that are kept for when something goes wrong
+const last = 200;       // lines of output to keep for error messages
 
-/** Starts it. The result has the page's address with the invitation, what the daemon said last, and stop. */
+/** Starts a daemon. Returns the page's address with the invitation, the last lines of output, and stop(). */
 export async function startDaemon(standby = 'never') {
   const small = await readFile(path.join(root, 'examples/small.yaml'), 'utf8');
   const run = small.replace('mesh: {', `mesh: {standby: ${standby}, `);
@@ -22,7 +22,7 @@ export async function startDaemon(standby = 'never') {
 /** Starts another daemon of the same run, and waits until it has done a step. */
 export const startOther = (daemon) => start('', ['join', daemon.address.split('#')[1]], (line) => line.match(/^step [1-9]/)?.[0]);
 
-/** Starts the program, and waits for a line in which find finds something: the address. */
+/** Starts the program and waits for a line that find matches. The match is returned as address. */
 async function start(run, args, find) {
   if (!existsSync(program)) throw new Error(`${program} is missing: run \`make wasm build\` first`);
   const folder = await mkdtemp(path.join(tmpdir(), 'shoal-pagetest-'));

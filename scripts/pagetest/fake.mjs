@@ -1,5 +1,5 @@
-// A daemon's page server with an invented run, for tests of the page alone. Its peer (fakepeer.mjs) computes nothing: it
-// says what the test tells it to say.
+// A page server with a fake run, for testing the page alone. Its peer (fakepeer.mjs) computes nothing and only sends
+// the messages that the test gives it.
 
 import { createServer } from 'node:http';
 import { createHash } from 'node:crypto';
@@ -14,7 +14,7 @@ const types = { '.html': 'text/html; charset=utf-8', '.css': 'text/css', '.mjs':
 export const secret = '00112233445566778899aabbccddeeff';
 export const runID = '5f0c9a'.padEnd(64, '9a1c44e07b');
 
-/** A link as peer/link.go writes it; the peer in it is nobody. */
+/** Returns a link in the format of peer/link.go, to a peer that doesn't exist. */
 export function makeLink(run = runID, word = secret) {
   const field = (b) => [b.length, ...b];
   const halved = (hex) => { const b = Buffer.from(hex, 'hex'); return [(b.length << 1) | 1, ...b]; };
@@ -31,7 +31,7 @@ export function makeLink(run = runID, word = secret) {
   return 'shoal:' + bits.match(/.{1,5}/g).map((c) => 'abcdefghijklmnopqrstuvwxyz234567'[parseInt(c.padEnd(5, '0'), 2)]).join('');
 }
 
-// Numbers that look random and are the same each time.
+// A repeatable random number generator.
 function dice(seed) {
   let s = seed;
   return () => {
@@ -46,7 +46,7 @@ export function losses(n) {
   return Array.from({ length: n }, (_, i) => [i + 1, (0.035 + 2.27 / (1 + (i / 42) ** 2.1)) * Math.exp(0.3 * (r() + r() - 1))]);
 }
 
-/** Members of an invented run: as many daemons and tabs. The last tab is this page's peer, if own says so. */
+/** Returns the members of a fake run: first the daemons, then the tabs. */
 export function members(daemons, tabs) {
   const r = dice(daemons * 64 + tabs);
   const total = 9.7e6;
@@ -58,13 +58,13 @@ export function members(daemons, tabs) {
   }));
 }
 
-/** The id of an invented peer. */
+/** The id of a fake peer. */
 export function peerID(i) {
   const r = dice(i + 11);
   return '12D3KooW' + Array.from({ length: 44 }, () => 'ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz123456789'[Math.floor(r() * 58)]).join('');
 }
 
-/** What `shoal status --json` prints of the invented run. */
+/** What `shoal status --json` prints of the fake run. */
 export function status(changes = {}) {
   const list = changes.members ?? members(3, 1);
   return {
@@ -89,14 +89,16 @@ export function runJSON(changes = {}) {
   };
 }
 
-/** Serves the page on a free port of this machine. answer may be changed meanwhile: an object, or a status code. */
+/** Serves the page on a free local port. A test may set answer to the content of run.json, or to a status code. */
 export async function serve({ isolated = true } = {}) {
   const key = 'Shoal ' + createHash('sha256').update('shoal page\0' + secret).digest('hex');
   const out = { answer: runJSON(), asked: 0, port: 0, close: null };
   const server = createServer(async (request, response) => {
     const { pathname } = new URL(request.url, 'http://page');
     const headers = {
-      'Content-Security-Policy': "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; connect-src 'self' ws: wss: https:; worker-src 'self' blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+      'Content-Security-Policy': "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; " +
+      "img-src 'self'; connect-src 'self' ws: wss: https:; worker-src 'self' blob:; base-uri 'none'; " +
+      "form-action 'none'; frame-ancestors 'none'",
       'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff', 'Referrer-Policy': 'no-referrer',
     };
     if (isolated) Object.assign(headers, { 'Cross-Origin-Opener-Policy': 'same-origin', 'Cross-Origin-Embedder-Policy': 'require-corp' });

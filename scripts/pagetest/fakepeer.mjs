@@ -1,5 +1,4 @@
-// Stands in for ../../wasm/web/peer.mjs in tests of the page: it passes on what the test says, and tells the test what
-// the page said.
+// Replaces wasm/web/peer.mjs in tests of the page. It relays messages between the test and the page.
 
 const say = new BroadcastChannel('shoal-say');
 const told = new BroadcastChannel('shoal-told');

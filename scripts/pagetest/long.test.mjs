@@ -1,4 +1,4 @@
-// What takes minutes, and runs with SHOAL_LONG=1 only: what a tab's memory does over a thousand steps.
+// Checks a tab's memory over a thousand steps. It takes minutes, so it runs only with SHOAL_LONG=1.
 
 import test from 'node:test';
 import assert from 'node:assert/strict';
@@ -7,8 +7,9 @@ import { startDaemon } from './daemon.mjs';
 
 const patience = 60000; // milliseconds for the next thing to happen
 const minutes = 60000;
-const warm = 6000, over = 1000; // steps until the first look, and from there to the last
-const looks = 20;              // of which the least counts: what is used for a moment only is no leak
+const warm = 6000; // steps before the first measurement
+const over = 1000; // steps between the first measurement and the last
+const looks = 20;              // samples per measurement; the smallest counts, since a brief peak is not a leak
 
 async function join(browser, address, init) {
   const page = await browser.newPage();
@@ -23,9 +24,9 @@ async function join(browser, address, init) {
 const step = (page) => page.$eval('#progress', (e) => e.value);
 const until = (page, n) => page.waitForFunction((n) => document.querySelector('#progress').value >= n, n, { timeout: 10 * minutes });
 
-/** Joins, and follows what the page and its peer's worker hold: look() collects their garbage and gives the bytes. */
+/** Joins the run. look() collects garbage and returns the bytes that the page and its worker hold. */
 async function watched(browser, address) {
-  const page = await join(browser, address, () => { // what the peer says of its WebAssembly memory
+  const page = await join(browser, address, () => { // record the peer's reports of its WebAssembly memory
     const Real = Worker;
     globalThis.Worker = class extends Real {
       constructor(...args) {

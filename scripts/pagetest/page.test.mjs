@@ -1,4 +1,4 @@
-// The page in a real Chromium, over a server and a peer that are invented (fake.mjs, fakepeer.mjs).
+// Tests the page in a real Chromium, with a fake server and a fake peer (fake.mjs, fakepeer.mjs).
 
 import test, { before, after, describe } from 'node:test';
 import assert from 'node:assert/strict';
@@ -16,10 +16,10 @@ let browser;
 before(async () => { browser = await launch(); });
 after(() => browser?.close());
 
-/** The tests of onPage: what they wait for are clocks, so some run at the same time. */
+/** The tests that onPage has registered. They mostly wait for timers, so several run at once. */
 const onPages = [];
 
-/** A test with the page open. options are open's and serve's; answer is what /run.json says. */
+/** Registers a test with the page open. options go to open and serve; answer is the content of /run.json. */
 function onPage(name, { answer, wanted = [], ...options }, body) {
   onPages.push([name, async () => {
     const server = await serve(options);
@@ -46,7 +46,8 @@ async function computing(page) {
   await say(page, { type: 'state', state: 'computing', reason: '' });
   await say(page, { type: 'status', status: status({ peer: own, members: members(3, 2) }) });
   await word(page, 'Computing');
-  await page.waitForFunction(() => document.querySelector('#share').textContent.endsWith('%')); // the status is seen, too
+  // Wait until the status is shown too.
+  await page.waitForFunction(() => document.querySelector('#share').textContent.endsWith('%'));
 }
 
 onPage('before joining: the run, who is in it, what joining uses', {}, async (page) => {
@@ -89,7 +90,7 @@ onPage('joining, pausing, resuming, leaving', {}, async (page) => {
   await page.click('#leave');
   await word(page, 'Leaving');
   assert.deepEqual(await shown(page), ['Leave (off)']);
-  await say(page, { type: 'state', state: 'computing' }); // said before it heard
+  await say(page, { type: 'state', state: 'computing' }); // sent before the peer got the command
   await say(page, { type: 'state', state: 'left' });
   await word(page, 'Left');
   assert.deepEqual(await shown(page), ['Join again']);
@@ -98,7 +99,7 @@ onPage('joining, pausing, resuming, leaving', {}, async (page) => {
   await page.waitForFunction(() => told.filter((m) => m.type === 'join').length === 2);
 });
 
-onPage('what was given is counted over pauses, in which the run is still shown', {}, async (page, server) => {
+onPage('totals survive a pause, and the run stays visible', {}, async (page, server) => {
   await word(page, 'Not joined');
   await computing(page);
   const all = members(3, 2), total = all.reduce((sum, m) => sum + m.owned, 0);
@@ -116,7 +117,7 @@ onPage('what was given is counted over pauses, in which the run is still shown',
   assert.equal(await page.locator('#ring .own').count(), 0);
   await page.click('#main');
   await say(page, { type: 'state', state: 'computing' });
-  for (const transport of ['websocket', 'websocket, webtransport']) { // what changes meanwhile is told again
+  for (const transport of ['websocket', 'websocket, webtransport']) { // the peer reports each change
     await say(page, { type: 'self', peer: peerID(7), backend: 'wasm/relaxed', workers: 1, shared: true, transport });
     await say(page, { type: 'usage', memory: 100 * 2 ** 20, cores: 1, samples: 8 });
   }
@@ -124,18 +125,18 @@ onPage('what was given is counted over pauses, in which the run is still shown',
   await page.waitForFunction(() => document.querySelector('#notice').textContent === 'wasm/relaxed, 1 worker, websocket, webtransport');
 });
 
-onPage('a change of what is lent is told on request', {}, async (page) => {
+onPage('new settings are sent when the user applies them', {}, async (page) => {
   await word(page, 'Not joined');
   await computing(page);
   assert.ok(await page.isHidden('#apply'));
   await page.fill('#memory', '512');
-  await page.waitForSelector('#apply'); // is seen now
+  await page.waitForSelector('#apply'); // now visible
   await page.click('#apply');
   await word(page, 'Changing');
   await page.waitForFunction(() => told.some((m) => m.type === 'settings'));
   assert.equal((await told(page)).at(-1).memory, 512 * 2 ** 20);
   await say(page, { type: 'state', state: 'leaving', reason: 'joins again with another offer' });
-  await say(page, { type: 'state', state: 'computing', reason: '' }); // of before
+  await say(page, { type: 'state', state: 'computing', reason: '' }); // a stale message
   await say(page, { type: 'notice', text: 'still the old part' });
   await page.waitForFunction(() => document.querySelector('#notice').textContent === 'still the old part');
   assert.equal(await text(page, 'word'), 'Changing');
@@ -144,7 +145,7 @@ onPage('a change of what is lent is told on request', {}, async (page) => {
   await page.waitForSelector('#apply', { state: 'hidden' });
 });
 
-onPage('a change of what is lent undoes neither pausing nor leaving', {}, async (page) => {
+onPage('new settings undo neither pausing nor leaving', {}, async (page) => {
   await word(page, 'Not joined');
   await computing(page);
   const offers = async () => (await told(page)).filter((m) => m.type === 'settings').map((m) => m.memory / 2 ** 20);
@@ -160,7 +161,7 @@ onPage('a change of what is lent undoes neither pausing nor leaving', {}, async 
   await notOffered('Pausing');
   await say(page, { type: 'state', state: 'paused' });
   await word(page, 'Paused');
-  await page.click('#apply'); // for when it is resumed
+  await page.click('#apply'); // takes effect on resume
   await page.waitForFunction(() => told.some((m) => m.type === 'settings'));
   assert.equal(await text(page, 'word'), 'Paused');
   await page.click('#main');
@@ -189,16 +190,16 @@ onPage('the end of the run', {}, async (page) => {
 });
 
 for (const [name, step, pace, joins, want, sentence, notice] of [
-  ['who looks on, with few steps left', 447, 0, false, 'Run over?', /^The run may be over: /, /^$/],
-  ['who looks on, while there is much left', 120, 0, false, 'No answer', /ask whether the daemon still runs/, /^$/],
-  ['who looks on, by the pace', 300, 200, false, 'Run over?', /^The run may be over: /, /^$/],
-  ['who has paused, with few steps left', 447, 0, true, 'Paused', /Resume joins again/, /the run may be over/],
+  ['watching, with few steps left', 447, 0, false, 'Run over?', /^The run may be over: /, /^$/],
+  ['watching, with many steps left', 120, 0, false, 'No answer', /ask whether the daemon still runs/, /^$/],
+  ['watching a fast run', 300, 200, false, 'Run over?', /^The run may be over: /, /^$/],
+  ['paused, with few steps left', 447, 0, true, 'Paused', /Resume joins again/, /the run may be over/],
 ]) {
   onPage(`a daemon that goes away: ${name}`, { answer: runJSON({ status: status({ step: step - pace, members: members(3, 2) }) }), wanted: [/ERR_/] }, async (page, server) => {
     const at = (n) => page.waitForFunction((t) => document.querySelector('#figures').textContent.startsWith(t), `Step ${n} of 450`);
     await word(page, 'Not joined');
     await at(step - pace);
-    if (pace) { // as many steps between two looks
+    if (pace) { // steps between two polls
       server.answer = runJSON({ status: status({ step }) });
       await at(step);
     }
@@ -218,7 +219,7 @@ for (const [name, step, pace, joins, want, sentence, notice] of [
   });
 }
 
-onPage('what the daemon told stands until the peer has done a step', {}, async (page) => {
+onPage('the daemon’s figures stay until the peer has done a step', {}, async (page) => {
   await word(page, 'Not joined');
   const figures = async (t) => page.waitForFunction((w) => document.querySelector('#figures').textContent.startsWith(w), t);
   const stands = (n) => page.$eval('#progress', (e) => e.value).then((v) => assert.equal(v, n));
@@ -239,17 +240,17 @@ onPage('what the daemon told stands until the peer has done a step', {}, async (
 onPage('a run without its keeper: said once, in a volunteer’s words', {}, async (page) => {
   await word(page, 'Not joined');
   await computing(page);
-  const stuck = 'waiting for 0 (…abcdefgh), without which the run can’t go on (with 2 peers there is one voter); if that is gone for good, shoal recover goes on without it';
+  const stuck = 'waiting for 0 (…abcdefgh), without which the run can’t go on (with 2 peers there is one voter); ' + 'if that is gone for good, shoal recover goes on without it';
   await say(page, { type: 'notice', text: stuck });
   await say(page, { type: 'status', status: status({ peer: own, members: members(3, 2), stuck }) });
   await say(page, { type: 'state', state: 'waiting', reason: stuck });
   await word(page, 'Waiting for work');
-  const all = await page.evaluate(() => { // what is seen: screen readers are told it a moment later
+  const all = await page.evaluate(() => { // only the visible text; screen readers get a copy a moment later
     document.querySelector('#said').style.display = 'none';
     return document.body.innerText;
   });
   assert.equal(all.split('waits for its keeper').length, 2, all);
-  assert.match(await text(page, 'sentence'), /nothing to do here: it goes on by itself, or ends/);
+  assert.match(await text(page, 'sentence'), /You don’t need to do anything/);
   assert.doesNotMatch(all, /shoal recover|voter|…abcdefgh/);
   assert.equal(await text(page, 'notice'), '');
   await say(page, { type: 'notice', text: 'the run goes on' });
@@ -291,7 +292,7 @@ for (const [name, options, want, sentence] of [
   ['no link', { hash: '' }, 'No invitation', /Open the whole address/],
   ['a damaged link', { hash: makeLink().slice(0, -3) }, 'Unreadable invitation', /cut short or mistyped\. Copy the whole address/],
   ['another run’s link', { hash: makeLink(runID, 'ff'.repeat(16)), wanted: [/401/] }, 'Other run', /Ask for a new address/],
-  ['a daemon in trouble', { answer: 500, wanted: [/500/] }, 'No answer', /answers with error 500\. The page asks again/],
+  ['a daemon in trouble', { answer: 500, wanted: [/500/] }, 'No answer', /answers with error 500\. The page keeps trying/],
   ['a run that is over', { answer: runJSON({ status: status({ step: 450 }), losses: losses(450) }) }, 'Run over', /nothing left to join/],
 ]) {
   onPage(`${name}: a sentence says what to do`, options, async (page) => {
@@ -334,7 +335,7 @@ onPage('nothing but the hash of the secret leaves the page, and only to its serv
   for (const r of page.seen.requests) {
     const headers = JSON.stringify(await r.allHeaders());
     assert.ok(r.url().startsWith(`${origin}/`), `${r.url()} is elsewhere`);
-    const url = r.isNavigationRequest() ? r.url().replace(/#.*/, '') : r.url(); // browsers don't send what is behind #
+    const url = r.isNavigationRequest() ? r.url().replace(/#.*/, '') : r.url(); // browsers don't send the fragment
     for (const private_ of [secret, makeLink().slice(6)]) assert.ok(!(url + headers + (r.postData() ?? '')).includes(private_), `${url} tells the secret`);
     if (url.endsWith('/run.json')) {
       asked++;
@@ -384,7 +385,7 @@ onPage('the keyboard is enough', {}, async (page) => {
   assert.equal(await focused(), 'leave');
 });
 
-onPage('all that can be used or seen has a name', {}, async (page) => {
+onPage('every control and picture has an accessible name', {}, async (page) => {
   await word(page, 'Not joined');
   await computing(page);
   const cdp = await page.context().newCDPSession(page);
@@ -399,7 +400,7 @@ onPage('all that can be used or seen has a name', {}, async (page) => {
   assert.deepEqual(roles.heading, ['digits', 'This device', 'Who is in it', 'Loss']);
   assert.deepEqual(roles.button, ['Pause', 'Leave']);
   assert.deepEqual(roles.slider, ['Cores to lend', 'Memory to lend']);
-  assert.deepEqual(roles.checkbox, ['Keep the screen on meanwhile']);
+  assert.deepEqual(roles.checkbox, ['Keep the screen on']);
   assert.deepEqual(roles.progressbar, ['Steps done']);
   assert.equal(roles.RootWebArea[0], 'Computing · digits · Shoal');
   assert.equal(roles.status.length, 1 + 2); // states, and the values of both sliders
@@ -445,7 +446,7 @@ onPage('dots fly when pieces move, and not for those who want less motion', {}, 
   await word(page, 'Not joined');
   await computing(page);
   await page.waitForSelector('#ring .arc.own', { state: 'attached' }); // dots fly from it and to it
-  await page.evaluate(() => { // they land within a second: who looks now and then may see none
+  await page.evaluate(() => { // dots last under a second, so polling could miss them
     globalThis.flown = [];
     new MutationObserver((list) => {
       for (const m of list) for (const e of m.addedNodes) if (e.matches?.('.dot')) flown.push(e.getAttribute('class'));
@@ -492,7 +493,7 @@ onPage('the screen stays on while the device takes part, if that is wanted', { i
   assert.equal(await page.evaluate(() => locks.asked), 2);
 });
 
-onPage('a peer that was lost is told of', {}, async (page) => {
+onPage('the page reports a lost peer', {}, async (page) => {
   await word(page, 'Not joined');
   await computing(page);
   await say(page, { type: 'status', status: status({ members: members(3, 1), faults: [{ peer: peerID(9), reason: 'it said nothing for 2.5 s', fence: 3, seconds_ago: 4 }] }) });
@@ -500,7 +501,7 @@ onPage('a peer that was lost is told of', {}, async (page) => {
   await page.waitForFunction(() => document.querySelectorAll('#ring .arc').length === 4);
 });
 
-// What a peer on a quick network says, for 3 seconds: the page has 32 peers, a step each 50 ms, 64 pieces each 100 ms.
+// Simulates 3 seconds on a fast network: 32 peers, a step every 50 ms, and 64 pieces every 100 ms.
 async function busy(page) {
   await word(page, 'Not joined');
   await computing(page);
@@ -525,7 +526,7 @@ describe('the page', { concurrency: 4 }, () => {
 test('the main thread is never busy for 50 ms, nothing jumps, and the first paint is within a second', { timeout: 90000 }, async (t) => {
   const server = await serve();
   const paints = [];
-  for (let i = 0; i < 3; i++) { // on a machine that does other things as well the best one counts
+  for (let i = 0; i < 3; i++) { // the best of three counts, since the machine may be busy
     const page = await open(browser, server, { hash: makeLink() });
     await word(page, 'Not joined');
     paints.push(await page.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0].startTime));
@@ -537,7 +538,7 @@ test('the main thread is never busy for 50 ms, nothing jumps, and the first pain
     await busy(page);
   });
   const shift = await page.evaluate(() => shifts.reduce((a, b) => a + b, 0));
-  t.diagnostic(`longest task ${longest.toFixed(1)} ms, layout shift ${shift.toFixed(4)}, first paint ${paints.map((p) => p.toFixed(0)).join(', ')} ms`);
+  t.diagnostic(`longest task ${longest.toFixed(1)} ms, layout shift ${shift.toFixed(4)}, ` + `first paint ${paints.map((p) => p.toFixed(0)).join(', ')} ms`);
   assert.ok(longest < 50, `a task took ${longest} ms of the main thread`);
   assert.ok(shift < 0.01, `the layout shifts by ${shift}`);
   assert.ok(Math.min(...paints) < 1000, `the first paint took ${paints} ms`);

@@ -14,7 +14,7 @@ import { makeLink, runID, secret, runJSON, members } from './fake.mjs';
 
 const hex = (b) => Buffer.from(b).toString('hex');
 
-test('SHA-256 is that of Node for all lengths around block borders', () => {
+test('SHA-256 matches Node for all lengths around block boundaries', () => {
   for (let n = 0; n < 300; n++) {
     const bytes = Uint8Array.from({ length: n }, (_, i) => (i * 37 + n) & 255);
     assert.equal(hex(sha256(bytes)), createHash('sha256').update(bytes).digest('hex'), `${n} bytes`);
@@ -32,7 +32,7 @@ test('the key for the server is the same with and without SubtleCrypto', async (
   else delete globalThis.crypto;
 });
 
-// The link that the peer has to be able to read, too.
+// The same link that the Go tests read.
 const golden = readFileSync(new URL('../../peer/link_test.go', import.meta.url), 'utf8').match(/const text = "(shoal:[a-z2-7]+)"/)[1];
 
 test('links are read as the peer reads them', () => {
@@ -43,7 +43,7 @@ test('links are read as the peer reads them', () => {
   assert.equal(readLink('#'), null);
 });
 
-test('every damage of a link is noticed', () => {
+test('any damage to a link is noticed', () => {
   for (let i = 1; i < golden.length; i++) assert.throws(() => readLink(`#${golden.slice(0, i)}`), BadLink, `cut to ${i}`);
   for (let i = 0; i < golden.length; i++) {
     for (const c of ['a', 'q', '7', '1', '\n', '\u0666', '%']) {
@@ -53,7 +53,7 @@ test('every damage of a link is noticed', () => {
   for (const bad of ['shoal:', 'http://example.org', 'x'.repeat(1e6), `shoal:${'a'.repeat(8000)}`, '%E0%A4%A']) assert.throws(() => readLink(`#${bad}`), BadLink);
 });
 
-test('what is advice for a terminal is left out', () => {
+test('advice for a terminal is left out', () => {
   for (const [said, want] of [
     ['the run is full', 'the run is full'],
     ['it is gone: is the run over, or a firewall in between? shoal join shoal:abc --via HOST:PORT', 'it is gone: is the run over, or a firewall in between?'],
@@ -125,7 +125,7 @@ test('every state has words, and reasons become sentences', () => {
       assert.doesNotMatch(s, /\.\.|undefined|null/, `${name}: ${s}`);
     }
   }
-  assert.equal(sentence('refused', 'its numbers differ'), 'The run does not take this device: its numbers differ.');
+  assert.equal(sentence('refused', 'its numbers differ'), 'The run refused this device: its numbers differ.');
 });
 
 test('the run in words', () => {

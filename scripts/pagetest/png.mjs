@@ -1,4 +1,4 @@
-// Makes pictures of a page small: flat colours need a palette of 256, not three bytes for each pixel.
+// Shrinks screenshots. With flat colours, a palette of 256 is enough.
 
 import { deflateSync, inflateSync, crc32 as zlibCRC } from 'node:zlib';
 
@@ -23,7 +23,7 @@ function chunk(type, body) {
   return out;
 }
 
-// Pixels of a PNG with 8 bits per colour, without interlacing, as browsers write them: {width, height, step, rows}.
+// Decodes a PNG as browsers write it: 8 bits per channel, not interlaced. Returns {width, height, step, rows}.
 function decode(png) {
   let at = signature.length, header = null;
   const parts = [];
@@ -53,7 +53,7 @@ function decode(png) {
   return { width, height, step, rows };
 }
 
-/** The same PNG with 256 colours: the most frequent ones, of which no two are nearly the same; others become the nearest of these. */
+/** Reduces a PNG to its 256 most frequent distinct colours. Other colours become the nearest of these. */
 export function fewColours(png) {
   const { width, height, step, rows } = decode(png);
   const times = new Map();

@@ -1,11 +1,11 @@
-// The page, the peer behind it and a daemon, all real: in Chromium, and in the distribution's Firefox.
+// Tests the page with a real peer and a real daemon, in Chromium and Firefox.
 
 import test, { before, after } from 'node:test';
 import assert from 'node:assert/strict';
 import { launch, launchFirefox } from './browser.mjs';
 import { startDaemon, startOther } from './daemon.mjs';
 
-const patience = 90000; // milliseconds for the next thing to happen, on a machine that does much else
+const patience = 90000; // timeout of each wait in milliseconds, long enough for a busy machine
 let daemon;
 
 before(async () => { daemon = await startDaemon(); });
@@ -15,19 +15,20 @@ async function openPage(browser, address = daemon.address) {
   const page = await browser.newPage();
   page.setDefaultTimeout(patience);
   page.said = [];
-  page.on('pageerror', (e) => { if (!/ws:\/\//.test(e.message)) page.said.push(e.message); }); // Firefox tells of connections, too, that were closed in the middle
+  // Firefox also reports interrupted connections as errors of the page.
+  page.on('pageerror', (e) => { if (!/ws:\/\//.test(e.message)) page.said.push(e.message); });
   await page.goto(address);
   await state(page, 'Not joined');
   return page;
 }
 
-/** Waits until the page says the word. Fails when it says that it's over, or nothing new, and tells what page and daemon say. */
+/** Waits until the page shows the word. On a final state or a timeout, it fails with the page's text. */
 async function state(page, word) {
   const found = await page.waitForFunction((w) => {
     const is = document.querySelector('#word').textContent;
     return [w, 'Stopped', 'Refused', 'No answer'].includes(is) && [is, document.querySelector('#sentence').textContent];
   }, word).catch(async (error) => {
-    error.message += `\nThe page: ${await page.innerText('body').catch(String)}\nThe daemon: ${daemon.lines.slice(-20).join('\n')}`;
+    error.message += `\nThe page: ${await page.innerText('body').catch(String)}` + `\nThe daemon: ${daemon.lines.slice(-20).join('\n')}`;
     throw error;
   });
   const [is, sentence] = await found.jsonValue();
@@ -37,7 +38,7 @@ async function state(page, word) {
 const samples = (page) => page.$eval('#samples', (e) => Number(e.textContent.replace(/\D/g, '')));
 const step = (page) => page.$eval('#progress', (e) => e.value);
 
-/** Waits until the device has a share and has computed more than so many samples. */
+/** Waits until the device has a share and its count of samples exceeds `than`. */
 const works = (page, than) => page.waitForFunction((n) => Number(document.querySelector('#samples').textContent.replace(/\D/g, '')) > n &&
   /[1-9]/.test(document.querySelector('#share').textContent) && document.querySelector('#ring .own') && document.querySelector('#list .own'), than);
 
@@ -56,7 +57,8 @@ async function leave(page) {
   await page.click('#leave');
   await state(page, 'Left');
   const at = await step(page);
-  await page.waitForFunction((n) => document.querySelector('#progress').value > n && document.querySelectorAll('#list li').length === 1, at); // the daemon goes on alone
+  // The daemon continues alone.
+  await page.waitForFunction((n) => document.querySelector('#progress').value > n && document.querySelectorAll('#list li').length === 1, at);
   assert.deepEqual(page.said, []);
 }
 
@@ -102,12 +104,12 @@ test('Firefox joins, trains and leaves', { timeout: 400000 }, async () => {
   }
 });
 
-// Last, since it ends the daemon of the others: one more would take from the tab what it computes with.
+// This test stops the shared daemon, so it comes after the others that use it. An extra daemon would starve the tab.
 test('a tab goes on without the daemon that served its page, and comes back after a pause', { timeout: 400000 }, async () => {
   const others = [];
   const browser = await launch();
   try {
-    for (let i = 0; i < 2; i++) others.push(await startOther(daemon)); // two of three still agree without the third
+    for (let i = 0; i < 2; i++) others.push(await startOther(daemon)); // two of three are still a majority
     const page = await openPage(browser);
     await page.click('#main');
     await state(page, 'Computing');

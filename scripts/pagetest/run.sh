@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the tests of the page, all or those in the named files. Fetches what they need, node_modules, unless it is there from the same package-lock.json.
+# Runs the page's tests, or only those in the named files. Installs node_modules first if package-lock.json changed.
 set -eu
 cd "$(dirname "$0")"
 if ! cmp -s package-lock.json node_modules/installed.json; then

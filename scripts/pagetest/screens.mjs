@@ -1,4 +1,4 @@
-// Pictures of the page in its states, into build/screens, or with --docs into docs/screens.
+// Takes screenshots of the page's states. They go to build/screens, or with --docs to docs/screens.
 //   node screens.mjs [--docs]
 
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { fewColours } from './png.mjs';
 import { launch, open, say, joined, settled } from './browser.mjs';
 
 const root = path.join(path.dirname(fileURLToPath(import.meta.url)), '../..');
-const largest = 120e3; // bytes of a picture
+const largest = 120e3; // size limit of a screenshot, in bytes
 
 const looks = {
   wide: { size: { width: 1080, height: 900 }, colorScheme: 'light' },
@@ -45,12 +45,12 @@ const scenes = {
   },
 };
 
-function laptop() { // the same one on whatever machine the pictures are taken
+function laptop() { // fixed values, so that screenshots don't depend on the machine
   Object.defineProperty(navigator, 'hardwareConcurrency', { value: 8 });
   Object.defineProperty(navigator, 'deviceMemory', { value: 8 });
 }
 
-/** Has pieces move, and stops them under way: pictures of the ring in which nothing flies tell less. */
+/** Starts some dots and freezes them in flight, so that the screenshot shows traffic. */
 async function stir(page) {
   await say(page, { type: 'pieces', list: Array.from({ length: 64 }, (_, i) => [i % 2 ? 'reduce' : 'gather', i]) });
   await page.waitForSelector('#ring .dot.out', { state: 'attached' });

@@ -1,4 +1,4 @@
-// Package web has what a browser needs to be a peer: the page, its scripts, and, if `make wasm` has been run, the peer itself.
+// Package web embeds the volunteer's page, its scripts and, after `make wasm`, the browser's peer.
 package web
 
 import (
@@ -14,7 +14,7 @@ var Files embed.FS
 // Script is the file in dist that names the built peer for peer.mjs.
 const Script = "build.mjs"
 
-// Built says whether the peer is in Files.
+// Built reports whether the peer is in Files.
 func Built() bool {
 	_, err := fs.Stat(Files, "dist/"+Script)
 	return err == nil

@@ -3,12 +3,12 @@ import { startPeer } from "./start.mjs";
 import { wasm } from "./dist/build.mjs";
 import { openCompute } from "/kernel/web/compute.mjs";
 
-const restarts = 3; // of a peer that has ended by itself, which is for want of memory
+const restarts = 3; // how often to restart a peer that crashed, which usually means that it ran out of memory
 const waiting = []; // commands that came before the peer could take them
 let peer = null;
-let joined = null; // the last join, with the offer of later settings
-let child = false; // of a testnet
-let last = "loading"; // state
+let joined = null; // the last join command, updated by later settings
+let child = false; // whether this is a testnet's peer
+let last = "loading"; // the last state posted
 
 const idle = ["paused", "left", "refused", "done", "failed"];
 
@@ -17,7 +17,7 @@ function post(message) {
   postMessage(message);
 }
 
-// log is for whoever looks at the console; a testnet looks at all of it.
+// log writes to the console. A testnet also gets a copy.
 function log(line) {
   console.error(line);
   if (child) postMessage({ type: "log", text: `${line}\n` });

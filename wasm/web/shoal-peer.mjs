@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The browser's peer without a page: node shoal-peer.mjs LINK [--cores N] [--memory 512MiB] [--json]
-// Ctrl-C leaves the run politely. docs/browser.md says more.
+// Ctrl-C hands over and leaves the run. See docs/browser.md.
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ import { parseArgs } from "node:util";
 import { gunzipSync } from "node:zlib";
 
 const usage = "usage: node shoal-peer.mjs LINK [--cores N] [--memory 512MiB] [--json]";
-const patience = 5000; // milliseconds for a polite end
+const patience = 5000; // milliseconds allowed for handing over
 
 function fail(text, code = 1) {
   process.stderr.write(`shoal-peer: ${text}\n`);
@@ -16,7 +16,7 @@ function fail(text, code = 1) {
 }
 
 function bytes(text) {
-  const [, n, unit] = /^(\d+(?:\.\d+)?)(|KiB|MiB|GiB)$/.exec(text) ?? fail(`--memory: ${text} is no size, write it as in 512MiB`, 2);
+  const [, n, unit] = /^(\d+(?:\.\d+)?)(|KiB|MiB|GiB)$/.exec(text) ?? fail(`--memory: ${text} is not a size; write it like 512MiB`, 2);
   return Math.floor(Number(n) * 1024 ** ["", "KiB", "MiB", "GiB"].indexOf(unit));
 }
 
@@ -33,21 +33,21 @@ function args() {
     if (positionals.length !== 1) fail(usage, 2);
     const cores = Number(values.cores ?? 0);
     if (!Number.isInteger(cores) || cores < 0) fail(`--cores: ${values.cores} is not allowed here, use 1 or more`, 2);
-    const link = positionals[0].replace(/^.*#(?=shoal:)/, ""); // also of a page's address
+    const link = positionals[0].replace(/^.*#(?=shoal:)/, ""); // also accept the page's address
     return { link, cores, memory: values.memory ? bytes(values.memory) : 0, json: values.json };
   } catch (error) {
     return fail(`${error.message}; ${usage}`, 2);
   }
 }
 
-// Older Nodes have a WebSocket, and relaxed SIMD, only when they are asked for it.
+// Older versions of Node need flags for WebSocket and relaxed SIMD.
 const newer = ["--experimental-websocket", "--experimental-wasm-relaxed-simd"];
 
 function again() {
   if (process.execArgv.includes(newer[0]) || !process.allowedNodeEnvironmentFlags.has(newer[0])) {
     fail(`this Node (${process.version}) has no WebSocket: use version 20.10 or newer`);
   }
-  // In a group of its own, so that Ctrl-C comes once; by the channel it learns that this process is gone.
+  // A separate process group makes Ctrl-C arrive only once. The IPC channel tells the child when this process is gone.
   const child = spawn(process.execPath, [...newer, "--no-warnings", ...process.argv.slice(1)],
     { stdio: ["inherit", "inherit", "inherit", "ipc"], detached: true });
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));

@@ -1,9 +1,10 @@
 // Starts the Go peer (wasm/main_js.go) in a browser's worker or in Node.
 import "./dist/wasm_exec.js";
 
-// startPeer runs a compiled module. post gets each of its messages, as an object, and log each line that it prints, by default
-// the console. open is openCompute of kernel/wasm/web/compute.mjs. It resolves once the peer takes commands, with
-// send(message) and ended, a promise of why the peer has ended by itself.
+// startPeer runs a compiled module. post receives its messages as objects, and log receives each line that it prints.
+// open is openCompute from kernel/wasm/web/compute.mjs.
+//
+// The promise resolves to {send, ended} once the peer accepts commands. ended resolves to the reason if the peer exits.
 export function startPeer({ module, post, open, log = console.error }) {
   return new Promise((resolve, reject) => {
     const bridge = {
@@ -35,7 +36,7 @@ export function startPeer({ module, post, open, log = console.error }) {
   });
 }
 
-// printTo has what the program prints given to line, a line at a time.
+// printTo calls line for each line that the program prints.
 function printTo(line) {
   const decoder = new TextDecoder();
   let rest = "";

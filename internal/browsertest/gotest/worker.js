@@ -6,7 +6,7 @@ let posted = Promise.resolve(); // one after another, in order
 const say = m => posted = posted.then(() => fetch("/said", {method: "POST", body: JSON.stringify(m)}));
 
 console.log = text => say({log: text});
-self.addEventListener("error", e => { // behind what was printed before
+self.addEventListener("error", e => { // report it after the earlier output
 	e.preventDefault();
 	say({fail: String(e.message)});
 });

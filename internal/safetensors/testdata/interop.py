@@ -8,8 +8,8 @@ import numpy
 import safetensors
 from safetensors.numpy import load_file
 
-# name: dtype in the file, dtype in numpy, shape. Values: the bytes 0, 1, 2, ... (BOOL: 0, 1, 0, ...), from element 0 on.
-# numpy has no bfloat16: those are raw.
+# name: dtype in the file, dtype in numpy, shape. The values are the bytes 0, 1, 2, ... (for BOOL: 0, 1, 0, ...). numpy
+# has no bfloat16, so those values stay raw.
 TENSORS = {
     "wte.weight": ("F32", "float32", (7, 3)),
     "h.0.ln_1.weight": ("BF16", "uint16", (5,)),

@@ -3,14 +3,14 @@
 import { draw } from './svg.mjs';
 import { count, value } from './format.mjs';
 
-const most = 1000;          // points that are kept; beyond them every second one goes
+const most = 1000;          // points to keep; beyond that, every other point is dropped
 const logFrom = 10;         // a curve that falls by this factor has a logarithmic axis
-const largest = 1e30;       // losses beyond are left out, as those that are not finite
+const largest = 1e30;       // larger losses are left out, like infinite ones
 const margin = { left: 44, right: 14, top: 12, bottom: 26 };
 
 /**
- * A curve through the middle of points: each loss is averaged with its neighbours, of which there are more in a long
- * list, and fewer near both ends. With log, factors count instead of differences.
+ * Returns a moving average of points. The window is wider for long lists and narrower near both ends.
+ * With log, the average is geometric.
  */
 export function smooth(points, log = false) {
   const reach = Math.min(12, Math.max(1, Math.round(points.length / 25)));
@@ -27,7 +27,7 @@ export function smooth(points, log = false) {
   });
 }
 
-/** About n round numbers between low and high, at least two: 1, 2 or 5 times a power of ten apart. */
+/** Returns about n round numbers between low and high. They are 1, 2 or 5 times a power of ten apart. */
 export function ticks(low, high, n) {
   for (; n < 64; n++) {
     const raw = (high - low) / n;
@@ -40,7 +40,7 @@ export function ticks(low, high, n) {
   return [];
 }
 
-/** The same for a logarithmic axis, or [] if fewer than two lie in between. */
+/** Returns ticks for a logarithmic axis, or [] if fewer than two fit. */
 export function logTicks(low, high) {
   for (const [digits, decades] of [[[1, 2, 5], 1], [[1, 3], 1], [[1], 1], [[1], 2], [[1], 5], [[1], 10]]) {
     const out = [];
@@ -57,18 +57,18 @@ export function logTicks(low, high) {
 
 const fits = (step, loss) => Number.isSafeInteger(step) && step > 0 && Number.isFinite(loss) && Math.abs(loss) < largest;
 
-/** A chart in svg, an element whose size CSS sets. Every change is drawn with draw(). */
+/** Creates a chart in svg, whose size is set by CSS. Call draw() to show changes. */
 export function lossChart(svg) {
   let points = [];
   let steps = 0, log = false;
 
-  /** All points anew: [[step, loss], ...]; those that are not finite are left out. steps is the run's last one. */
+  /** Replaces all points with list, [[step, loss], ...], skipping unusable ones. last is the run's final step. */
   function replace(list, last) {
     steps = last;
     points = list.filter(([s, l]) => fits(s, l)).slice(-most);
   }
 
-  /** One more point; a step that is there already, or lies before the last one, is left out. */
+  /** Adds a point if its step is later than the last one. */
   function add(step, loss) {
     if (!fits(step, loss) || step <= (points.at(-1)?.[0] ?? 0)) return;
     points.push([step, loss]);
@@ -121,7 +121,7 @@ export function lossChart(svg) {
     const end = curve.at(-1);
     draw(svg, 'circle', { cx: x(end[0]), cy: y(end[1]), r: 4, class: 'now' });
     svg.setAttribute('aria-label', `Loss by step, ${log ? 'logarithmic scale' : 'linear scale'}: ` +
-      `${value(curve[0][1])} at step ${count(first[0])}, ${value(end[1])} at step ${count(last[0])} of ${count(steps)}`);
+      `${value(curve[0][1])} at step ${count(first[0])}, ` + `${value(end[1])} at step ${count(last[0])} of ${count(steps)}`);
   }
 
   return { replace, add, draw: paint, last: () => points.at(-1), isLog: () => log };

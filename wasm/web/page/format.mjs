@@ -1,4 +1,4 @@
-// Numbers for people.
+// Formats numbers for display.
 
 const missing = '–';
 
@@ -17,7 +17,7 @@ export function bytes(n) {
   return `${significant(n / 1024)} TiB`;
 }
 
-/** A whole number with thousands apart. */
+/** A whole number with thousands separators. */
 export function count(n) {
   return Number.isFinite(n) ? String(Math.round(n)).replace(/\B(?=(\d{3})+$)/g, '\u202f') : missing;
 }
@@ -49,14 +49,14 @@ export function duration(ms) {
   return min < 100 ? `${min} min` : `${Math.floor(min / 60)} h ${min % 60} min`;
 }
 
-/** A part of 1 in percent; what is there is never shown as 0%. */
+/** A fraction as a percentage. Only zero is shown as 0%. */
 export function percent(part) {
   if (!Number.isFinite(part)) return missing;
   if (part > 0 && part < 0.01) return '< 1%';
   return `${Math.round(100 * part)}%`;
 }
 
-/** A peer's id as everywhere in Shoal: its last eight characters. */
+/** A peer's short id: its last eight characters. */
 export function short(id) {
   return id.length > 8 ? `…${id.slice(-8)}` : id;
 }

@@ -1,18 +1,18 @@
-// The invitation: what stands behind the # of the page's address. peer/link.go says how it is written.
+// Reads the invitation, which follows the # in the page's address. peer/link.go defines its format.
 
 import { sha256 } from './sha256.mjs';
 
 const prefix = 'shoal:';
-const versions = [1, 2]; // which differ in the addresses only
+const versions = [1, 2]; // they differ only in how addresses are written
 const longest = 8192; // characters
 const alphabet = 'abcdefghijklmnopqrstuvwxyz234567';
 
-/** What is wrong with a link, as a clause. */
+/** An unusable link. The message is a clause that fits into a sentence. */
 export class BadLink extends Error {}
 
 /**
- * Reads a link as it stands in location.hash. Returns null if there is none, else {text, run, secret}: the link as
- * the peer takes it, the run's id and the invitation's secret. Throws BadLink.
+ * Parses location.hash. Returns null if it is empty, or {text, run, secret}: the cleaned link, the run's id and the
+ * invitation's secret. Throws BadLink.
  */
 export function readLink(hash) {
   let text = hash.replace(/^#/, '').trim();
@@ -20,23 +20,23 @@ export function readLink(hash) {
   text = text.trim().toLowerCase();
   if (text === '') return null;
   if (text.length > longest) throw new BadLink('it is too long');
-  if (!text.startsWith(prefix)) throw new BadLink(`behind the # it has to start with “${prefix}”`);
+  if (!text.startsWith(prefix)) throw new BadLink(`the part after # must start with “${prefix}”`);
   const bytes = base32(text.slice(prefix.length));
   const end = bytes ? bytes.length - 4 : 0;
   if (end < 1 || crc32c(bytes.subarray(0, end)) !== new DataView(bytes.buffer).getUint32(end)) {
     throw new BadLink('it is cut short or mistyped');
   }
-  if (!versions.includes(bytes[0])) throw new BadLink(`it is of version ${bytes[0]}, this page reads versions up to ${versions.at(-1)}`);
+  if (!versions.includes(bytes[0])) throw new BadLink(`it has version ${bytes[0]}, but this page reads versions up to ${versions.at(-1)}`);
   const r = { bytes: bytes.subarray(1, end), at: 0 };
   try {
     field(r, varint(r)); // the peer's id, which is not needed here
     return { text, run: words(r), secret: words(r) };
   } catch {
-    throw new BadLink('what is in it does not fit together');
+    throw new BadLink('its contents are malformed');
   }
 }
 
-/** What the page shows the server instead of the secret: 64 hexadecimal digits. */
+/** Returns the hash that the page sends to the server instead of the secret. */
 export async function pageKey(secret) {
   const bytes = new TextEncoder().encode('shoal page\0' + secret);
   return hex(globalThis.crypto?.subtle ? new Uint8Array(await crypto.subtle.digest('SHA-256', bytes)) : sha256(bytes));
@@ -87,7 +87,7 @@ function field(r, length) {
   return r.bytes.subarray(r.at, r.at += length);
 }
 
-// The lowest bit of the length says that text is written as hexadecimal digits, halved.
+// If the lowest bit of the length is set, the text is hexadecimal and was packed into two digits per byte.
 function words(r) {
   const n = varint(r);
   const raw = field(r, n >> 1);

@@ -1,5 +1,5 @@
-// The page that a volunteer sees. It asks the daemon about the run, and starts the peer, which lives in a worker of its
-// own (../peer.mjs). Here is only what is seen: nothing is computed, and nothing may take longer than a frame.
+// The volunteer's page. It polls the daemon about the run, and starts the peer in a worker (../peer.mjs). This file
+// only handles the display, and nothing in it may take longer than a frame.
 
 import { readLink, pageKey, BadLink } from './link.mjs';
 import { states, inRun, takesOffers, sentence, plain, mayBeOver, whatIsTrained, details, whySlower, localNetwork, needs } from './words.mjs';
@@ -8,13 +8,13 @@ import { lossChart } from './chart.mjs';
 import { peerRing } from './ring.mjs';
 
 const MiB = 2 ** 20;
-const askEvery = 3000;        // milliseconds between two looks at a run that isn't joined
-const askAtMost = 10000;      // milliseconds until an answer counts as missing
-const nearEnd = 0.02;         // of all steps; with no more left, a run whose pace is unknown may be over by the next look
+const askEvery = 3000;        // milliseconds between polls while this device is not in the run
+const askAtMost = 10000;      // timeout of a poll, in milliseconds
+const nearEnd = 0.02;         // with this fraction of the steps left, a run may end before the next poll
 const leaveWithin = 15000;    // milliseconds for handing over; then the worker is ended
-const paintEvery = 250;       // milliseconds between two drawings of the curve
-const rateOver = 30000;       // milliseconds over which the time that is left is guessed
-const steady = 5000;          // milliseconds before that is guessed at all
+const paintEvery = 250;       // milliseconds between redraws of the curve
+const rateOver = 30000;       // milliseconds of history for estimating the remaining time
+const steady = 5000;          // milliseconds of history needed for the first estimate
 const lendAtMost = 2048;      // MiB
 const lendUnknown = 1024;     // MiB, where the browser doesn't say how much memory the device has
 
@@ -23,27 +23,28 @@ const chart = lossChart($('chart'));
 const ring = peerRing($('ring'));
 
 let link = null;              // {text, run, secret}
-let key = '';                 // shown to the server instead of the secret
+let key = '';                 // sent to the server instead of the secret
 let state = 'asking', reason = '', notice = '';
-let news = '';                // a notice that waits for the next status: it may be the same
-let answered = 0;             // when the daemon last told of the run
-let lost = false;             // since then it didn't answer, and the run may be over
+let news = '';                // a notice held until the next status, which may repeat it
+let answered = 0;             // when the daemon last answered
+let lost = false;             // the daemon stopped answering, and the run may be over
 let info = null;              // the last /run.json
-let status = null;            // the last status, from there or from the peer
-let joined = false;           // once joined, the figures of what was given stay
+let status = null;            // the last status, from the daemon or from the peer
+let joined = false;           // the user has pressed Join at least once
 let worker = null, self = null, usage = {}, report = null;
-let access = '';              // to the local network, as the browser has it
-let offer = null;             // what the peer was told: {cores, memory}
-let since = 0, spent = 0;     // when computing began, and milliseconds of it before that
-let given = nothing();        // by the peer as it is now,
-let before = nothing();       // and by those before it, which paused or lost the run
-let counted = '';             // the id of the peer as it is now
-const pace = [];              // [time, step] of late
+let access = '';              // state of the browser's local network permission
+let offer = null;             // the peer's current settings: {cores, memory}
+let since = 0; // when computing last began
+let spent = 0; // milliseconds of computing before that
+let given = nothing();        // totals of the current peer
+let before = nothing();       // totals of earlier peers, which paused or lost the run
+let counted = '';             // id of the current peer
+const pace = [];              // recent [time, step] pairs
 let pieces = { gather: 0, reduce: 0 };
 
 function nothing() { return { samples: 0, sent: 0, received: 0 }; }
 
-// --- what is known of the run
+// --- the run's state
 
 async function ask() {
   clearTimeout(ask.timer);
@@ -63,7 +64,7 @@ async function ask() {
     answered = performance.now();
     lost = false;
     curve(got.losses);
-    if (!self || looksOn()) learn(got.status); // in the run, the peer's own is newer
+    if (!self || looksOn()) learn(got.status); // inside the run, the peer's status is newer
     if (['asking', 'soon', 'unreachable', 'maybeover', 'wronglink'].includes(state)) become('idle');
     if (['idle', 'paused', 'left', 'refused'].includes(state) && status.steps > 0 && status.step >= status.steps) become('over');
   } catch (e) {
@@ -75,10 +76,10 @@ async function ask() {
   again();
 }
 
-/** Whether what happens in the run is known from the daemon, for this device takes no part. */
+/** Whether this device only watches, and so gets the run's state from the daemon. */
 const looksOn = () => !inRun(state) || state === 'paused';
 
-/** Whether, by its pace up to the last answer, the run may have done its last step by now or soon. */
+/** Whether the run may be finished or nearly so, judging by its last known pace. */
 function mayBeDone() {
   if (!info || !(status?.steps > 0)) return false;
   const rest = status.steps - status.step;
@@ -97,7 +98,7 @@ function curve(losses) {
   curve.stale = true;
 }
 
-/** Takes how the run stands. A peer counts from its first step there on: until then, what the daemon told is kept. */
+/** Stores a status. A new peer reports step 0 until its first step, so the daemon's figures stay until then. */
 function learn(s) {
   if (!s) return;
   if (s.step === 0 && status?.step > 0) {
@@ -128,9 +129,9 @@ function join() {
   w.onmessage = (e) => { if (worker === w) hear(e.data); };
   w.onerror = (e) => {
     e.preventDefault?.();
-    if (worker === w) become('failed', e.message ? `${e.message}` : 'its program could not be loaded, see whether the daemon still runs');
+    if (worker === w) become('failed', e.message ? `${e.message}` : 'its program could not be loaded; check that the daemon is running');
   };
-  // The certificates that an old link names are in use no more: the daemon that serves the page has a fresh one.
+  // An old link may name expired certificates, so prefer the daemon's fresh link.
   w.postMessage({ type: 'join', link: (!lost && info?.link) || link.text, ...offer });
   w.postMessage({ type: 'visible', visible: !document.hidden });
 }
@@ -184,25 +185,25 @@ function hear(m) {
   soon();
 }
 
-/** Shows what the peer told, unless it is why the run waits: the sentence says that. */
+/** Shows the peer's notice, unless it says why the run waits. The state's sentence already covers that. */
 function tellNews() {
   if (news && news !== status?.stuck) notice = plain(news);
   news = '';
 }
 
-/** Takes counters of the peer; one that fell is another peer's, which has begun anew. */
+/** Stores the peer's counters. If one has dropped, a new peer has started from zero. */
 function counts(now) {
   if (Object.keys(now).some((k) => now[k] < given[k])) another();
   Object.assign(given, now);
 }
 
-/** What was given so far counts on its own from now on. */
+/** Adds the current peer's totals to the earlier ones, and starts counting again. */
 function another() {
   for (const k in given) before[k] += given[k];
   given = nothing();
 }
 
-/** Whether a state of the peer is from before it heard what the volunteer wants, or a part of that. */
+/** Whether to ignore a state because it predates the user's last command, or is only a step towards it. */
 function outdated(next) {
   const ends = ['left', 'refused', 'failed', 'done'];
   if (state === 'leaving') return !ends.includes(next);
@@ -216,7 +217,7 @@ function become(next, why = '') {
   if (next === state && (why || '') === reason) return;
   if (next === 'computing' && !since) {
     since = performance.now();
-    ask(); // for the losses of steps that were done without this device
+    ask(); // fetch the losses of the steps that this device missed
   }
   if (next !== 'computing' && since) {
     spent += performance.now() - since;
@@ -232,14 +233,14 @@ function become(next, why = '') {
   soon();
 }
 
-// --- what is seen
+// --- the display
 
 let frame = 0;
 function soon() {
   if (!frame) frame = requestAnimationFrame(() => { frame = 0; show(); });
 }
 
-/** Sets text only where it changes, so that nothing is laid out anew and no screen reader wakes up. */
+/** Sets text only if it has changed, to avoid needless layout and screen reader announcements. */
 function text(id, t) {
   const e = $(id);
   if (e.textContent !== t) e.textContent = t;
@@ -276,7 +277,7 @@ function show() {
   say(`${word}. ${says} ${more}`.trim());
 }
 
-/** Tells screen readers of a state once it has lasted for a moment. */
+/** Announces a state to screen readers once it has lasted for a moment. */
 function say(t) {
   if (t === say.next) return;
   say.next = t;
@@ -284,7 +285,7 @@ function say(t) {
   say.timer = setTimeout(() => text('said', t), 300);
 }
 
-/** With what this device takes part, for those who want to know. */
+/** Describes this device's backend, workers and transport. */
 function means() {
   if (state !== 'computing' || !self) return '';
   return [self.backend, plural(self.workers, 'worker'), self.transport].filter(Boolean).join(', ');
@@ -302,7 +303,7 @@ function outcome() {
 function showRun() {
   const { run } = info;
   const steps = run.steps, step = Math.min(status?.step ?? 0, steps);
-  text('name', status?.name || run.name || 'A run of Shoal');
+  text('name', status?.name || run.name || 'A Shoal run');
   text('what', whatIsTrained(run));
   $('progress').max = steps || 1;
   $('progress').value = step;
@@ -350,7 +351,8 @@ function showPeers() {
   else list.removeAttribute('tabindex');
   const fault = status.faults?.at(-1);
   text('event', fault && fault.seconds_ago < 300
-    ? `${duration(1000 * fault.seconds_ago)} ago: ${fault.reason.includes(fault.peer.slice(-8)) ? '' : `${short(fault.peer)}, `}${fault.reason}. The others went on.`
+    ? `${duration(1000 * fault.seconds_ago)} ago: ` +
+    (fault.reason.includes(fault.peer.slice(-8)) ? '' : `${short(fault.peer)}, `) + `${fault.reason}. The others went on.`
     : own && pieces.gather ? `${plural(pieces.gather, 'piece')} borrowed, ${count(pieces.reduce)} given back` : '\u00a0');
 }
 
@@ -387,7 +389,7 @@ function showButtons() {
   if (had?.hidden) $('part-title').focus({ preventScroll: true });
 }
 
-/** Whether other things are chosen to be lent than the peer was told, and it would use them. */
+/** Whether the sliders differ from the peer's settings, and the peer can apply new ones. */
 function isChanged() {
   const { cores, memory } = wanted();
   return offer !== null && takesOffers(state) && (cores !== offer.cores || memory !== offer.memory);
@@ -401,12 +403,12 @@ function showOffer() {
   const changed = isChanged();
   $('apply').classList.toggle('away', !changed);
   const tooLittle = info && !inRun(state) && memory < info.joining.memory_bytes;
-  text('change-note', changed ? 'Using these hands over, and joins again with them.'
+  text('change-note', changed ? 'To use these, the device hands over and rejoins.'
     : tooLittle ? `An even share takes ${bytes(info.joining.memory_bytes)}; with less, yours is smaller.`
-      : 'Your share of the model and of the work follows what you lend.');
+      : 'Your share of the model and the work depends on what you lend.');
 }
 
-// --- what the volunteer does
+// --- the controls
 
 const press = {
   join, again: join, ask,
@@ -439,14 +441,15 @@ document.addEventListener('visibilitychange', () => {
   stayAwake();
 });
 new ResizeObserver(() => { curve.stale = true; soon(); }).observe($('chart'));
-setInterval(() => { if (since) soon(); }, 1000); // the time that was given
+setInterval(() => { if (since) soon(); }, 1000); // keeps the time counter ticking
 
 // --- the screen
 
-let lock = null;              // a promise of the browser's lock; null: none is wanted
+let lock = null;              // a promise of the wake lock, or null
 
 function stayAwake() {
-  const want = $('awake').checked && inRun(state) && state !== 'paused' && !document.hidden; // a hidden page loses it anyhow
+  // A hidden page loses the lock anyway.
+  const want = $('awake').checked && inRun(state) && state !== 'paused' && !document.hidden;
   if (want && !lock) {
     lock = navigator.wakeLock.request('screen');
     lock.catch((e) => {
@@ -456,7 +459,7 @@ function stayAwake() {
       soon();
     });
   } else if (!want && lock) {
-    lock.then((l) => l.release(), () => {}); // one that was refused has been told of
+    lock.then((l) => l.release(), () => {}); // a refusal was already reported
     lock = null;
   }
 }
@@ -490,8 +493,9 @@ async function begin() {
   if (!link) return become('nolink');
   key = await pageKey(link.secret);
   ask();
-  for (const name of ['local-network', 'local-network-access']) { // the second one in older versions
-    const permission = await navigator.permissions?.query({ name }).catch(() => null); // a browser without it knows no such name
+  for (const name of ['local-network', 'local-network-access']) { // older browsers use the second name
+    // A browser without this permission rejects its name.
+    const permission = await navigator.permissions?.query({ name }).catch(() => null);
     if (!permission) continue;
     permission.onchange = () => { access = permission.state; soon(); };
     return permission.onchange();

@@ -1,4 +1,4 @@
-// The ring: an arc for each peer, as long as its share of the model, and dots for pieces that are borrowed and given back.
+// The ring of peers. Each arc shows a peer's share of the model, and dots show the pieces that travel.
 
 import { draw, set } from './svg.mjs';
 import { count } from './format.mjs';
@@ -6,7 +6,7 @@ import { whoIsThere } from './words.mjs';
 
 const size = 320, middle = size / 2, radius = 122;
 const gap = 0.022;           // radians between arcs
-const least = 0.03;          // radians of the arc of whoever holds little
+const least = 0.03;          // length of the shortest arc, in radians
 const settle = 500;          // milliseconds until arcs have their new length
 const most = 28;             // dots at once
 const flight = 750;          // milliseconds that a dot is on its way
@@ -15,8 +15,8 @@ const between = 140;         // milliseconds between two flights of the same kin
 const at = (angle, r) => [middle + r * Math.sin(angle), middle - r * Math.cos(angle)];
 
 /**
- * Where each arc begins and ends, in radians from the top, clockwise. shares are parts of 1 that add up to 1 or to 0;
- * whoever has nothing gets no arc: null.
+ * Returns where each arc begins and ends, in radians clockwise from the top. shares add up to 1, or are all 0.
+ * A share of 0 gets null.
  */
 export function angles(shares) {
   const there = shares.filter((s) => s > 0).length;
@@ -37,10 +37,10 @@ export function angles(shares) {
 function path([from, to], r) {
   const end = Math.min(to, from + 2 * Math.PI - 1e-4);
   const [x0, y0] = at(from, r), [x1, y1] = at(end, r);
-  return `M${x0.toFixed(2)} ${y0.toFixed(2)}A${r} ${r} 0 ${end - from > Math.PI ? 1 : 0} 1 ${x1.toFixed(2)} ${y1.toFixed(2)}`;
+  return `M${x0.toFixed(2)} ${y0.toFixed(2)}` + `A${r} ${r} 0 ${end - from > Math.PI ? 1 : 0} 1 ${x1.toFixed(2)} ${y1.toFixed(2)}`;
 }
 
-/** A ring in svg. */
+/** Creates a ring in svg. */
 export function peerRing(svg) {
   set(svg, { viewBox: `0 0 ${size} ${size}`, role: 'img' });
   draw(svg, 'circle', { cx: middle, cy: middle, r: radius, class: 'track' });
@@ -105,7 +105,7 @@ export function peerRing(svg) {
     frame = t < 1 ? requestAnimationFrame(move) : 0;
   }
 
-  /** Shows what happened to pieces just now, as the peer's worker tells it: [[kind, unit], ...]. */
+  /** Animates the latest pieces that the peer reported: [[kind, unit], ...]. */
   function pieces(list) {
     if (calm.matches || document.hidden) return;
     const own = [...shown.values()].find((a) => a.own);

@@ -1,4 +1,4 @@
-// SHA-256. Browsers have it too, but give it only to pages from https or from the same machine.
+// SHA-256. Browsers offer their own only to pages served over https or from localhost.
 
 const K = new Uint32Array(64);
 const start = new Uint32Array(8);

@@ -1,8 +1,8 @@
-// The little of SVG that the page's two pictures need.
+// SVG helpers for the ring and the chart.
 
 const space = 'http://www.w3.org/2000/svg';
 
-/** A new SVG element with attributes, put into parent; text may stand in it. */
+/** Appends a new SVG element to parent, with attributes and optional text. */
 export function draw(parent, name, attributes = {}, text = '') {
   const e = document.createElementNS(space, name);
   set(e, attributes);

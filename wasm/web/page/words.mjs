@@ -1,45 +1,46 @@
-// What the page says: every state, in words.
+// The page's text for every state.
 
 import { bytes, many, plural } from './format.mjs';
 
-/** What a volunteer reads of a run that waits for a peer. The peer's own words are advice for whoever keeps the run. */
-export const keeperMissing = 'The run waits for its keeper, a device that it can’t go on without. There is nothing to do here: it goes on by itself, or ends.';
+/** Shown while the run waits for a peer. The peer's own message is advice for the run's operator. */
+export const keeperMissing = 'The run waits for its keeper, a device that it can’t continue without. ' +
+'You don’t need to do anything: it will resume or end.';
 
-/** Joined to what is said of a device that is out of a run of which nothing is heard any more. */
-export const mayBeOver = 'The daemon does not answer any more, and few steps were left: the run may be over.';
+/** Added when this device is out of the run and the daemon has stopped answering. */
+export const mayBeOver = 'The daemon stopped answering with few steps left, so the run may be over.';
 
 /**
- * The states of this device's part. tone picks the colour of the dot; text is a sentence or a function that makes one
- * from the reason; buttons are those that are shown.
+ * This device's states. tone picks the colour of the dot. text is a sentence, or a function that builds one from
+ * the reason. buttons lists the buttons to show.
  */
 export const states = {
   // before joining
-  asking: { word: 'Looking', tone: 'busy', text: 'Asking the daemon behind this address about the run.', buttons: [] },
-  idle: { word: 'Not joined', tone: 'off', text: 'This device takes no part yet. Nothing is computed or kept here until you join.', buttons: ['join'] },
+  asking: { word: 'Looking', tone: 'busy', text: 'Asking the daemon at this address about the run.', buttons: [] },
+  idle: { word: 'Not joined', tone: 'off', text: 'This device hasn’t joined yet. Nothing is computed or stored here until you join.', buttons: ['join'] },
   nolink: {
     word: 'No invitation', tone: 'bad', buttons: [],
-    text: 'This address lacks the invitation. Open the whole address that “shoal up” printed, with everything behind the # sign.',
+    text: 'The invitation is missing. Open the whole address that “shoal up” printed, including the part after #.',
   },
   badlink: {
     word: 'Unreadable invitation', tone: 'bad', buttons: [],
-    text: (why) => `The invitation in this address can’t be used: ${why || 'it is not readable'}. Copy the whole address once more.`,
+    text: (why) => `The invitation in this address can’t be used: ${why || 'it is not readable'}. Copy the whole address again.`,
   },
   wronglink: {
     word: 'Other run', tone: 'bad', buttons: ['ask'],
-    text: 'The daemon behind this address takes part in another run than this invitation is for. Ask for a new address.',
+    text: 'This invitation is for a different run than the one at this address. Ask for a new address.',
   },
   unreachable: {
     word: 'No answer', tone: 'bad', buttons: ['ask'],
-    text: (why) => `${whole(why || 'the daemon that serves this page does not answer')} The page asks again by itself; if it stays so, check your network, or ask whether the daemon still runs.`,
+    text: (why) => `${whole(why || 'the daemon that serves this page does not answer')} The page keeps trying. ` + 'If this lasts, check your network or ask whether the daemon still runs.',
   },
-  soon: { word: 'Starting', tone: 'busy', text: 'The daemon behind this address is about to start the run. The page asks again by itself.', buttons: [] },
+  soon: { word: 'Starting', tone: 'busy', text: 'The daemon at this address is about to start the run. The page keeps checking.', buttons: [] },
   maybeover: {
     word: 'Run over?', tone: 'off', buttons: ['ask'],
-    text: 'The run may be over: the daemon that serves this page does not answer any more, and few steps were left when it last did. The page asks again by itself.',
+    text: 'The run may be over: the daemon stopped answering with few steps left. The page keeps trying.',
   },
   over: { word: 'Run over', tone: 'good', text: 'All steps of this run are done, and there is nothing left to join.', buttons: [] },
 
-  // after joining; the peer's worker tells these
+  // after joining; the peer's worker reports these
   loading: { word: 'Loading', tone: 'busy', text: 'Fetching the program and starting it.', buttons: ['pause', 'leave'] },
   connecting: { word: 'Connecting', tone: 'busy', text: 'Looking for the run’s peers.', buttons: ['pause', 'leave'] },
   waiting: {
@@ -47,26 +48,26 @@ export const states = {
     text: (why) => (why ? keeperMissing : 'Connected. This device gets its share of the model and the next samples in a moment.'),
   },
   computing: { word: 'Computing', tone: 'good', text: 'This device computes samples and keeps its share of the model.', buttons: ['pause', 'leave'] },
-  // how computing is shown while the status says that this device stands by
+  // shown instead of computing while this device stands by
   standby: {
     word: 'Standing by', tone: 'good', buttons: ['pause', 'leave'],
     text: 'Quicker devices keep the model for now. This one computes when that helps.',
   },
   reconnecting: {
     word: 'Reconnecting', tone: 'busy', buttons: ['pause', 'leave'],
-    text: (why) => `${whole(why || 'the connection was lost')} The others go on meanwhile; this device comes back by itself.`,
+    text: (why) => `${whole(why || 'the connection was lost')} The others continue, and this device will rejoin by itself.`,
   },
-  changing: { word: 'Changing', tone: 'busy', text: 'Handing over, and joining again with what you lend now.', buttons: ['pause', 'leave'] },
-  pausing: { word: 'Pausing', tone: 'busy', text: 'Handing over to the others what is kept here.', buttons: ['resume-soon', 'leave'] },
-  paused: { word: 'Paused', tone: 'off', text: 'This device has handed over its share. Resume joins again where the run is by then.', buttons: ['resume', 'leave'] },
-  leaving: { word: 'Leaving', tone: 'busy', text: 'Handing over to the others what is kept here.', buttons: ['leave-soon'] },
+  changing: { word: 'Changing', tone: 'busy', text: 'Handing over and rejoining with your new settings.', buttons: ['pause', 'leave'] },
+  pausing: { word: 'Pausing', tone: 'busy', text: 'Handing this device’s share over to the others.', buttons: ['resume-soon', 'leave'] },
+  paused: { word: 'Paused', tone: 'off', text: 'This device has handed over its share. Resume joins again at the run’s current step.', buttons: ['resume', 'leave'] },
+  leaving: { word: 'Leaving', tone: 'busy', text: 'Handing this device’s share over to the others.', buttons: ['leave-soon'] },
   left: {
     word: 'Left', tone: 'off', buttons: ['again'],
-    text: (why) => `${whole(why || 'this device has handed over its share and is out of the run')} Thank you. You may close this tab.`,
+    text: (why) => `${whole(why || 'this device has handed over its share and left')} Thank you. You may close this tab.`,
   },
   refused: {
     word: 'Refused', tone: 'bad', buttons: ['again'],
-    text: (why) => `The run does not take this device: ${why || 'it did not say why'}.`,
+    text: (why) => `The run refused this device: ${why || 'it did not say why'}.`,
   },
   done: { word: 'Done', tone: 'good', text: 'The run is complete. Thank you for your part in it.', buttons: [] },
   failed: {
@@ -75,10 +76,10 @@ export const states = {
   },
 };
 
-/** Whether the device takes part in a state, or tries to. */
+/** Whether a device in this state is in the run, paused, or on its way in or out. */
 export const inRun = (state) => ['loading', 'connecting', 'waiting', 'computing', 'reconnecting', 'changing', 'pausing', 'paused', 'leaving'].includes(state);
 
-/** Whether a device in this state joins again at once with what it is to lend, or once it is resumed. */
+/** Whether a device in this state accepts new settings. */
 export const takesOffers = (state) => inRun(state) && state !== 'pausing' && state !== 'leaving';
 
 /** The sentence of a state. A reason may be a clause or a sentence. */
@@ -87,7 +88,7 @@ export function sentence(state, reason = '') {
   return typeof text === 'string' ? text : text((state === 'waiting' ? reason : plain(reason)).trim().replace(/\.$/, ''));
 }
 
-/** What a peer says, without the commands for a terminal that it advises: a volunteer has none. */
+/** Removes advice about terminal commands from a peer's message, since a volunteer has no terminal. */
 export function plain(text) {
   const command = text.search(/\bshoal (readmit|recover|up|join|status)\b/);
   if (command < 0) return text;
@@ -101,13 +102,13 @@ const whole = (clause) => `${clause[0].toUpperCase()}${clause.slice(1)}${clause.
 
 const sources = { digits: 'drawn digits', mnist: 'handwritten digits', text: 'text', tokens: 'text', images: 'images' };
 
-/** What is trained, in a sentence. run is that of /run.json, whose model is a list in words, kind first. */
+/** Describes the run of /run.json in a sentence. run.model is a comma-separated list that starts with the kind. */
 export function whatIsTrained(run) {
   const kind = String(run.model).split(',')[0].replace(/^GPT$/, 'a language model (GPT)').replace(/^(?!an? )/, 'a ');
-  return `${kind[0].toUpperCase()}${kind.slice(1)} with ${many(run.parameters)} parameters learns from ${sources[run.data] ?? run.data}, on many devices together.`;
+  return `${kind[0].toUpperCase()}${kind.slice(1)} with ${many(run.parameters)} parameters ` + `learns from ${sources[run.data] ?? run.data}, on many devices together.`;
 }
 
-/** The rest of what the run file says, for those who want to know. */
+/** The run's technical details, for the footer. */
 export function details(run) {
   return [`Run ${run.id.slice(0, 16)}…`, String(run.model).split(', ').slice(1).join(', '), run.strategy, run.precision].filter(Boolean).join(' · ');
 }
@@ -115,31 +116,33 @@ export function details(run) {
 /** Why this page is slower than it could be, or "". */
 export function whySlower({ secure, isolated, transport }) {
   if (!secure) {
-    return 'This address is plain http, so browsers keep shared memory and WebTransport from the page: one core computes, and data goes over WebSocket. It works, but slower; on the daemon’s own machine, http://localhost is faster.';
+    return 'This address is plain http, so the browser disables shared memory and WebTransport: one core computes, ' +
+    'and data goes over WebSocket. On the daemon’s own machine, http://localhost is faster.';
   }
   if (!isolated) {
-    return 'The server did not isolate this page, so the browser keeps shared memory from it: one core computes.';
+    return 'The server did not isolate this page, so the browser disables shared memory: one core computes.';
   }
   if (!transport) return 'This browser has no WebTransport: data goes over WebSocket, which is somewhat slower.';
   return '';
 }
 
-/** Whether a page's host is this machine or one on a private network: from there browsers let pages reach others. */
-const near = (host) => /^(localhost|.*\.(localhost|local)|127\..*|10\..*|192\.168\..*|169\.254\..*|172\.(1[6-9]|2\d|3[01])\..*|\[(::1|f[cd].*|fe[89ab].*)\])$/.test(host);
+/** Whether host is this machine or on a private network. Pages from there may reach the local network. */
+const near = (host) => /^(localhost|.*\.(localhost|local)|\[(::1|f[cd].*|fe[89ab].*)\])$/.test(host) ||
+/^(127|10|192\.168|169\.254|172\.(1[6-9]|2\d|3[01]))\./.test(host);
 
 /**
- * What Chromium's permission for local networks means for a page that came from host, or "". access is what the browser
- * says of it: granted, denied or prompt; "" where there is no such permission.
+ * Returns advice about Chromium's local network permission for a page served from host, or "". access is the
+ * permission's state: granted, denied or prompt. It is "" in browsers without that permission.
  */
 export function localNetwork(state, reason, { host, secure, access }) {
   const fails = /can.t be reached/.test(reason);
   if (access === '' || access === 'granted' || !['connecting', 'reconnecting', 'failed'].includes(state)) return '';
   if (near(host) && !(fails && access === 'denied')) return '';
   if (!secure) {
-    return fails ? 'Browsers keep pages that came by plain http from devices on the local network. If the run is there, open the page by https, or at the daemon’s own address.' : '';
+    return fails ? 'Browsers don’t let plain http pages reach the local network. ' + 'If the run is there, open the page over https or at the daemon’s own address.' : '';
   }
-  if (access === 'denied') return 'This page may not reach devices on the local network. If the run is there, allow it in the browser’s settings for this site, and join again.';
-  return 'If the browser asks whether this page may reach devices on the local network, allow it: others of the run may be there.';
+  if (access === 'denied') return 'This page may not reach devices on the local network. ' + 'If the run is there, allow it in the browser’s settings for this site, and join again.';
+  return 'If the browser asks whether this page may reach devices on the local network, allow it: the run may be there.';
 }
 
 /** The peers of a run in words: 2 daemons, 1 tab. */
