@@ -17,7 +17,7 @@ import (
 // GoTest is a test binary for js/wasm that runs in a dedicated Worker of a page, or in Node.
 type GoTest struct {
 	Dir  string            // from Build
-	Args []string          // flags for the test binary, such as "-test.run=TestX"
+	Args []string          // flags for the test binary, such as "-test.v"
 	Env  map[string]string // its environment
 	Page Page              // Files, Handle and Path are not used
 }

@@ -10,13 +10,16 @@ function find(list, what, debian) {
   for (const name of list.filter(Boolean)) {
     try {
       return execFileSync('sh', ['-c', 'command -v "$0"', name], { encoding: 'utf8' }).trim();
-    } catch { /* the next one */ }
+    } catch {
+      /* the next one */
+    }
   }
   throw new Error(`no ${what} on the PATH (Debian: apt-get install ${debian})`);
 }
 
 const options = () => ({
-  executablePath: find([process.env.CHROMIUM, ...names], 'Chromium', 'chromium'), headless: true,
+  executablePath: find([process.env.CHROMIUM, ...names], 'Chromium', 'chromium'),
+  headless: true,
   args: ['--host-resolver-rules=MAP shoal.test 127.0.0.1', ...(process.getuid?.() === 0 ? ['--no-sandbox'] : [])],
 });
 
@@ -33,7 +36,8 @@ export async function launchApart() {
 export function launchFirefox() {
   return firefox.launch({
     executablePath: find([process.env.FIREFOX, 'firefox-esr', 'firefox'], 'Firefox', 'firefox-esr'),
-      headless: true, channel: 'moz-firefox',
+    headless: true,
+    channel: 'moz-firefox',
   });
 }
 
@@ -48,7 +52,9 @@ export async function open(browser, server, { hash = '', host = '127.0.0.1', ini
   page.seen = { requests: [], errors: [], console: [] };
   page.on('request', (r) => page.seen.requests.push(r));
   page.on('pageerror', (e) => page.seen.errors.push(e.message));
-  page.on('console', (m) => { if (m.type() === 'error' || m.type() === 'warning') page.seen.console.push(m.text()); });
+  page.on('console', (m) => {
+    if (m.type() === 'error' || m.type() === 'warning') page.seen.console.push(m.text());
+  });
   await page.addInitScript(() => {
     globalThis.told = [];
     globalThis.sayChannel = new BroadcastChannel('shoal-say');
@@ -56,8 +62,14 @@ export async function open(browser, server, { hash = '', host = '127.0.0.1', ini
     toldChannel.onmessage = (e) => told.push(e.data);
     globalThis.shifts = [];
     if (PerformanceObserver.supportedEntryTypes.includes('layout-shift')) {
-      new PerformanceObserver((l) => shifts.push(...l.getEntries().filter((e) => !e.hadRecentInput).map((e) => e.value)))
-        .observe({ type: 'layout-shift', buffered: true });
+      new PerformanceObserver((l) =>
+        shifts.push(
+          ...l
+            .getEntries()
+            .filter((e) => !e.hadRecentInput)
+            .map((e) => e.value),
+        ),
+      ).observe({ type: 'layout-shift', buffered: true });
     }
   });
   if (init) await page.addInitScript(init);
@@ -79,7 +91,8 @@ export async function joined(page) {
 }
 
 /** Waits for a word in the state's heading. */
-export const word = (page, text) => page.waitForFunction((t) => document.querySelector('#word').textContent === t, text);
+export const word = (page, text) =>
+  page.waitForFunction((t) => document.querySelector('#word').textContent === t, text);
 
 /** Waits until arcs and curve have come to rest. */
 export const settled = (page) => page.waitForTimeout(700);
@@ -95,7 +108,9 @@ export async function longestTask(browser, page, body) {
     trace = JSON.parse(await browser.stopTracing()).traceEvents;
   }
   const mark = trace.find((e) => e.name === 'shoal-page'); // the browser's own windows have main threads, too
-  const tasks = trace.filter((e) => e.name.endsWith('RunTask') && e.tdur !== undefined && e.pid === mark.pid && e.tid === mark.tid);
+  const tasks = trace.filter(
+    (e) => e.name.endsWith('RunTask') && e.tdur !== undefined && e.pid === mark.pid && e.tid === mark.tid,
+  );
   if (tasks.length < 100) throw new Error(`the trace has ${tasks.length} tasks of the main thread only`);
   return Math.max(...tasks.map((e) => e.tdur)) / 1000;
 }

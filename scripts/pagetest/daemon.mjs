@@ -10,28 +10,42 @@ import { fileURLToPath } from 'node:url';
 const root = path.join(path.dirname(fileURLToPath(import.meta.url)), '../..');
 const program = process.env.SHOAL_PROGRAM || path.join(root, 'build/shoal');
 const patience = 30000; // milliseconds until the page's address is printed
-const last = 200;       // lines of output to keep for error messages
+const last = 200; // lines of output to keep for error messages
 
 /** Starts a daemon. Returns the page's address with the invitation, the last lines of output, and stop(). */
 export async function startDaemon(standby = 'never') {
   const small = await readFile(path.join(root, 'examples/small.yaml'), 'utf8');
   const run = small.replace('mesh: {', `mesh: {standby: ${standby}, `);
-  return start(run.replace(/steps: \d+/, 'steps: 1000000'), ['up', 'run.yaml', '--peers', '1', '--page', '127.0.0.1:0'], (line) => line.match(/https?:\/\/\S+#shoal:\S+/)?.[0]);
+  return start(
+    run.replace(/steps: \d+/, 'steps: 1000000'),
+    ['up', 'run.yaml', '--peers', '1', '--page', '127.0.0.1:0'],
+    (line) => line.match(/https?:\/\/\S+#shoal:\S+/)?.[0],
+  );
 }
 
 /** Starts another daemon of the same run, and waits until it has done a step. */
-export const startOther = (daemon) => start('', ['join', daemon.address.split('#')[1]], (line) => line.match(/^step [1-9]/)?.[0]);
+export const startOther = (daemon) =>
+  start('', ['join', daemon.address.split('#')[1]], (line) => line.match(/^step [1-9]/)?.[0]);
 
 /** Starts the program and waits for a line that find matches. The match is returned as address. */
 async function start(run, args, find) {
   if (!existsSync(program)) throw new Error(`${program} is missing: run \`make wasm build\` first`);
   const folder = await mkdtemp(path.join(tmpdir(), 'shoal-pagetest-'));
   await writeFile(path.join(folder, 'run.yaml'), run);
-  const child = spawn(program, [...args, '--cores', '1', '--listen', '127.0.0.1:0'], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(program, [...args, '--cores', '1', '--listen', '127.0.0.1:0'], {
+    cwd: folder,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   const lines = [];
-  const gone = new Promise((resolve) => { child.on('close', resolve); child.on('error', resolve); });
+  const gone = new Promise((resolve) => {
+    child.on('close', resolve);
+    child.on('error', resolve);
+  });
   const address = await new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`not in the run after ${patience} ms:\n${lines.join('\n')}`)), patience);
+    const timer = setTimeout(
+      () => reject(new Error(`not in the run after ${patience} ms:\n${lines.join('\n')}`)),
+      patience,
+    );
     gone.then(() => reject(new Error(`${program} ${args[0]} has ended:\n${lines.join('\n')}`)));
     for (const stream of [child.stdout, child.stderr]) {
       let rest = '';
@@ -53,7 +67,8 @@ async function start(run, args, find) {
     throw error;
   });
   return {
-    address, lines,
+    address,
+    lines,
     async stop() {
       child.kill('SIGKILL');
       await gone;

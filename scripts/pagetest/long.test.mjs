@@ -9,7 +9,7 @@ const patience = 60000; // milliseconds for the next thing to happen
 const minutes = 60000;
 const warm = 6000; // steps before the first measurement
 const over = 1000; // steps between the first measurement and the last
-const looks = 20;              // samples per measurement; the smallest counts, since a brief peak is not a leak
+const looks = 20; // samples per measurement; the smallest counts, since a brief peak is not a leak
 
 async function join(browser, address, init) {
   const page = await browser.newPage();
@@ -22,45 +22,57 @@ async function join(browser, address, init) {
 }
 
 const step = (page) => page.$eval('#progress', (e) => e.value);
-const until = (page, n) => page.waitForFunction((n) => document.querySelector('#progress').value >= n, n, { timeout: 10 * minutes });
+const until = (page, n) =>
+  page.waitForFunction((n) => document.querySelector('#progress').value >= n, n, { timeout: 10 * minutes });
 
 /** Joins the run. look() collects garbage and returns the bytes that the page and its worker hold. */
 async function watched(browser, address) {
-  const page = await join(browser, address, () => { // record the peer's reports of its WebAssembly memory
+  const page = await join(browser, address, () => {
+    // record the peer's reports of its WebAssembly memory
     const Real = Worker;
     globalThis.Worker = class extends Real {
       constructor(...args) {
         super(...args);
-        this.addEventListener('message', (e) => { if (e.data.type === 'usage') globalThis.peerBytes = e.data.program; });
+        this.addEventListener('message', (e) => {
+          if (e.data.type === 'usage') globalThis.peerBytes = e.data.program;
+        });
       }
     };
   });
   const devtools = await page.context().newCDPSession(page);
   const answers = new Map();
-  let session, asked = 0;
-  devtools.on('Target.attachedToTarget', (e) => { session = e.sessionId; });
+  let session,
+    asked = 0;
+  devtools.on('Target.attachedToTarget', (e) => {
+    session = e.sessionId;
+  });
   devtools.on('Target.receivedMessageFromTarget', (e) => {
     const m = JSON.parse(e.message);
     answers.get(m.id)?.(m.result); // others are events
   });
   await devtools.send('Target.setAutoAttach', { autoAttach: true, waitForDebuggerOnStart: false, flatten: false });
-  const ask = (method) => new Promise((resolve) => {
-    answers.set(++asked, resolve);
-    devtools.send('Target.sendMessageToTarget', { sessionId: session, message: JSON.stringify({ id: asked, method }) });
-  });
+  const ask = (method) =>
+    new Promise((resolve) => {
+      answers.set(++asked, resolve);
+      devtools.send('Target.sendMessageToTarget', {
+        sessionId: session,
+        message: JSON.stringify({ id: asked, method }),
+      });
+    });
   async function once() {
     await devtools.send('HeapProfiler.collectGarbage');
     await ask('HeapProfiler.collectGarbage');
     const all = (u) => u.usedSize + u.embedderHeapUsedSize;
     return {
-      page: all(await devtools.send('Runtime.getHeapUsage')), worker: all(await ask('Runtime.getHeapUsage')),
+      page: all(await devtools.send('Runtime.getHeapUsage')),
+      worker: all(await ask('Runtime.getHeapUsage')),
       wasm: await page.waitForFunction(() => globalThis.peerBytes).then((h) => h.jsonValue()),
     };
   }
   async function look() {
     const least = await once();
     for (let i = 1; i < looks; i++) {
-      await until(page, await step(page) + 40);
+      await until(page, (await step(page)) + 40);
       const now = await once();
       for (const k of Object.keys(least)) least[k] = Math.min(least[k], now[k]);
     }
@@ -69,25 +81,27 @@ async function watched(browser, address) {
   return { page, look };
 }
 
-test('over a thousand steps a tab holds no more memory than after the first ones, and three killed tabs cost no step',
-  { timeout: 30 * minutes, skip: process.env.SHOAL_LONG ? false : 'SHOAL_LONG=1 runs it' }, async (t) => {
+test(
+  'over a thousand steps a tab holds no more memory than after the first ones, and three killed tabs cost no step',
+  { timeout: 30 * minutes, skip: process.env.SHOAL_LONG ? false : 'SHOAL_LONG=1 runs it' },
+  async (t) => {
     const daemon = await startDaemon();
     const browser = await launch();
     try {
       const { page, look } = await watched(browser, daemon.address);
-      const from = await step(page) + warm;
+      const from = (await step(page)) + warm;
       await until(page, from);
       const first = await look();
       for (let i = 1; i <= 3; i++) {
         const other = await launchApart();
         try {
           await join(other.browser, daemon.address);
-          await until(page, await step(page) + 5);
+          await until(page, (await step(page)) + 5);
         } finally {
           await other.kill();
         }
         const at = await step(page);
-        await until(page, Math.max(at + 20, from + i * over / 4));
+        await until(page, Math.max(at + 20, from + (i * over) / 4));
       }
       await until(page, from + over);
       const last = await look();
@@ -99,4 +113,5 @@ test('over a thousand steps a tab holds no more memory than after the first ones
       await browser.close();
       await daemon.stop();
     }
-  });
+  },
+);

@@ -25,10 +25,13 @@ function chunk(type, body) {
 
 // Decodes a PNG as browsers write it: 8 bits per channel, not interlaced. Returns {width, height, step, rows}.
 function decode(png) {
-  let at = signature.length, header = null;
+  let at = signature.length,
+    header = null;
   const parts = [];
   while (at < png.length) {
-    const length = png.readUInt32BE(at), type = png.toString('latin1', at + 4, at + 8), body = png.subarray(at + 8, at + 8 + length);
+    const length = png.readUInt32BE(at),
+      type = png.toString('latin1', at + 4, at + 8),
+      body = png.subarray(at + 8, at + 8 + length);
     if (type === 'IHDR') header = body;
     if (type === 'IDAT') parts.push(body);
     at += 12 + length;
@@ -36,7 +39,8 @@ function decode(png) {
   const [width, height, depth, kind] = [header.readUInt32BE(0), header.readUInt32BE(4), header[8], header[9]];
   const step = { 2: 3, 6: 4 }[kind];
   if (depth !== 8 || !step || header[12] !== 0) throw new Error('the picture is not of 8 bits per colour');
-  const raw = inflateSync(Buffer.concat(parts)), line = width * step;
+  const raw = inflateSync(Buffer.concat(parts)),
+    line = width * step;
   const rows = Buffer.alloc(line * height);
   for (let y = 0; y < height; y++) {
     const filter = raw[y * (line + 1)];
@@ -67,9 +71,14 @@ export function fewColours(png) {
   for (const c of byTimes) if (!rough.has(c & 0xf8f8f8)) rough.set(c & 0xf8f8f8, c);
   const palette = [...rough.values()].slice(0, 256);
   const index = new Map(palette.map((c, i) => [c, i]));
-  const far = (a, b) => (((a >> 16) - (b >> 16)) ** 2) + ((((a >> 8) & 255) - ((b >> 8) & 255)) ** 2) + (((a & 255) - (b & 255)) ** 2);
+  const far = (a, b) =>
+    ((a >> 16) - (b >> 16)) ** 2 + (((a >> 8) & 255) - ((b >> 8) & 255)) ** 2 + ((a & 255) - (b & 255)) ** 2;
   for (const c of times.keys()) {
-    if (!index.has(c)) index.set(c, palette.reduce((best, p, i) => (far(c, p) < far(c, palette[best]) ? i : best), 0));
+    if (!index.has(c))
+      index.set(
+        c,
+        palette.reduce((best, p, i) => (far(c, p) < far(c, palette[best]) ? i : best), 0),
+      );
   }
   const out = Buffer.alloc((width + 1) * height);
   for (let y = 0; y < height; y++) {
@@ -81,5 +90,11 @@ export function fewColours(png) {
   header[8] = 8;
   header[9] = 3;
   const colours = Buffer.from(palette.flatMap((c) => [c >> 16, (c >> 8) & 255, c & 255]));
-  return Buffer.concat([signature, chunk('IHDR', header), chunk('PLTE', colours), chunk('IDAT', deflateSync(out, { level: 9, memLevel: 9 })), chunk('IEND', Buffer.alloc(0))]);
+  return Buffer.concat([
+    signature,
+    chunk('IHDR', header),
+    chunk('PLTE', colours),
+    chunk('IDAT', deflateSync(out, { level: 9, memLevel: 9 })),
+    chunk('IEND', Buffer.alloc(0)),
+  ]);
 }

@@ -8,7 +8,9 @@ import { startDaemon, startOther } from './daemon.mjs';
 const patience = 90000; // timeout of each wait in milliseconds, long enough for a busy machine
 let daemon;
 
-before(async () => { daemon = await startDaemon(); });
+before(async () => {
+  daemon = await startDaemon();
+});
 after(() => daemon?.stop());
 
 async function openPage(browser, address = daemon.address) {
@@ -16,7 +18,9 @@ async function openPage(browser, address = daemon.address) {
   page.setDefaultTimeout(patience);
   page.said = [];
   // Firefox also reports interrupted connections as errors of the page.
-  page.on('pageerror', (e) => { if (!/ws:\/\//.test(e.message)) page.said.push(e.message); });
+  page.on('pageerror', (e) => {
+    if (!/ws:\/\//.test(e.message)) page.said.push(e.message);
+  });
   await page.goto(address);
   await state(page, 'Not joined');
   return page;
@@ -24,13 +28,19 @@ async function openPage(browser, address = daemon.address) {
 
 /** Waits until the page shows the word. On a final state or a timeout, it fails with the page's text. */
 async function state(page, word) {
-  const found = await page.waitForFunction((w) => {
-    const is = document.querySelector('#word').textContent;
-    return [w, 'Stopped', 'Refused', 'No answer'].includes(is) && [is, document.querySelector('#sentence').textContent];
-  }, word).catch(async (error) => {
-    error.message += `\nThe page: ${await page.innerText('body').catch(String)}` + `\nThe daemon: ${daemon.lines.slice(-20).join('\n')}`;
-    throw error;
-  });
+  const found = await page
+    .waitForFunction((w) => {
+      const is = document.querySelector('#word').textContent;
+      return (
+        [w, 'Stopped', 'Refused', 'No answer'].includes(is) && [is, document.querySelector('#sentence').textContent]
+      );
+    }, word)
+    .catch(async (error) => {
+      error.message +=
+        `\nThe page: ${await page.innerText('body').catch(String)}` +
+        `\nThe daemon: ${daemon.lines.slice(-20).join('\n')}`;
+      throw error;
+    });
   const [is, sentence] = await found.jsonValue();
   assert.equal(is, word, sentence);
 }
@@ -39,8 +49,15 @@ const samples = (page) => page.$eval('#samples', (e) => Number(e.textContent.rep
 const step = (page) => page.$eval('#progress', (e) => e.value);
 
 /** Waits until the device has a share and its count of samples exceeds `than`. */
-const works = (page, than) => page.waitForFunction((n) => Number(document.querySelector('#samples').textContent.replace(/\D/g, '')) > n &&
-  /[1-9]/.test(document.querySelector('#share').textContent) && document.querySelector('#ring .own') && document.querySelector('#list .own'), than);
+const works = (page, than) =>
+  page.waitForFunction(
+    (n) =>
+      Number(document.querySelector('#samples').textContent.replace(/\D/g, '')) > n &&
+      /[1-9]/.test(document.querySelector('#share').textContent) &&
+      document.querySelector('#ring .own') &&
+      document.querySelector('#list .own'),
+    than,
+  );
 
 async function joinAndTrain(page) {
   assert.equal(await page.locator('#list li').count(), 1);
@@ -58,7 +75,10 @@ async function leave(page) {
   await state(page, 'Left');
   const at = await step(page);
   // The daemon continues alone.
-  await page.waitForFunction((n) => document.querySelector('#progress').value > n && document.querySelectorAll('#list li').length === 1, at);
+  await page.waitForFunction(
+    (n) => document.querySelector('#progress').value > n && document.querySelectorAll('#list li').length === 1,
+    at,
+  );
   assert.deepEqual(page.said, []);
 }
 
@@ -80,18 +100,22 @@ test('Chromium joins, trains, pauses, resumes and leaves', { timeout: 400000 }, 
   }
 });
 
-test('Chromium joins and trains from an insecure address, which has no shared memory', { timeout: 400000 }, async () => {
-  const browser = await launch();
-  try {
-    const page = await openPage(browser, daemon.address.replace('127.0.0.1', 'shoal.test'));
-    assert.equal(await page.evaluate(() => isSecureContext || crossOriginIsolated), false);
-    assert.match(await page.textContent('#slower'), /plain http/);
-    await joinAndTrain(page);
-    await leave(page);
-  } finally {
-    await browser.close();
-  }
-});
+test(
+  'Chromium joins and trains from an insecure address, which has no shared memory',
+  { timeout: 400000 },
+  async () => {
+    const browser = await launch();
+    try {
+      const page = await openPage(browser, daemon.address.replace('127.0.0.1', 'shoal.test'));
+      assert.equal(await page.evaluate(() => isSecureContext || crossOriginIsolated), false);
+      assert.match(await page.textContent('#slower'), /plain http/);
+      await joinAndTrain(page);
+      await leave(page);
+    } finally {
+      await browser.close();
+    }
+  },
+);
 
 test('Firefox joins, trains and leaves', { timeout: 400000 }, async () => {
   const browser = await launchFirefox();
@@ -105,31 +129,35 @@ test('Firefox joins, trains and leaves', { timeout: 400000 }, async () => {
 });
 
 // This test stops the shared daemon, so it comes after the others that use it. An extra daemon would starve the tab.
-test('a tab goes on without the daemon that served its page, and comes back after a pause', { timeout: 400000 }, async () => {
-  const others = [];
-  const browser = await launch();
-  try {
-    for (let i = 0; i < 2; i++) others.push(await startOther(daemon)); // two of three are still a majority
-    const page = await openPage(browser);
-    await page.click('#main');
-    await state(page, 'Computing');
-    await works(page, 0);
-    await daemon.stop();
-    const at = await step(page);
-    await page.waitForFunction((n) => document.querySelector('#progress').value > n + 20, at);
-    assert.match(await page.textContent('#ring .who'), /^2 daemons, 1 tab$/);
-    await page.click('#pause');
-    await state(page, 'Paused');
-    const had = await samples(page);
-    await page.click('#main');
-    await state(page, 'Computing');
-    await works(page, had);
-    assert.deepEqual(page.said, []);
-  } finally {
-    await browser.close();
-    await Promise.all(others.map((d) => d.stop()));
-  }
-});
+test(
+  'a tab goes on without the daemon that served its page, and comes back after a pause',
+  { timeout: 400000 },
+  async () => {
+    const others = [];
+    const browser = await launch();
+    try {
+      for (let i = 0; i < 2; i++) others.push(await startOther(daemon)); // two of three are still a majority
+      const page = await openPage(browser);
+      await page.click('#main');
+      await state(page, 'Computing');
+      await works(page, 0);
+      await daemon.stop();
+      const at = await step(page);
+      await page.waitForFunction((n) => document.querySelector('#progress').value > n + 20, at);
+      assert.match(await page.textContent('#ring .who'), /^2 daemons, 1 tab$/);
+      await page.click('#pause');
+      await state(page, 'Paused');
+      const had = await samples(page);
+      await page.click('#main');
+      await state(page, 'Computing');
+      await works(page, had);
+      assert.deepEqual(page.said, []);
+    } finally {
+      await browser.close();
+      await Promise.all(others.map((d) => d.stop()));
+    }
+  },
+);
 
 test('a tab that would make steps longer says that it stands by', { timeout: 400000 }, async () => {
   const [browser, quick] = await Promise.all([launch(), startDaemon('auto')]);

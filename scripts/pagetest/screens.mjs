@@ -25,12 +25,23 @@ const scenes = {
   async idle() {},
   async training(page) {
     await joined(page);
-    await say(page, { type: 'self', peer: own, backend: 'wasm/relaxed', workers: 7, shared: true, transport: 'websocket' });
+    await say(page, {
+      type: 'self',
+      peer: own,
+      backend: 'wasm/relaxed',
+      workers: 7,
+      shared: true,
+      transport: 'websocket',
+    });
     await say(page, { type: 'state', state: 'computing' });
     await say(page, { type: 'usage', memory: 212 * 2 ** 20, cores: 6.4, samples: 1984 });
     const loss = losses(268);
-    for (const [step, l] of loss.slice(120)) await say(page, { type: 'progress', step, steps: 450, loss: l, samples: 0, elapsedMs: 0, peers: 6 });
-    await say(page, { type: 'status', status: status({ peer: own, step: 268, loss: loss.at(-1)[1], members: training, samples_per_second: 402 }) });
+    for (const [step, l] of loss.slice(120))
+      await say(page, { type: 'progress', step, steps: 450, loss: l, samples: 0, elapsedMs: 0, peers: 6 });
+    await say(page, {
+      type: 'status',
+      status: status({ peer: own, step: 268, loss: loss.at(-1)[1], members: training, samples_per_second: 402 }),
+    });
   },
   async paused(page, server) {
     await scenes.training(page);
@@ -41,11 +52,16 @@ const scenes = {
   },
   async refused(page) {
     await joined(page);
-    await say(page, { type: 'state', state: 'refused', reason: 'this browser’s numbers differ from the run’s: its WebAssembly has no SIMD' });
+    await say(page, {
+      type: 'state',
+      state: 'refused',
+      reason: 'this browser’s numbers differ from the run’s: its WebAssembly has no SIMD',
+    });
   },
 };
 
-function laptop() { // fixed values, so that screenshots don't depend on the machine
+function laptop() {
+  // fixed values, so that screenshots don't depend on the machine
   Object.defineProperty(navigator, 'hardwareConcurrency', { value: 8 });
   Object.defineProperty(navigator, 'deviceMemory', { value: 8 });
 }
@@ -58,7 +74,7 @@ async function stir(page) {
     const flights = document.getAnimations().filter((a) => a.effect.target.matches('.dot'));
     flights.forEach((a, i) => {
       a.pause();
-      a.currentTime = a.effect.getTiming().duration * (0.15 + 0.7 * i / flights.length);
+      a.currentTime = a.effect.getTiming().duration * (0.15 + (0.7 * i) / flights.length);
     });
   });
 }
@@ -92,6 +108,10 @@ export async function take(browser, folder) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const browser = await launch();
-  for (const f of await take(browser, path.join(root, process.argv.includes('--docs') ? 'docs/screens' : 'build/screens'))) console.log(path.relative(root, f));
+  for (const f of await take(
+    browser,
+    path.join(root, process.argv.includes('--docs') ? 'docs/screens' : 'build/screens'),
+  ))
+    console.log(path.relative(root, f));
   await browser.close();
 }

@@ -42,7 +42,11 @@ async function run() {
     peer = null;
     if (!joined || tries >= restarts) throw new Error(`the peer ended by itself: ${why}`);
     if (idle.includes(last)) continue;
-    post({ type: "state", state: "reconnecting", reason: `the peer ended by itself (${why}) and starts again with a smaller offer` });
+    post({
+      type: "state",
+      state: "reconnecting",
+      reason: `the peer ended by itself (${why}) and starts again with a smaller offer`,
+    });
     joined.memory = Math.floor((joined.memory || 2 ** 31) / 2);
     waiting.unshift(joined);
   }

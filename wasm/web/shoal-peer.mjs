@@ -16,7 +16,8 @@ function fail(text, code = 1) {
 }
 
 function bytes(text) {
-  const [, n, unit] = /^(\d+(?:\.\d+)?)(|KiB|MiB|GiB)$/.exec(text) ?? fail(`--memory: ${text} is not a size; write it like 512MiB`, 2);
+  const [, n, unit] =
+    /^(\d+(?:\.\d+)?)(|KiB|MiB|GiB)$/.exec(text) ?? fail(`--memory: ${text} is not a size; write it like 512MiB`, 2);
   return Math.floor(Number(n) * 1024 ** ["", "KiB", "MiB", "GiB"].indexOf(unit));
 }
 
@@ -24,7 +25,12 @@ function args() {
   try {
     const { values, positionals } = parseArgs({
       allowPositionals: true,
-      options: { cores: { type: "string" }, memory: { type: "string" }, json: { type: "boolean" }, help: { type: "boolean" } },
+      options: {
+        cores: { type: "string" },
+        memory: { type: "string" },
+        json: { type: "boolean" },
+        help: { type: "boolean" },
+      },
     });
     if (values.help) {
       process.stdout.write(`${usage}\n`);
@@ -48,8 +54,10 @@ function again() {
     fail(`this Node (${process.version}) has no WebSocket: use version 20.10 or newer`);
   }
   // A separate process group makes Ctrl-C arrive only once. The IPC channel tells the child when this process is gone.
-  const child = spawn(process.execPath, [...newer, "--no-warnings", ...process.argv.slice(1)],
-    { stdio: ["inherit", "inherit", "inherit", "ipc"], detached: true });
+  const child = spawn(process.execPath, [...newer, "--no-warnings", ...process.argv.slice(1)], {
+    stdio: ["inherit", "inherit", "inherit", "ipc"],
+    detached: true,
+  });
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));
   child.on("exit", (code, signal) => process.exit(signal ? 1 : code));
 }
@@ -60,7 +68,10 @@ async function run(options) {
   const kernel = new URL("./kernel/", import.meta.url); // of an archive
   const from = existsSync(kernel) ? kernel : new URL("../../kernel/wasm/", import.meta.url);
   const [{ wasm }, { startPeer }, { openCompute }] = await Promise.all(
-    [new URL("build.mjs", dist), new URL("./start.mjs", import.meta.url), new URL("web/compute.mjs", from)].map((u) => import(u)));
+    [new URL("build.mjs", dist), new URL("./start.mjs", import.meta.url), new URL("web/compute.mjs", from)].map(
+      (u) => import(u),
+    ),
+  );
   const module = await WebAssembly.compile(gunzipSync(readFileSync(new URL(`${wasm}.gz`, dist))));
 
   let ending = 0; // interrupts
@@ -68,20 +79,40 @@ async function run(options) {
   const post = (m) => {
     if (options.json) process.stdout.write(`${JSON.stringify(m)}\n`);
     switch (m.type) {
-      case "self": show(`this is peer ${m.peer.slice(-8)}, ${m.backend}, ${m.workers} worker${m.workers === 1 ? "" : "s"}`); break;
-      case "notice": show(m.text); break;
-      case "progress": if (!options.json) show(`step ${m.step}/${m.steps}  loss ${m.loss?.toFixed(4) ?? "not finite"}  ${m.peers} peers`); break;
-      case "report": if (!options.json) process.stdout.write(`state hash  ${m.report.state_hash}\n`); break;
-      case "state": state(m); break;
+      case "self":
+        show(`this is peer ${m.peer.slice(-8)}, ${m.backend}, ${m.workers} worker${m.workers === 1 ? "" : "s"}`);
+        break;
+      case "notice":
+        show(m.text);
+        break;
+      case "progress":
+        if (!options.json)
+          show(`step ${m.step}/${m.steps}  loss ${m.loss?.toFixed(4) ?? "not finite"}  ${m.peers} peers`);
+        break;
+      case "report":
+        if (!options.json) process.stdout.write(`state hash  ${m.report.state_hash}\n`);
+        break;
+      case "state":
+        state(m);
+        break;
     }
   };
   const state = (m) => {
     switch (m.state) {
-      case "done": process.exit(0); break;
-      case "left": process.exit(ending ? 130 : 0); break;
-      case "failed": fail(m.reason); break;
-      case "refused": fail(`the run refused this peer: ${m.reason}`); break;
-      default: show(m.reason ? `${m.state}: ${m.reason}` : m.state);
+      case "done":
+        process.exit(0);
+        break;
+      case "left":
+        process.exit(ending ? 130 : 0);
+        break;
+      case "failed":
+        fail(m.reason);
+        break;
+      case "refused":
+        fail(`the run refused this peer: ${m.reason}`);
+        break;
+      default:
+        show(m.reason ? `${m.state}: ${m.reason}` : m.state);
     }
   };
   const peer = await startPeer({ module, post, open: openCompute });

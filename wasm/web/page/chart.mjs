@@ -3,9 +3,9 @@
 import { draw } from './svg.mjs';
 import { count, value } from './format.mjs';
 
-const most = 1000;          // points to keep; beyond that, every other point is dropped
-const logFrom = 10;         // a curve that falls by this factor has a logarithmic axis
-const largest = 1e30;       // larger losses are left out, like infinite ones
+const most = 1000; // points to keep; beyond that, every other point is dropped
+const logFrom = 10; // a curve that falls by this factor has a logarithmic axis
+const largest = 1e30; // larger losses are left out, like infinite ones
 const margin = { left: 44, right: 14, top: 12, bottom: 26 };
 
 /**
@@ -17,7 +17,8 @@ export function smooth(points, log = false) {
   const [to, back] = log ? [Math.log, Math.exp] : [Number, Number];
   return points.map(([step], i) => {
     const near = Math.min(reach, Math.max(i, 1), Math.max(points.length - 1 - i, Math.ceil(reach / 2)));
-    let sum = 0, weight = 0;
+    let sum = 0,
+      weight = 0;
     for (let k = Math.max(0, i - near); k <= Math.min(points.length - 1, i + near); k++) {
       const w = near + 1 - Math.abs(k - i);
       sum += w * to(points[k][1]);
@@ -34,7 +35,8 @@ export function ticks(low, high, n) {
     const size = 10 ** Math.floor(Math.log10(raw));
     const by = [1, 2, 5, 10].map((f) => f * size).find((s) => s >= raw * 0.999);
     const out = [];
-    for (let i = Math.ceil(low / by - 1e-9); i * by <= high * (1 + 1e-9); i++) out.push(Number((i * by).toPrecision(12)));
+    for (let i = Math.ceil(low / by - 1e-9); i * by <= high * (1 + 1e-9); i++)
+      out.push(Number((i * by).toPrecision(12)));
     if (out.length > 1) return out;
   }
   return [];
@@ -42,7 +44,14 @@ export function ticks(low, high, n) {
 
 /** Returns ticks for a logarithmic axis, or [] if fewer than two fit. */
 export function logTicks(low, high) {
-  for (const [digits, decades] of [[[1, 2, 5], 1], [[1, 3], 1], [[1], 1], [[1], 2], [[1], 5], [[1], 10]]) {
+  for (const [digits, decades] of [
+    [[1, 2, 5], 1],
+    [[1, 3], 1],
+    [[1], 1],
+    [[1], 2],
+    [[1], 5],
+    [[1], 10],
+  ]) {
     const out = [];
     for (let p = decades * Math.floor(Math.log10(low) / decades); 10 ** p <= high; p += decades) {
       for (const d of digits) {
@@ -55,12 +64,14 @@ export function logTicks(low, high) {
   return [];
 }
 
-const fits = (step, loss) => Number.isSafeInteger(step) && step > 0 && Number.isFinite(loss) && Math.abs(loss) < largest;
+const fits = (step, loss) =>
+  Number.isSafeInteger(step) && step > 0 && Number.isFinite(loss) && Math.abs(loss) < largest;
 
 /** Creates a chart in svg, whose size is set by CSS. Call draw() to show changes. */
 export function lossChart(svg) {
   let points = [];
-  let steps = 0, log = false;
+  let steps = 0,
+    log = false;
 
   /** Replaces all points with list, [[step, loss], ...], skipping unusable ones. last is the run's final step. */
   function replace(list, last) {
@@ -76,7 +87,8 @@ export function lossChart(svg) {
   }
 
   function paint() {
-    const width = svg.clientWidth, height = svg.clientHeight;
+    const width = svg.clientWidth,
+      height = svg.clientHeight;
     if (width < 100 || height < 60) return;
     svg.replaceChildren();
     svg.setAttribute('viewBox', `0 0 ${width} ${height}`);
@@ -102,8 +114,11 @@ export function lossChart(svg) {
     const curve = smooth(points, log);
     const scale = log ? Math.log : (v) => v;
     const from = Math.min(1, first[0]);
-    const x = (s) => margin.left + (width - margin.left - margin.right) * (s - from) / Math.max(1, endStep - from);
-    const y = (l) => height - margin.bottom - (height - margin.bottom - margin.top) * (scale(l) - scale(low)) / (scale(high) - scale(low));
+    const x = (s) => margin.left + ((width - margin.left - margin.right) * (s - from)) / Math.max(1, endStep - from);
+    const y = (l) =>
+      height -
+      margin.bottom -
+      ((height - margin.bottom - margin.top) * (scale(l) - scale(low))) / (scale(high) - scale(low));
     const line = (list) => list.map(([s, l], i) => `${i ? 'L' : 'M'}${x(s).toFixed(1)} ${y(l).toFixed(1)}`).join('');
 
     for (const v of marks) {
@@ -111,7 +126,9 @@ export function lossChart(svg) {
       draw(svg, 'text', { x: margin.left - 9, y: y(v) + 4, class: 'y' }, value(v));
     }
     draw(svg, 'text', { x: 0, y: height - 6, class: 'axis' }, 'step');
-    const across = ticks(from, endStep, Math.max(3, Math.floor(width / 110))).filter((v) => v > 0 && Number.isInteger(v) && x(v) > margin.left + 6);
+    const across = ticks(from, endStep, Math.max(3, Math.floor(width / 110))).filter(
+      (v) => v > 0 && Number.isInteger(v) && x(v) > margin.left + 6,
+    );
     for (const v of across) {
       const text = draw(svg, 'text', { x: x(v), y: height - 6, class: 'x' }, count(v));
       if (x(v) > width - margin.right - 18) text.classList.add('last');
@@ -120,8 +137,12 @@ export function lossChart(svg) {
     draw(svg, 'path', { d: line(curve), class: 'curve' });
     const end = curve.at(-1);
     draw(svg, 'circle', { cx: x(end[0]), cy: y(end[1]), r: 4, class: 'now' });
-    svg.setAttribute('aria-label', `Loss by step, ${log ? 'logarithmic scale' : 'linear scale'}: ` +
-      `${value(curve[0][1])} at step ${count(first[0])}, ` + `${value(end[1])} at step ${count(last[0])} of ${count(steps)}`);
+    svg.setAttribute(
+      'aria-label',
+      `Loss by step, ${log ? 'logarithmic scale' : 'linear scale'}: ` +
+        `${value(curve[0][1])} at step ${count(first[0])}, ` +
+        `${value(end[1])} at step ${count(last[0])} of ${count(steps)}`,
+    );
   }
 
   return { replace, add, draw: paint, last: () => points.at(-1), isLog: () => log };

@@ -16,7 +16,11 @@ export class BadLink extends Error {}
  */
 export function readLink(hash) {
   let text = hash.replace(/^#/, '').trim();
-  try { text = decodeURIComponent(text); } catch { /* it wasn't encoded */ }
+  try {
+    text = decodeURIComponent(text);
+  } catch {
+    /* it wasn't encoded */
+  }
   text = text.trim().toLowerCase();
   if (text === '') return null;
   if (text.length > longest) throw new BadLink('it is too long');
@@ -26,7 +30,8 @@ export function readLink(hash) {
   if (end < 1 || crc32c(bytes.subarray(0, end)) !== new DataView(bytes.buffer).getUint32(end)) {
     throw new BadLink('it is cut short or mistyped');
   }
-  if (!versions.includes(bytes[0])) throw new BadLink(`it has version ${bytes[0]}, but this page reads versions up to ${versions.at(-1)}`);
+  if (!versions.includes(bytes[0]))
+    throw new BadLink(`it has version ${bytes[0]}, but this page reads versions up to ${versions.at(-1)}`);
   const r = { bytes: bytes.subarray(1, end), at: 0 };
   try {
     field(r, varint(r)); // the peer's id, which is not needed here
@@ -47,8 +52,10 @@ function hex(bytes) {
 }
 
 function base32(text) {
-  const out = new Uint8Array(Math.floor(text.length * 5 / 8));
-  let bits = 0, held = 0, n = 0;
+  const out = new Uint8Array(Math.floor((text.length * 5) / 8));
+  let bits = 0,
+    held = 0,
+    n = 0;
   for (const c of text) {
     const v = alphabet.indexOf(c);
     if (v < 0) return null;
@@ -84,7 +91,7 @@ function varint(r) {
 
 function field(r, length) {
   if (r.at + length > r.bytes.length) throw new RangeError('it ends too early');
-  return r.bytes.subarray(r.at, r.at += length);
+  return r.bytes.subarray(r.at, (r.at += length));
 }
 
 // If the lowest bit of the length is set, the text is hexadecimal and was packed into two digits per byte.

@@ -2,47 +2,66 @@
 // only handles the display, and nothing in it may take longer than a frame.
 
 import { readLink, pageKey, BadLink } from './link.mjs';
-import { states, inRun, takesOffers, sentence, plain, mayBeOver, whatIsTrained, details, whySlower, localNetwork, needs } from './words.mjs';
+import {
+  states,
+  inRun,
+  takesOffers,
+  sentence,
+  plain,
+  mayBeOver,
+  whatIsTrained,
+  details,
+  whySlower,
+  localNetwork,
+  needs,
+} from './words.mjs';
 import { bytes, count, duration, percent, plural, short, value } from './format.mjs';
 import { lossChart } from './chart.mjs';
 import { peerRing } from './ring.mjs';
 
 const MiB = 2 ** 20;
-const askEvery = 3000;        // milliseconds between polls while this device is not in the run
-const askAtMost = 10000;      // timeout of a poll, in milliseconds
-const nearEnd = 0.02;         // with this fraction of the steps left, a run may end before the next poll
-const leaveWithin = 15000;    // milliseconds for handing over; then the worker is ended
-const paintEvery = 250;       // milliseconds between redraws of the curve
-const rateOver = 30000;       // milliseconds of history for estimating the remaining time
-const steady = 5000;          // milliseconds of history needed for the first estimate
-const lendAtMost = 2048;      // MiB
-const lendUnknown = 1024;     // MiB, where the browser doesn't say how much memory the device has
+const askEvery = 3000; // milliseconds between polls while this device is not in the run
+const askAtMost = 10000; // timeout of a poll, in milliseconds
+const nearEnd = 0.02; // with this fraction of the steps left, a run may end before the next poll
+const leaveWithin = 15000; // milliseconds for handing over; then the worker is ended
+const paintEvery = 250; // milliseconds between redraws of the curve
+const rateOver = 30000; // milliseconds of history for estimating the remaining time
+const steady = 5000; // milliseconds of history needed for the first estimate
+const lendAtMost = 2048; // MiB
+const lendUnknown = 1024; // MiB, where the browser doesn't say how much memory the device has
 
 const $ = (id) => document.getElementById(id);
 const chart = lossChart($('chart'));
 const ring = peerRing($('ring'));
 
-let link = null;              // {text, run, secret}
-let key = '';                 // sent to the server instead of the secret
-let state = 'asking', reason = '', notice = '';
-let news = '';                // a notice held until the next status, which may repeat it
-let answered = 0;             // when the daemon last answered
-let lost = false;             // the daemon stopped answering, and the run may be over
-let info = null;              // the last /run.json
-let status = null;            // the last status, from the daemon or from the peer
-let joined = false;           // the user has pressed Join at least once
-let worker = null, self = null, usage = {}, report = null;
-let access = '';              // state of the browser's local network permission
-let offer = null;             // the peer's current settings: {cores, memory}
+let link = null; // {text, run, secret}
+let key = ''; // sent to the server instead of the secret
+let state = 'asking',
+  reason = '',
+  notice = '';
+let news = ''; // a notice held until the next status, which may repeat it
+let answered = 0; // when the daemon last answered
+let lost = false; // the daemon stopped answering, and the run may be over
+let info = null; // the last /run.json
+let status = null; // the last status, from the daemon or from the peer
+let joined = false; // the user has pressed Join at least once
+let worker = null,
+  self = null,
+  usage = {},
+  report = null;
+let access = ''; // state of the browser's local network permission
+let offer = null; // the peer's current settings: {cores, memory}
 let since = 0; // when computing last began
 let spent = 0; // milliseconds of computing before that
-let given = nothing();        // totals of the current peer
-let before = nothing();       // totals of earlier peers, which paused or lost the run
-let counted = '';             // id of the current peer
-const pace = [];              // recent [time, step] pairs
+let given = nothing(); // totals of the current peer
+let before = nothing(); // totals of earlier peers, which paused or lost the run
+let counted = ''; // id of the current peer
+const pace = []; // recent [time, step] pairs
 let pieces = { gather: 0, reduce: 0 };
 
-function nothing() { return { samples: 0, sent: 0, received: 0 }; }
+function nothing() {
+  return { samples: 0, sent: 0, received: 0 };
+}
 
 // --- the run's state
 
@@ -51,7 +70,11 @@ async function ask() {
   const late = AbortSignal.timeout ? AbortSignal.timeout(askAtMost) : undefined;
   try {
     const answer = await fetch(new URL('run.json', document.baseURI), {
-      headers: { Authorization: `Shoal ${key}` }, cache: 'no-store', credentials: 'omit', redirect: 'error', signal: late,
+      headers: { Authorization: `Shoal ${key}` },
+      cache: 'no-store',
+      credentials: 'omit',
+      redirect: 'error',
+      signal: late,
     });
     if (answer.status === 401 && !inRun(state)) return become('wronglink');
     if (answer.status === 503 && !joined) {
@@ -66,7 +89,8 @@ async function ask() {
     curve(got.losses);
     if (!self || looksOn()) learn(got.status); // inside the run, the peer's status is newer
     if (['asking', 'soon', 'unreachable', 'maybeover', 'wronglink'].includes(state)) become('idle');
-    if (['idle', 'paused', 'left', 'refused'].includes(state) && status.steps > 0 && status.step >= status.steps) become('over');
+    if (['idle', 'paused', 'left', 'refused'].includes(state) && status.steps > 0 && status.step >= status.steps)
+      become('over');
   } catch (e) {
     const silent = e instanceof TypeError || e.name === 'TimeoutError';
     lost = silent && looksOn() && (lost || mayBeDone());
@@ -121,15 +145,23 @@ function wanted() {
 function join() {
   dismiss();
   joined = true;
-  report = null; self = null; usage = {};
+  report = null;
+  self = null;
+  usage = {};
   offer = wanted();
   become('loading');
   const w = new Worker(new URL('../peer.mjs', import.meta.url), { type: 'module', name: 'shoal peer' });
   worker = w;
-  w.onmessage = (e) => { if (worker === w) hear(e.data); };
+  w.onmessage = (e) => {
+    if (worker === w) hear(e.data);
+  };
   w.onerror = (e) => {
     e.preventDefault?.();
-    if (worker === w) become('failed', e.message ? `${e.message}` : 'its program could not be loaded; check that the daemon is running');
+    if (worker === w)
+      become(
+        'failed',
+        e.message ? `${e.message}` : 'its program could not be loaded; check that the daemon is running',
+      );
   };
   // An old link may name expired certificates, so prefer the daemon's fresh link.
   w.postMessage({ type: 'join', link: (!lost && info?.link) || link.text, ...offer });
@@ -145,7 +177,10 @@ function dismiss() {
 function leave() {
   become('leaving');
   worker.postMessage({ type: 'leave' });
-  leave.timer = setTimeout(() => become('left', 'handing over took too long, so the others took over by themselves'), leaveWithin);
+  leave.timer = setTimeout(
+    () => become('left', 'handing over took too long, so the others took over by themselves'),
+    leaveWithin,
+  );
 }
 
 function hear(m) {
@@ -166,7 +201,10 @@ function hear(m) {
     case 'status':
       learn(m.status);
       tellNews();
-      counts({ sent: m.status.traffic.reduce((sum, t) => sum + t.sent, 0), received: m.status.traffic.reduce((sum, t) => sum + t.received, 0) });
+      counts({
+        sent: m.status.traffic.reduce((sum, t) => sum + t.sent, 0),
+        received: m.status.traffic.reduce((sum, t) => sum + t.received, 0),
+      });
       break;
     case 'pieces':
       for (const [kind] of m.list) if (kind in pieces) pieces[kind]++;
@@ -180,7 +218,9 @@ function hear(m) {
       news = m.text;
       if (!['waiting', 'computing'].includes(state)) tellNews();
       break;
-    case 'report': report = m.report; break;
+    case 'report':
+      report = m.report;
+      break;
   }
   soon();
 }
@@ -237,7 +277,11 @@ function become(next, why = '') {
 
 let frame = 0;
 function soon() {
-  if (!frame) frame = requestAnimationFrame(() => { frame = 0; show(); });
+  if (!frame)
+    frame = requestAnimationFrame(() => {
+      frame = 0;
+      show();
+    });
 }
 
 /** Sets text only if it has changed, to avoid needless layout and screen reader announcements. */
@@ -256,7 +300,10 @@ function show() {
   const says = sentence(shown, state === 'waiting' ? status?.stuck : reason);
   text('sentence', says);
   const more = state === 'done' ? outcome() : lost && state !== 'maybeover' ? mayBeOver : notice;
-  text('notice', more || localNetwork(state, reason, { host: location.hostname, secure: isSecureContext, access }) || means());
+  text(
+    'notice',
+    more || localNetwork(state, reason, { host: location.hostname, secure: isSecureContext, access }) || means(),
+  );
   showButtons();
   showOffer();
   if (info) showRun();
@@ -271,7 +318,10 @@ function show() {
     text('latest', value(last ? last[1] : NaN));
     text('latest-step', last ? `at step ${count(last[0])}${chart.isLog() ? ', log scale' : ''}` : '');
   } else if (curve.stale && !curve.timer) {
-    curve.timer = setTimeout(() => { curve.timer = 0; soon(); }, paintEvery);
+    curve.timer = setTimeout(() => {
+      curve.timer = 0;
+      soon();
+    }, paintEvery);
   }
   document.title = [word, status?.name, 'Shoal'].filter(Boolean).join(' · ');
   say(`${word}. ${says} ${more}`.trim());
@@ -295,22 +345,35 @@ function outcome() {
   if (!report) return '';
   const loss = report.loss?.at?.(-1);
   return [
-    `${plural(report.steps, 'step')}`, Number.isFinite(loss) && `loss ${value(loss)}`,
-    report.eval && `accuracy ${percent(report.eval.accuracy)}`, report.state_hash && `state hash ${report.state_hash.slice(0, 16)}…`,
-  ].filter(Boolean).join(', ');
+    `${plural(report.steps, 'step')}`,
+    Number.isFinite(loss) && `loss ${value(loss)}`,
+    report.eval && `accuracy ${percent(report.eval.accuracy)}`,
+    report.state_hash && `state hash ${report.state_hash.slice(0, 16)}…`,
+  ]
+    .filter(Boolean)
+    .join(', ');
 }
 
 function showRun() {
   const { run } = info;
-  const steps = run.steps, step = Math.min(status?.step ?? 0, steps);
+  const steps = run.steps,
+    step = Math.min(status?.step ?? 0, steps);
   text('name', status?.name || run.name || 'A Shoal run');
   text('what', whatIsTrained(run));
   $('progress').max = steps || 1;
   $('progress').value = step;
   const rate = status?.samples_per_second;
-  text('figures', [
-    `Step ${count(step)} of ${count(steps)}`, rate > 0 && `${count(rate)} samples/s`, left(steps - step), status?.stuck && state !== 'waiting' && 'waits for its keeper',
-  ].filter(Boolean).join(' · '));
+  text(
+    'figures',
+    [
+      `Step ${count(step)} of ${count(steps)}`,
+      rate > 0 && `${count(rate)} samples/s`,
+      left(steps - step),
+      status?.stuck && state !== 'waiting' && 'waits for its keeper',
+    ]
+      .filter(Boolean)
+      .join(' · '),
+  );
   needs(info.joining).forEach((v, i) => text(['need-memory', 'need-download', 'need-parameters'][i], v));
   text('run-id', details(run));
 }
@@ -318,42 +381,64 @@ function showRun() {
 function left(steps) {
   const [from, to] = [pace[0], pace.at(-1)];
   if (steps <= 0 || !to || to[1] <= from[1] || to[0] - from[0] < steady) return '';
-  return `about ${duration(steps * (to[0] - from[0]) / (to[1] - from[1]))} left`;
+  return `about ${duration((steps * (to[0] - from[0])) / (to[1] - from[1]))} left`;
 }
 
 function showPeers() {
-  const own = inRun(state) && state !== 'paused' ? self?.peer ?? '' : '';
+  const own = inRun(state) && state !== 'paused' ? (self?.peer ?? '') : '';
   const members = status.members;
   $('peers').classList.toggle('moving', own !== '');
   ring.show(members, own);
   const total = members.reduce((sum, m) => sum + m.owned, 0);
-  const rows = members.map((m) => ({
-    name: short(m.peer), share: total > 0 ? percent(m.owned / total) : '–',
-    kind: [m.peer === own && 'this tab', m.peer !== own && (m.kind === 'browser' ? 'tab' : 'daemon'), m.peer === status.leader && 'leader',
-      m.standing_by && 'standing by',
-      m.rank < 0 ? 'joining' : m.to_fill > 0 && 'getting its share'].filter(Boolean).join(', '),
-    look: [m.kind === 'browser' && 'tab', m.peer === own && 'own', !m.owned && 'none'].filter(Boolean).join(' '),
-  })).sort((a, b) => b.look.includes('own') - a.look.includes('own'));
+  const rows = members
+    .map((m) => ({
+      name: short(m.peer),
+      share: total > 0 ? percent(m.owned / total) : '–',
+      kind: [
+        m.peer === own && 'this tab',
+        m.peer !== own && (m.kind === 'browser' ? 'tab' : 'daemon'),
+        m.peer === status.leader && 'leader',
+        m.standing_by && 'standing by',
+        m.rank < 0 ? 'joining' : m.to_fill > 0 && 'getting its share',
+      ]
+        .filter(Boolean)
+        .join(', '),
+      look: [m.kind === 'browser' && 'tab', m.peer === own && 'own', !m.owned && 'none'].filter(Boolean).join(' '),
+    }))
+    .sort((a, b) => b.look.includes('own') - a.look.includes('own'));
   const list = $('list');
   while (list.children.length > rows.length) list.lastChild.remove();
   while (list.children.length < rows.length) {
     const li = document.createElement('li');
-    li.append(document.createElement('i'), document.createElement('code'), document.createElement('span'), document.createElement('b'));
+    li.append(
+      document.createElement('i'),
+      document.createElement('code'),
+      document.createElement('span'),
+      document.createElement('b'),
+    );
     li.children[2].className = 'kind';
     list.append(li);
   }
   rows.forEach((r, i) => {
     const li = list.children[i];
     if (li.className !== r.look) li.className = r.look;
-    [r.name, r.kind, r.share].forEach((t, k) => { if (li.children[k + 1].textContent !== t) li.children[k + 1].textContent = t; });
+    [r.name, r.kind, r.share].forEach((t, k) => {
+      if (li.children[k + 1].textContent !== t) li.children[k + 1].textContent = t;
+    });
   });
   if (list.scrollHeight > list.clientHeight) list.tabIndex = 0;
   else list.removeAttribute('tabindex');
   const fault = status.faults?.at(-1);
-  text('event', fault && fault.seconds_ago < 300
-    ? `${duration(1000 * fault.seconds_ago)} ago: ` +
-    (fault.reason.includes(fault.peer.slice(-8)) ? '' : `${short(fault.peer)}, `) + `${fault.reason}. The others went on.`
-    : own && pieces.gather ? `${plural(pieces.gather, 'piece')} borrowed, ${count(pieces.reduce)} given back` : '\u00a0');
+  text(
+    'event',
+    fault && fault.seconds_ago < 300
+      ? `${duration(1000 * fault.seconds_ago)} ago: ` +
+          (fault.reason.includes(fault.peer.slice(-8)) ? '' : `${short(fault.peer)}, `) +
+          `${fault.reason}. The others went on.`
+      : own && pieces.gather
+        ? `${plural(pieces.gather, 'piece')} borrowed, ${count(pieces.reduce)} given back`
+        : '\u00a0',
+  );
 }
 
 function showGiven() {
@@ -385,7 +470,11 @@ function showButtons() {
   set('main', first, first !== 'resume-soon');
   if (first) text('main', labels[first]);
   set('pause', buttons.includes('pause'));
-  set('leave', buttons.some((b) => b.startsWith('leave')), buttons.includes('leave'));
+  set(
+    'leave',
+    buttons.some((b) => b.startsWith('leave')),
+    buttons.includes('leave'),
+  );
   if (had?.hidden) $('part-title').focus({ preventScroll: true });
 }
 
@@ -403,24 +492,39 @@ function showOffer() {
   const changed = isChanged();
   $('apply').classList.toggle('away', !changed);
   const tooLittle = info && !inRun(state) && memory < info.joining.memory_bytes;
-  text('change-note', changed ? 'To use these, the device hands over and rejoins.'
-    : tooLittle ? `An even share takes ${bytes(info.joining.memory_bytes)}; with less, yours is smaller.`
-      : 'Your share of the model and the work depends on what you lend.');
+  text(
+    'change-note',
+    changed
+      ? 'To use these, the device hands over and rejoins.'
+      : tooLittle
+        ? `An even share takes ${bytes(info.joining.memory_bytes)}; with less, yours is smaller.`
+        : 'Your share of the model and the work depends on what you lend.',
+  );
 }
 
 // --- the controls
 
 const press = {
-  join, again: join, ask,
-  resume() { become('connecting'); worker.postMessage({ type: 'resume' }); },
+  join,
+  again: join,
+  ask,
+  resume() {
+    become('connecting');
+    worker.postMessage({ type: 'resume' });
+  },
 };
 
 function click(id, f) {
-  $(id).addEventListener('click', () => { if ($(id).getAttribute('aria-disabled') !== 'true') f(); });
+  $(id).addEventListener('click', () => {
+    if ($(id).getAttribute('aria-disabled') !== 'true') f();
+  });
 }
 
 click('main', () => press[states[state].buttons.find((b) => b in press)]?.());
-click('pause', () => { become('pausing'); worker.postMessage({ type: 'pause' }); });
+click('pause', () => {
+  become('pausing');
+  worker.postMessage({ type: 'pause' });
+});
 click('leave', leave);
 click('apply', () => {
   if (!isChanged()) return;
@@ -440,12 +544,17 @@ document.addEventListener('visibilitychange', () => {
   worker?.postMessage({ type: 'visible', visible: !document.hidden });
   stayAwake();
 });
-new ResizeObserver(() => { curve.stale = true; soon(); }).observe($('chart'));
-setInterval(() => { if (since) soon(); }, 1000); // keeps the time counter ticking
+new ResizeObserver(() => {
+  curve.stale = true;
+  soon();
+}).observe($('chart'));
+setInterval(() => {
+  if (since) soon();
+}, 1000); // keeps the time counter ticking
 
 // --- the screen
 
-let lock = null;              // a promise of the wake lock, or null
+let lock = null; // a promise of the wake lock, or null
 
 function stayAwake() {
   // A hidden page loses the lock anyway.
@@ -459,7 +568,10 @@ function stayAwake() {
       soon();
     });
   } else if (!want && lock) {
-    lock.then((l) => l.release(), () => {}); // a refusal was already reported
+    lock.then(
+      (l) => l.release(),
+      () => {},
+    ); // a refusal was already reported
     lock = null;
   }
 }
@@ -493,11 +605,15 @@ async function begin() {
   if (!link) return become('nolink');
   key = await pageKey(link.secret);
   ask();
-  for (const name of ['local-network', 'local-network-access']) { // older browsers use the second name
+  for (const name of ['local-network', 'local-network-access']) {
+    // older browsers use the second name
     // A browser without this permission rejects its name.
     const permission = await navigator.permissions?.query({ name }).catch(() => null);
     if (!permission) continue;
-    permission.onchange = () => { access = permission.state; soon(); };
+    permission.onchange = () => {
+      access = permission.state;
+      soon();
+    };
     return permission.onchange();
   }
 }

@@ -4,13 +4,15 @@ import { draw, set } from './svg.mjs';
 import { count } from './format.mjs';
 import { whoIsThere } from './words.mjs';
 
-const size = 320, middle = size / 2, radius = 122;
-const gap = 0.022;           // radians between arcs
-const least = 0.03;          // length of the shortest arc, in radians
-const settle = 500;          // milliseconds until arcs have their new length
-const most = 28;             // dots at once
-const flight = 750;          // milliseconds that a dot is on its way
-const between = 140;         // milliseconds between two flights of the same kind
+const size = 320,
+  middle = size / 2,
+  radius = 122;
+const gap = 0.022; // radians between arcs
+const least = 0.03; // length of the shortest arc, in radians
+const settle = 500; // milliseconds until arcs have their new length
+const most = 28; // dots at once
+const flight = 750; // milliseconds that a dot is on its way
+const between = 140; // milliseconds between two flights of the same kind
 
 const at = (angle, r) => [middle + r * Math.sin(angle), middle - r * Math.cos(angle)];
 
@@ -24,7 +26,7 @@ export function angles(shares) {
   const open = there > 1 ? gap : 0;
   const floor = Math.min(least, Math.PI / there);
   const lifted = shares.map((s) => (s > 0 ? Math.max(floor, s * 2 * Math.PI) : 0));
-  const stretch = 2 * Math.PI / lifted.reduce((a, b) => a + b);
+  const stretch = (2 * Math.PI) / lifted.reduce((a, b) => a + b);
   let from = 0;
   return lifted.map((length) => {
     if (length === 0) return null;
@@ -36,8 +38,12 @@ export function angles(shares) {
 
 function path([from, to], r) {
   const end = Math.min(to, from + 2 * Math.PI - 1e-4);
-  const [x0, y0] = at(from, r), [x1, y1] = at(end, r);
-  return `M${x0.toFixed(2)} ${y0.toFixed(2)}` + `A${r} ${r} 0 ${end - from > Math.PI ? 1 : 0} 1 ${x1.toFixed(2)} ${y1.toFixed(2)}`;
+  const [x0, y0] = at(from, r),
+    [x1, y1] = at(end, r);
+  return (
+    `M${x0.toFixed(2)} ${y0.toFixed(2)}` +
+    `A${r} ${r} 0 ${end - from > Math.PI ? 1 : 0} 1 ${x1.toFixed(2)} ${y1.toFixed(2)}`
+  );
 }
 
 /** Creates a ring in svg. */
@@ -50,7 +56,9 @@ export function peerRing(svg) {
   const who = draw(svg, 'text', { x: middle, y: middle + 30, class: 'who' });
   const calm = matchMedia('(prefers-reduced-motion: reduce)');
   const shown = new Map(); // by member's id: {path, mark, now, from, to, own}
-  let begun = 0, frame = 0, flying = 0;
+  let begun = 0,
+    frame = 0,
+    flying = 0;
   const lastOf = {};
 
   /** Shows members, as in a status; own is this device's peer id, or "". */
@@ -78,7 +86,10 @@ export function peerRing(svg) {
       arc.own = own !== '' && m.peer === own;
       arc.path.setAttribute('class', `arc ${m.kind === 'browser' ? 'tab' : 'daemon'}${arc.own ? ' own' : ''}`);
       if (arc.own && !arc.mark) arc.mark = draw(arcs, 'path', { class: 'mark' });
-      if (!arc.own && arc.mark) { arc.mark.remove(); arc.mark = null; }
+      if (!arc.own && arc.mark) {
+        arc.mark.remove();
+        arc.mark = null;
+      }
       if (arc.to[0] !== wanted[i][0] || arc.to[1] !== wanted[i][1]) {
         arc.to = wanted[i];
         moved = true;
@@ -129,11 +140,21 @@ export function peerRing(svg) {
     if (flying >= most) return;
     flying++;
     const dot = draw(dots, 'circle', { r: 3.2, class: `dot ${kind}` });
-    const from = `translate(${x0}px, ${y0}px)`, to = `translate(${x1}px, ${y1}px)`;
-    const a = dot.animate([
-      { transform: from, opacity: 0 }, { opacity: 0.9, offset: 0.15 }, { opacity: 0.9, offset: 0.85 }, { transform: to, opacity: 0 },
-    ], { duration: flight * (0.85 + 0.3 * Math.random()), easing: 'cubic-bezier(.45,0,.35,1)' });
-    a.onfinish = a.oncancel = () => { dot.remove(); flying--; };
+    const from = `translate(${x0}px, ${y0}px)`,
+      to = `translate(${x1}px, ${y1}px)`;
+    const a = dot.animate(
+      [
+        { transform: from, opacity: 0 },
+        { opacity: 0.9, offset: 0.15 },
+        { opacity: 0.9, offset: 0.85 },
+        { transform: to, opacity: 0 },
+      ],
+      { duration: flight * (0.85 + 0.3 * Math.random()), easing: 'cubic-bezier(.45,0,.35,1)' },
+    );
+    a.onfinish = a.oncancel = () => {
+      dot.remove();
+      flying--;
+    };
   }
 
   function pulse(e) {

@@ -3,8 +3,9 @@
 import { bytes, many, plural } from './format.mjs';
 
 /** Shown while the run waits for a peer. The peer's own message is advice for the run's operator. */
-export const keeperMissing = 'The run waits for its keeper, a device that it can’t continue without. ' +
-'You don’t need to do anything: it will resume or end.';
+export const keeperMissing =
+  'The run waits for its keeper, a device that it can’t continue without. ' +
+  'You don’t need to do anything: it will resume or end.';
 
 /** Added when this device is out of the run and the daemon has stopped answering. */
 export const mayBeOver = 'The daemon stopped answering with few steps left, so the run may be over.';
@@ -16,68 +17,153 @@ export const mayBeOver = 'The daemon stopped answering with few steps left, so t
 export const states = {
   // before joining
   asking: { word: 'Looking', tone: 'busy', text: 'Asking the daemon at this address about the run.', buttons: [] },
-  idle: { word: 'Not joined', tone: 'off', text: 'This device hasn’t joined yet. Nothing is computed or stored here until you join.', buttons: ['join'] },
+  idle: {
+    word: 'Not joined',
+    tone: 'off',
+    text: 'This device hasn’t joined yet. Nothing is computed or stored here until you join.',
+    buttons: ['join'],
+  },
   nolink: {
-    word: 'No invitation', tone: 'bad', buttons: [],
+    word: 'No invitation',
+    tone: 'bad',
+    buttons: [],
     text: 'The invitation is missing. Open the whole address that “shoal up” printed, including the part after #.',
   },
   badlink: {
-    word: 'Unreadable invitation', tone: 'bad', buttons: [],
-    text: (why) => `The invitation in this address can’t be used: ${why || 'it is not readable'}. Copy the whole address again.`,
+    word: 'Unreadable invitation',
+    tone: 'bad',
+    buttons: [],
+    text: (why) =>
+      `The invitation in this address can’t be used: ${why || 'it is not readable'}. Copy the whole address again.`,
   },
   wronglink: {
-    word: 'Other run', tone: 'bad', buttons: ['ask'],
+    word: 'Other run',
+    tone: 'bad',
+    buttons: ['ask'],
     text: 'This invitation is for a different run than the one at this address. Ask for a new address.',
   },
   unreachable: {
-    word: 'No answer', tone: 'bad', buttons: ['ask'],
-    text: (why) => `${whole(why || 'the daemon that serves this page does not answer')} The page keeps trying. ` + 'If this lasts, check your network or ask whether the daemon still runs.',
+    word: 'No answer',
+    tone: 'bad',
+    buttons: ['ask'],
+    text: (why) =>
+      `${whole(why || 'the daemon that serves this page does not answer')} The page keeps trying. ` +
+      'If this lasts, check your network or ask whether the daemon still runs.',
   },
-  soon: { word: 'Starting', tone: 'busy', text: 'The daemon at this address is about to start the run. The page keeps checking.', buttons: [] },
+  soon: {
+    word: 'Starting',
+    tone: 'busy',
+    text: 'The daemon at this address is about to start the run. The page keeps checking.',
+    buttons: [],
+  },
   maybeover: {
-    word: 'Run over?', tone: 'off', buttons: ['ask'],
+    word: 'Run over?',
+    tone: 'off',
+    buttons: ['ask'],
     text: 'The run may be over: the daemon stopped answering with few steps left. The page keeps trying.',
   },
-  over: { word: 'Run over', tone: 'good', text: 'All steps of this run are done, and there is nothing left to join.', buttons: [] },
+  over: {
+    word: 'Run over',
+    tone: 'good',
+    text: 'All steps of this run are done, and there is nothing left to join.',
+    buttons: [],
+  },
 
   // after joining; the peer's worker reports these
-  loading: { word: 'Loading', tone: 'busy', text: 'Fetching the program and starting it.', buttons: ['pause', 'leave'] },
+  loading: {
+    word: 'Loading',
+    tone: 'busy',
+    text: 'Fetching the program and starting it.',
+    buttons: ['pause', 'leave'],
+  },
   connecting: { word: 'Connecting', tone: 'busy', text: 'Looking for the run’s peers.', buttons: ['pause', 'leave'] },
   waiting: {
-    word: 'Waiting for work', tone: 'busy', buttons: ['pause', 'leave'],
-    text: (why) => (why ? keeperMissing : 'Connected. This device gets its share of the model and the next samples in a moment.'),
+    word: 'Waiting for work',
+    tone: 'busy',
+    buttons: ['pause', 'leave'],
+    text: (why) =>
+      why ? keeperMissing : 'Connected. This device gets its share of the model and the next samples in a moment.',
   },
-  computing: { word: 'Computing', tone: 'good', text: 'This device computes samples and keeps its share of the model.', buttons: ['pause', 'leave'] },
+  computing: {
+    word: 'Computing',
+    tone: 'good',
+    text: 'This device computes samples and keeps its share of the model.',
+    buttons: ['pause', 'leave'],
+  },
   // shown instead of computing while this device stands by
   standby: {
-    word: 'Standing by', tone: 'good', buttons: ['pause', 'leave'],
+    word: 'Standing by',
+    tone: 'good',
+    buttons: ['pause', 'leave'],
     text: 'Quicker devices keep the model for now. This one computes when that helps.',
   },
   reconnecting: {
-    word: 'Reconnecting', tone: 'busy', buttons: ['pause', 'leave'],
-    text: (why) => `${whole(why || 'the connection was lost')} The others continue, and this device will rejoin by itself.`,
+    word: 'Reconnecting',
+    tone: 'busy',
+    buttons: ['pause', 'leave'],
+    text: (why) =>
+      `${whole(why || 'the connection was lost')} The others continue, and this device will rejoin by itself.`,
   },
-  changing: { word: 'Changing', tone: 'busy', text: 'Handing over and rejoining with your new settings.', buttons: ['pause', 'leave'] },
-  pausing: { word: 'Pausing', tone: 'busy', text: 'Handing this device’s share over to the others.', buttons: ['resume-soon', 'leave'] },
-  paused: { word: 'Paused', tone: 'off', text: 'This device has handed over its share. Resume joins again at the run’s current step.', buttons: ['resume', 'leave'] },
-  leaving: { word: 'Leaving', tone: 'busy', text: 'Handing this device’s share over to the others.', buttons: ['leave-soon'] },
+  changing: {
+    word: 'Changing',
+    tone: 'busy',
+    text: 'Handing over and rejoining with your new settings.',
+    buttons: ['pause', 'leave'],
+  },
+  pausing: {
+    word: 'Pausing',
+    tone: 'busy',
+    text: 'Handing this device’s share over to the others.',
+    buttons: ['resume-soon', 'leave'],
+  },
+  paused: {
+    word: 'Paused',
+    tone: 'off',
+    text: 'This device has handed over its share. Resume joins again at the run’s current step.',
+    buttons: ['resume', 'leave'],
+  },
+  leaving: {
+    word: 'Leaving',
+    tone: 'busy',
+    text: 'Handing this device’s share over to the others.',
+    buttons: ['leave-soon'],
+  },
   left: {
-    word: 'Left', tone: 'off', buttons: ['again'],
-    text: (why) => `${whole(why || 'this device has handed over its share and left')} Thank you. You may close this tab.`,
+    word: 'Left',
+    tone: 'off',
+    buttons: ['again'],
+    text: (why) =>
+      `${whole(why || 'this device has handed over its share and left')} Thank you. You may close this tab.`,
   },
   refused: {
-    word: 'Refused', tone: 'bad', buttons: ['again'],
+    word: 'Refused',
+    tone: 'bad',
+    buttons: ['again'],
     text: (why) => `The run refused this device: ${why || 'it did not say why'}.`,
   },
   done: { word: 'Done', tone: 'good', text: 'The run is complete. Thank you for your part in it.', buttons: [] },
   failed: {
-    word: 'Stopped', tone: 'bad', buttons: ['again'],
-    text: (why) => `Something went wrong here: ${why || 'the program has ended'}. The others go on without this device.`,
+    word: 'Stopped',
+    tone: 'bad',
+    buttons: ['again'],
+    text: (why) =>
+      `Something went wrong here: ${why || 'the program has ended'}. The others go on without this device.`,
   },
 };
 
 /** Whether a device in this state is in the run, paused, or on its way in or out. */
-export const inRun = (state) => ['loading', 'connecting', 'waiting', 'computing', 'reconnecting', 'changing', 'pausing', 'paused', 'leaving'].includes(state);
+export const inRun = (state) =>
+  [
+    'loading',
+    'connecting',
+    'waiting',
+    'computing',
+    'reconnecting',
+    'changing',
+    'pausing',
+    'paused',
+    'leaving',
+  ].includes(state);
 
 /** Whether a device in this state accepts new settings. */
 export const takesOffers = (state) => inRun(state) && state !== 'pausing' && state !== 'leaving';
@@ -85,7 +171,9 @@ export const takesOffers = (state) => inRun(state) && state !== 'pausing' && sta
 /** The sentence of a state. A reason may be a clause or a sentence. */
 export function sentence(state, reason = '') {
   const { text } = states[state];
-  return typeof text === 'string' ? text : text((state === 'waiting' ? reason : plain(reason)).trim().replace(/\.$/, ''));
+  return typeof text === 'string'
+    ? text
+    : text((state === 'waiting' ? reason : plain(reason)).trim().replace(/\.$/, ''));
 }
 
 /** Removes advice about terminal commands from a peer's message, since a volunteer has no terminal. */
@@ -104,20 +192,30 @@ const sources = { digits: 'drawn digits', mnist: 'handwritten digits', text: 'te
 
 /** Describes the run of /run.json in a sentence. run.model is a comma-separated list that starts with the kind. */
 export function whatIsTrained(run) {
-  const kind = String(run.model).split(',')[0].replace(/^GPT$/, 'a language model (GPT)').replace(/^(?!an? )/, 'a ');
-  return `${kind[0].toUpperCase()}${kind.slice(1)} with ${many(run.parameters)} parameters ` + `learns from ${sources[run.data] ?? run.data}, on many devices together.`;
+  const kind = String(run.model)
+    .split(',')[0]
+    .replace(/^GPT$/, 'a language model (GPT)')
+    .replace(/^(?!an? )/, 'a ');
+  return (
+    `${kind[0].toUpperCase()}${kind.slice(1)} with ${many(run.parameters)} parameters ` +
+    `learns from ${sources[run.data] ?? run.data}, on many devices together.`
+  );
 }
 
 /** The run's technical details, for the footer. */
 export function details(run) {
-  return [`Run ${run.id.slice(0, 16)}…`, String(run.model).split(', ').slice(1).join(', '), run.strategy, run.precision].filter(Boolean).join(' · ');
+  return [`Run ${run.id.slice(0, 16)}…`, String(run.model).split(', ').slice(1).join(', '), run.strategy, run.precision]
+    .filter(Boolean)
+    .join(' · ');
 }
 
 /** Why this page is slower than it could be, or "". */
 export function whySlower({ secure, isolated, transport }) {
   if (!secure) {
-    return 'This address is plain http, so the browser disables shared memory and WebTransport: one core computes, ' +
-    'and data goes over WebSocket. On the daemon’s own machine, http://localhost is faster.';
+    return (
+      'This address is plain http, so the browser disables shared memory and WebTransport: one core computes, ' +
+      'and data goes over WebSocket. On the daemon’s own machine, http://localhost is faster.'
+    );
   }
   if (!isolated) {
     return 'The server did not isolate this page, so the browser disables shared memory: one core computes.';
@@ -127,8 +225,9 @@ export function whySlower({ secure, isolated, transport }) {
 }
 
 /** Whether host is this machine or on a private network. Pages from there may reach the local network. */
-const near = (host) => /^(localhost|.*\.(localhost|local)|\[(::1|f[cd].*|fe[89ab].*)\])$/.test(host) ||
-/^(127|10|192\.168|169\.254|172\.(1[6-9]|2\d|3[01]))\./.test(host);
+const near = (host) =>
+  /^(localhost|.*\.(localhost|local)|\[(::1|f[cd].*|fe[89ab].*)\])$/.test(host) ||
+  /^(127|10|192\.168|169\.254|172\.(1[6-9]|2\d|3[01]))\./.test(host);
 
 /**
  * Returns advice about Chromium's local network permission for a page served from host, or "". access is the
@@ -139,9 +238,16 @@ export function localNetwork(state, reason, { host, secure, access }) {
   if (access === '' || access === 'granted' || !['connecting', 'reconnecting', 'failed'].includes(state)) return '';
   if (near(host) && !(fails && access === 'denied')) return '';
   if (!secure) {
-    return fails ? 'Browsers don’t let plain http pages reach the local network. ' + 'If the run is there, open the page over https or at the daemon’s own address.' : '';
+    return fails
+      ? 'Browsers don’t let plain http pages reach the local network. ' +
+          'If the run is there, open the page over https or at the daemon’s own address.'
+      : '';
   }
-  if (access === 'denied') return 'This page may not reach devices on the local network. ' + 'If the run is there, allow it in the browser’s settings for this site, and join again.';
+  if (access === 'denied')
+    return (
+      'This page may not reach devices on the local network. ' +
+      'If the run is there, allow it in the browser’s settings for this site, and join again.'
+    );
   return 'If the browser asks whether this page may reach devices on the local network, allow it: the run may be there.';
 }
 
