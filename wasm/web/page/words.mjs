@@ -248,7 +248,7 @@ export function localNetwork(state, reason, { host, secure, access }) {
       'This page may not reach devices on the local network. ' +
       'If the run is there, allow it in the browser’s settings for this site, and join again.'
     );
-  return 'If the browser asks whether this page may reach devices on the local network, allow it: the run may be there.';
+  return 'If the browser asks whether this page may reach the local network, allow it: the run may be there.';
 }
 
 /** The peers of a run in words: 2 daemons, 1 tab. */
