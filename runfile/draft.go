@@ -7,36 +7,45 @@ import (
 	"strings"
 )
 
-// A Draft is what a run file says, and what a program's flags say in its place. Run fills in the rest.
+// A Draft is an incomplete run: the keys that a run file sets, plus a program's overrides. [Read] and [DraftOf] create
+// one, and [Draft.Run] fills in the remaining keys.
 type Draft struct {
-	run    Run             // what is said, and the default of every other key
-	lines  map[string]int  // where the file says a key
+	run    Run             // the values set so far, and defaults for the other keys
+	lines  map[string]int  // the line on which the file sets each key
 	set    map[string]bool // keys that the program has set
-	faults Faults          // of single keys
-	broken *Fault          // why nothing could be read; nil if it could
-	alone  Run             // what the file gives without the program
+	faults Faults          // faults in individual keys
+	broken *Fault          // why the file is unreadable, or nil
+	alone  Run             // the run that the file describes, without overrides
 }
 
 func newDraft() *Draft {
-	return &Draft{run: everything(), lines: map[string]int{}, set: map[string]bool{}}
+	return &Draft{run: allDefaults(), lines: map[string]int{}, set: map[string]bool{}}
 }
 
-// DraftOf is r as a draft: all its keys are said.
+// DraftOf returns a draft in which every key is set to its value in r.
 func DraftOf(r *Run) *Draft { return Read(Marshal(*r)) }
 
-// said tells how strongly a key is said: by the program 2, by the file 1, by nobody 0.
-func (d *Draft) said(key string) int {
+// An origin is where a key's value comes from. Higher origins take precedence.
+type origin int
+
+const (
+	fromDefault origin = iota
+	fromFile
+	fromProgram
+)
+
+func (d *Draft) origin(key string) origin {
 	switch {
 	case d.set[key]:
-		return 2
+		return fromProgram
 	case d.lines[key] != 0:
-		return 1
+		return fromFile
 	}
-	return 0
+	return fromDefault
 }
 
-// Set says a key in place of the file. With another model.type or data.source than the file gives, what it says in that
-// section is forgotten.
+// Set overrides a key, such as "train.steps". Changing model.type or data.source discards the rest of that section. An
+// invalid value is reported by [Draft.Run]. Set panics if the key does not exist.
 func (d *Draft) Set(key string, value any) {
 	list := fields(&d.run)
 	f := &list[slices.IndexFunc(list, func(f field) bool { return f.key == key })]
@@ -45,16 +54,16 @@ func (d *Draft) Set(key string, value any) {
 		d.forget(key, text)
 	}
 	d.faults = slices.DeleteFunc(d.faults, func(old Fault) bool { return old.Key == key })
-	if !f.take(text) {
+	if !f.trySet(text) {
 		d.faults = append(d.faults, f.refuse(text, 0))
 		return
 	}
 	d.set[key] = true
 }
 
-// forget drops the section of key, unless the file has this value there already.
+// forget resets key's section to its defaults, unless the file already gives key this value.
 func (d *Draft) forget(key, value string) {
-	defaults := everything()
+	defaults := allDefaults()
 	switch {
 	case key == "model.type" && d.alone.Model.Type != value:
 		d.run.Model = defaults.Model
@@ -75,9 +84,9 @@ func (d *Draft) forget(key, value string) {
 	}
 }
 
-// Place changes the paths in data.path where the file says it.
-func (d *Draft) Place(change func(path string) string) {
-	if d.said("data.path") == 1 {
+// MapPaths replaces each path in data.path by change(path). It only affects paths that come from the file.
+func (d *Draft) MapPaths(change func(path string) string) {
+	if d.origin("data.path") == fromFile {
 		paths := d.run.Data.Paths()
 		for i := range paths {
 			paths[i] = change(paths[i])
@@ -86,42 +95,43 @@ func (d *Draft) Place(change func(path string) string) {
 	}
 }
 
-// Data is what is said of the data. Its source is "" if nobody has said it.
+// Data returns the data section as set so far. Its Source is "" if neither the file nor the program has set it.
 func (d *Draft) Data() Data {
 	data := d.run.Data
-	if d.said("data.source") == 0 {
+	if d.origin("data.source") == fromDefault {
 		data.Source = ""
 	}
 	return data
 }
 
-// Learn says data.source where nobody has, and leaves the rest of the section as it is.
-func (d *Draft) Learn(source string) {
-	if d.said("data.source") == 0 {
+// DefaultSource sets data.source if it is not set yet. Unlike [Draft.Set], it keeps the rest of the section.
+func (d *Draft) DefaultSource(source string) {
+	if d.origin("data.source") == fromDefault {
 		d.run.Data.Source, d.set["data.source"] = source, true
 	}
 }
 
-// Fit has the model suit the data, as far as nobody says what it is like. want has keys such as model.image.
+// Fit adapts the model to the data. want maps keys such as "model.image" to the values that the data needs. Keys that
+// are already set keep their values.
 func (d *Draft) Fit(want map[string]int) {
 	for _, f := range fields(&d.run) {
-		if n, ok := want[f.key]; ok && d.said(f.key) == 0 {
-			f.take(strconv.Itoa(n))
+		if n, ok := want[f.key]; ok && d.origin(f.key) == fromDefault {
+			f.trySet(strconv.Itoa(n))
 		}
 	}
-	if m := &d.run.Model; want["model.image"] != 0 && d.said("model.patch") == 0 {
+	if m := &d.run.Model; want["model.image"] != 0 && d.origin("model.patch") == fromDefault {
 		m.Patch = divisor(m.Image, m.Patch)
 	}
 }
 
-// Call names the run if nobody has.
-func (d *Draft) Call(name string) {
-	if d.said("name") == 0 {
+// DefaultName names the run if it has no name yet.
+func (d *Draft) DefaultName(name string) {
+	if d.origin("name") == fromDefault {
 		d.run.Name = name
 	}
 }
 
-// Run is the run that is described. An error is all Faults.
+// Run completes the draft and validates it. Any error is of type [Faults].
 func (d *Draft) Run() (Run, error) {
 	if d.broken != nil {
 		return Run{}, Faults{*d.broken}
@@ -134,28 +144,30 @@ func (d *Draft) Run() (Run, error) {
 	return r, nil
 }
 
-// complete fills in what nobody has said, so that it goes with what somebody has: of the pairs of model and data that
-// are not ruled out, the one that leaves the fewest faults.
+// complete fills in the missing keys so that they agree with the keys that are set. It tries every pair of model and
+// data source that is still possible, and picks the one with the fewest faults.
 func (d *Draft) complete() (best Run, least Faults) {
 	tried := false
 	for _, p := range pairs {
-		if d.said("model.type") > 0 && p.model != d.run.Model.Type || d.said("data.source") > 0 && p.source != d.run.Data.Source {
+		if d.origin("model.type") != fromDefault && p.model != d.run.Model.Type ||
+			d.origin("data.source") != fromDefault && p.source != d.run.Data.Source {
 			continue
 		}
-		if p.model == "vit" && p.source != "digits" && d.said("data.source") == 0 && d.said("data.path") == 0 {
-			continue // images in files are meant only where somebody says so
+		if p.model == "vit" && p.source != "digits" && d.origin("data.source") == fromDefault &&
+			d.origin("data.path") == fromDefault {
+			continue // never assume image files unless a source or a path is given
 		}
 		if r, faults := d.with(p); !tried || len(faults) < len(least) {
 			best, least, tried = r, faults, true
 		}
 	}
-	if !tried { // they are both said, and don't go together
+	if !tried { // both keys are set, and they conflict
 		return d.with(pair{d.run.Model.Type, d.run.Data.Source})
 	}
 	return best, least
 }
 
-// with is the run with this model and these data, and what is wrong with it.
+// with returns the run that uses p's model and data source, and its faults.
 func (d *Draft) with(p pair) (Run, Faults) {
 	r := d.run
 	r.Model.Type, r.Data.Source = p.model, p.source
@@ -167,7 +179,7 @@ func (d *Draft) with(p pair) (Run, Faults) {
 		if !f.off {
 			continue
 		}
-		if d.said(f.key) > 0 {
+		if d.origin(f.key) != fromDefault {
 			faults = append(faults, Fault{Key: f.key, Problem: "has no meaning with " + r.kindOf(f.key) + ", leave it out"})
 		}
 		f.clear()
@@ -179,7 +191,7 @@ func (d *Draft) with(p pair) (Run, Faults) {
 	return r, faults
 }
 
-// fit changes values that don't go together: always the one that is said less strongly.
+// fit resolves conflicts between pairs of keys by adjusting the key with the lower precedence.
 func (d *Draft) fit(r *Run) {
 	m, t := &r.Model, &r.Train
 	for _, p := range []struct {
@@ -187,7 +199,7 @@ func (d *Draft) fit(r *Run) {
 		fitA, fitB func()
 	}{
 		{"model.patch", "model.image", func() { m.Patch = divisor(m.Image, m.Patch) }, func() {
-			if r.Data.Source != "mnist" { // whose images have the size that they have
+			if r.Data.Source != "mnist" { // MNIST images cannot be resized
 				m.Image = multiple(m.Patch, m.Image)
 			}
 		}},
@@ -196,24 +208,30 @@ func (d *Draft) fit(r *Run) {
 				m.Dim = 16 * m.Heads
 			}
 		}},
-		{"train.microbatch", "train.batch", func() { t.Microbatch = min(t.Microbatch, t.Batch) }, func() { t.Batch = max(t.Batch, t.Microbatch) }},
-		{"train.warmup", "train.steps", func() { t.Warmup = min(t.Warmup, t.Steps) }, func() { t.Steps = max(t.Steps, t.Warmup) }},
+		{"train.microbatch", "train.batch",
+			func() { t.Microbatch = min(t.Microbatch, t.Batch) },
+			func() { t.Batch = max(t.Batch, t.Microbatch) }},
+		{"train.warmup", "train.steps",
+			func() { t.Warmup = min(t.Warmup, t.Steps) },
+			func() { t.Steps = max(t.Steps, t.Warmup) }},
 		{"train.min_lr", "train.lr", func() { t.MinLR = min(t.MinLR, t.LR) }, func() { t.LR = max(t.LR, t.MinLR) }},
-		{"precision.exact", "precision.compute", func() { r.Precision.Exact = r.Precision.Exact && r.Precision.Compute == "float32" }, func() {}},
+		{"precision.exact", "precision.compute",
+			func() { r.Precision.Exact = r.Precision.Exact && r.Precision.Compute == "float32" },
+			func() {}},
 	} {
-		switch a, b := d.said(p.a), d.said(p.b); {
+		switch a, b := d.origin(p.a), d.origin(p.b); {
 		case a < b:
 			p.fitA()
 		case a > b:
 			p.fitB()
 		}
 	}
-	if d.said("train.microbatch") == 0 {
-		t.Microbatch = min(t.Microbatch, r.mostSamples())
+	if d.origin("train.microbatch") == fromDefault {
+		t.Microbatch = min(t.Microbatch, r.maxMicrobatch())
 	}
 }
 
-// divisor is the divisor of n that is nearest to near; of two, the larger.
+// divisor returns the divisor of n that is closest to near. On a tie it returns the larger one.
 func divisor(n, near int) int {
 	best := 1
 	for i := 2; i <= n; i++ {
@@ -224,7 +242,7 @@ func divisor(n, near int) int {
 	return best
 }
 
-// multiple is the multiple of n that is nearest to near, at least n.
+// multiple returns the positive multiple of n that is closest to near.
 func multiple(n, near int) int { return max(1, (near+n/2)/n) * n }
 
 func abs(n int) int { return max(n, -n) }

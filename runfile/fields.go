@@ -11,18 +11,18 @@ import (
 	"shoal/fsdp"
 )
 
-// A field is one key of the run file. The table in fields is the only place that says what is allowed.
+// A field describes one key of the run file. Rules that involve several keys are in validate.go.
 type field struct {
-	key     string // "train.lr"
-	value   any    // *string, *int, *uint64, *float64 or *bool, into a Run
-	allowed string
-	help    string
-	ok      func() bool // whether the value is allowed
-	choices []string    // all that is allowed, if it is one of a few words
-	off     bool        // the key has no meaning with the model's type or the data's source
-	local   bool        // the value is this machine's own, no part of the run
-	truths  bool        // true and false are written without quotes, though it is a text
-	unsaid  bool        // the value is what a run did before there was this key: no part of the canonical form, so that run ids stay
+	key      string // "train.lr"
+	value    any    // points into a Run: *string, *int, *uint64, *float64 or *bool
+	allowed  string
+	help     string
+	ok       func() bool // whether the value is allowed
+	choices  []string    // the allowed values, if the key is an enumeration
+	off      bool        // the key does not apply to this model type or data source
+	local    bool        // the value is specific to this machine and not part of the run
+	unquoted bool        // the value is a string, but true and false are written unquoted
+	implicit bool        // the value is left out of the canonical form; see addedLater
 }
 
 // fields lists the keys of r in the order of the documentation.
@@ -30,86 +30,102 @@ func fields(r *Run) []field {
 	m, d, t, h := &r.Model, &r.Data, &r.Train, &r.Mesh
 	vit, gpt := m.Type == "vit", m.Type == "gpt"
 	list := []field{
-		name("name", &r.Name, "what people call the run"),
+		name("name", &r.Name, "name of the run"),
 
-		choice("model.type", &m.Type, "the network; `custom` is that of a Go program", "vit", "gpt", Custom),
-		only(vit, whole("model.image", &m.Image, 1, 1024, "width and height of an image in pixels")),
-		only(vit, whole("model.patch", &m.Patch, 1, 1024, "width and height of a patch in pixels; divides `image`")),
-		only(vit, whole("model.channels", &m.Channels, 1, 64, "values per pixel; digits have 1")),
-		only(m.Type != Custom, whole("model.dim", &m.Dim, 1, 16384, "width of a token")),
-		only(m.Type != Custom, whole("model.depth", &m.Depth, 1, 1024, "number of blocks")),
-		only(m.Type != Custom, whole("model.heads", &m.Heads, 1, 1024, "attention heads; divides `dim`")),
-		only(vit, whole("model.classes", &m.Classes, 1, 65536, "what the network tells apart; at least 10 for digits")),
-		only(gpt, whole("model.vocab", &m.Vocab, 1, 1<<24, "tokens that there are; at least 256 for text")),
-		only(gpt, whole("model.context", &m.Context, 1, 65536, "tokens of a sample, and how far back each one looks")),
+		choice("model.type", &m.Type, "model architecture; with `custom`, a Go program supplies the model",
+			"vit", "gpt", Custom),
+		only(vit, integer("model.image", &m.Image, 1, 1024, "width and height of an image in pixels")),
+		only(vit, integer("model.patch", &m.Patch, 1, 1024, "width and height of a patch in pixels; must divide `image`")),
+		only(vit, integer("model.channels", &m.Channels, 1, 64, "values per pixel; digits have 1")),
+		only(m.Type != Custom, integer("model.dim", &m.Dim, 1, 16384, "embedding width")),
+		only(m.Type != Custom, integer("model.depth", &m.Depth, 1, 1024, "number of transformer blocks")),
+		only(m.Type != Custom, integer("model.heads", &m.Heads, 1, 1024, "number of attention heads; must divide `dim`")),
+		only(vit, integer("model.classes", &m.Classes, 1, 65536, "number of classes; at least 10 for digits")),
+		only(gpt, integer("model.vocab", &m.Vocab, 1, 1<<24, "vocabulary size; at least 256 for text")),
+		only(gpt, integer("model.context", &m.Context, 1, 65536, "context length: tokens per sample")),
 
-		choice("data.source", &d.Source, "what it learns from; `custom` is the data of a Go program",
+		choice("data.source", &d.Source, "kind of training data; with `custom`, a Go program supplies it",
 			"digits", "mnist", "text", "tokens", "texts", "jsonl", "images", Custom),
-		only(d.Files(), path("data.path", &d.Path, "where the files are on this machine, no part of the run; `--data` overrides it")),
-		only(d.Source == "digits", whole("data.samples", &d.Samples, 1, 1<<30, "drawn training samples, each used once an epoch")),
-		only(d.Source != Custom, whole("data.eval", &d.Eval, 0, 1<<24, "held-out samples on which accuracy is told, at most; 0 for none")),
-		only(d.Source == "digits", seed("data.seed", &d.Seed, "which digits are drawn")),
-		only(d.Source == "tokens", width("data.width", &d.Width, "bits of a token; with 8 the tokens are the bytes of any file")),
+		only(d.Files(), path("data.path", &d.Path,
+			"where the files are on this machine; not part of the run; `--data` overrides it")),
+		only(d.Source == "digits", integer("data.samples", &d.Samples, 1, 1<<30,
+			"number of training samples to generate; each is used once per epoch")),
+		only(d.Source != Custom, integer("data.eval", &d.Eval, 0, 1<<24,
+			"maximum number of held-out samples to evaluate on; 0 for no evaluation")),
+		only(d.Source == "digits", seed("data.seed", &d.Seed, "random seed for the generated digits")),
+		only(d.Source == "tokens", width("data.width", &d.Width, "bits per token; with 8, any file is read byte by byte")),
 
-		whole("train.steps", &t.Steps, 1, 1_000_000_000, "steps of the run"),
-		whole("train.batch", &t.Batch, 1, 65536, "samples in a step's global batch"),
-		whole("train.microbatch", &t.Microbatch, 1, 65536, "samples in a microbatch, a peer's unit of work; at most `batch`"),
-		number("train.lr", &t.LR, 1e-12, 100, "highest learning rate"),
+		integer("train.steps", &t.Steps, 1, 1_000_000_000, "number of training steps"),
+		integer("train.batch", &t.Batch, 1, 65536, "global batch size: samples per step"),
+		integer("train.microbatch", &t.Microbatch, 1, 65536, "samples that a peer computes at once; at most `batch`"),
+		number("train.lr", &t.LR, 1e-12, 100, "peak learning rate"),
 		number("train.min_lr", &t.MinLR, 0, 100, "learning rate at the end of a cosine schedule; at most `lr`"),
-		choice("train.schedule", &t.Schedule, "how the learning rate goes on after the warmup", "cosine", "constant"),
-		whole("train.warmup", &t.Warmup, 0, 1_000_000_000, "steps in which the learning rate climbs; at most `steps`"),
-		number("train.beta1", &t.Beta1, 0, 0.999999, "AdamW's decay of the mean gradient"),
-		number("train.beta2", &t.Beta2, 0, 0.999999, "AdamW's decay of the mean squared gradient"),
-		number("train.eps", &t.Eps, 1e-20, 1, "AdamW's smallest divisor"),
-		number("train.weight_decay", &t.WeightDecay, 0, 100, "decoupled weight decay, not on norms and biases"),
-		number("train.clip", &t.Clip, 0, 1e9, "largest norm of a step's gradient; 0 for no limit"),
-		seed("train.seed", &t.Seed, "initial parameters and order of the samples"),
-		patterns("train.frozen", &t.Frozen, "parameters that never change, by name"),
+		choice("train.schedule", &t.Schedule, "learning rate schedule after the warmup", "cosine", "constant"),
+		integer("train.warmup", &t.Warmup, 0, 1_000_000_000, "number of warmup steps; at most `steps`"),
+		number("train.beta1", &t.Beta1, 0, 0.999999, "AdamW's decay rate for the mean gradient"),
+		number("train.beta2", &t.Beta2, 0, 0.999999, "AdamW's decay rate for the mean squared gradient"),
+		number("train.eps", &t.Eps, 1e-20, 1, "AdamW's epsilon, added to the denominator"),
+		number("train.weight_decay", &t.WeightDecay, 0, 100, "decoupled weight decay; not applied to norms and biases"),
+		number("train.clip", &t.Clip, 0, 1e9, "maximum gradient norm; 0 for no clipping"),
+		seed("train.seed", &t.Seed, "random seed for the initial parameters and the sample order"),
+		patterns("train.frozen", &t.Frozen, "names of parameters that are not trained"),
 
-		choice("mesh.strategy", &h.Strategy, "fsdp shards parameters, gradients and optimizer state, zero2 the latter two, "+
-			"zero1 the last, ddp nothing", "fsdp", "zero2", "zero1", "ddp"),
-		whole("mesh.backups", &h.Backups, 0, 8, "further peers that keep each shard, so that one of them can take it over; with ddp all do"),
-		wrap("mesh.wrap", &h.Wrap, "what is gathered and dropped as one unit: a block, K blocks, or blocks of up to N bytes"),
-		perhaps("mesh.reshard", &h.Reshard, "whether a unit is dropped between forward and backward; `auto` drops those of a model whose parameters "+
-			"take more than 64 MiB as float32; for fsdp only"),
-		choice("mesh.recompute", &h.Recompute, "whether activations are computed again in the backward pass",
+		choice("mesh.strategy", &h.Strategy,
+			"ddp shards nothing, zero1 shards optimizer state, zero2 adds gradients, fsdp adds parameters",
+			"fsdp", "zero2", "zero1", "ddp"),
+		integer("mesh.backups", &h.Backups, 0, 8,
+			"extra peers that keep a copy of each shard, ready to take over; with ddp, every peer has a copy"),
+		wrap("mesh.wrap", &h.Wrap, "how much is gathered and freed as one unit: a block, K blocks, or blocks up to N bytes"),
+		boolOrAuto("mesh.reshard", &h.Reshard, "fsdp only: whether to free a gathered unit between forward and backward; "+
+			"`auto` does if the model exceeds 64 MiB as float32"),
+		choice("mesh.recompute", &h.Recompute, "whether to recompute activations in the backward pass",
 			"auto", "always", "never"),
-		whole("mesh.audit_every", &h.AuditEvery, 0, 1_000_000_000, "steps from one comparison of owners and backups to the next; 0 for none"),
-		choice("mesh.timing", &h.Timing, "how soon a silent peer counts as lost: about 2.5 s in a local network, 6 s between distant places", "lan", "wan"),
-		whole("mesh.lost_after", &h.LostAfter, 1, 86400, "seconds for which the run waits for a shard whose holders are all gone, before it goes back to a checkpoint or ends"),
-		late("none", choice("mesh.offload", &h.Offload, "where a peer that computes on a GPU keeps its shards and optimizer state: on the card, or with `cpu` in the machine's memory", "none", "cpu")),
-		optional(choice("mesh.standby", &h.Standby, "whether a peer that would make steps longer stands by, "+
-			"holding no state while the others have room", "auto", "never")),
+		integer("mesh.audit_every", &h.AuditEvery, 0, 1_000_000_000,
+			"steps between checks that backups match their owners; 0 for no checks"),
+		choice("mesh.timing", &h.Timing, "how soon a silent peer counts as lost: about 2.5 s with `lan`, 6 s with `wan`",
+			"lan", "wan"),
+		integer("mesh.lost_after", &h.LostAfter, 1, 86400,
+			"seconds to wait when all holders of a shard are gone; then the run goes back to a checkpoint or ends"),
+		addedLater("none", choice("mesh.offload", &h.Offload,
+			"with `cpu`, a GPU peer keeps its shards and optimizer state in main memory instead of on the GPU",
+			"none", "cpu")),
+		optional(choice("mesh.standby", &h.Standby,
+			"whether a peer that would slow the run stands by, holding no state while the others have room",
+			"auto", "never")),
 
-		choice("precision.params", &r.Precision.Params, "format in which parameters travel and are computed with", "bf16", "fp32"),
-		choice("precision.reduce", &r.Precision.Reduce, "format in which gradients are summed", "fixed32", "fixed16", "fp32", "bf16"),
-		late("true", truth("precision.exact", &r.Precision.Exact, "whether all peers compute the same bits, which others than these may not join")),
-		late("float32", choice("precision.compute", &r.Precision.Compute, "format in which GPUs multiply; `bf16` is for `exact: false` only, which it brings with it, and other peers compute in float32 all the same", "float32", "bf16")),
+		choice("precision.params", &r.Precision.Params, "format in which parameters are sent and used", "bf16", "fp32"),
+		choice("precision.reduce", &r.Precision.Reduce, "format in which gradients are summed",
+			"fixed32", "fixed16", "fp32", "bf16"),
+		addedLater("true", boolean("precision.exact", &r.Precision.Exact,
+			"whether to admit only peers that compute bit-identical results")),
+		addedLater("float32", choice("precision.compute", &r.Precision.Compute,
+			"format in which GPUs multiply; `bf16` implies `exact: false`; other peers always use float32",
+			"float32", "bf16")),
 
-		choice("wire.packing", &r.Wire.Packing, "lossless compression of what travels", "auto", "on", "off"),
+		choice("wire.packing", &r.Wire.Packing, "lossless compression of network traffic", "auto", "on", "off"),
 
-		whole("checkpoint.every", &r.Checkpoint.Every, 0, 1_000_000_000, "steps from one checkpoint to the next; 0 for none"),
-		whole("checkpoint.keep", &r.Checkpoint.Keep, 1, 1000, "how many of the newest checkpoints stay"),
+		integer("checkpoint.every", &r.Checkpoint.Every, 0, 1_000_000_000, "steps between checkpoints; 0 for none"),
+		integer("checkpoint.keep", &r.Checkpoint.Keep, 1, 1000, "number of recent checkpoints to keep"),
 	}
 	return list
 }
 
-// late makes a key that came when there were runs already, which did what this value says.
-func late(before string, f field) field {
-	f.unsaid = f.text() == before
+// addedLater marks a key that older run files lack. before is the value that gives their behaviour. That value is left
+// out of the canonical form, so their run ids and checkpoints stay valid.
+func addedLater(before string, f field) field {
+	f.implicit = f.text() == before
 	return f
 }
 
-// optional makes a late choice that programs may leave empty, since they were written without it. That means the first
-// one.
+// optional is addedLater for a choice that older Go programs leave empty. Empty means the first choice.
 func optional(f field) field {
 	if p := f.value.(*string); *p == "" {
 		*p = f.choices[0]
 	}
-	return late(f.choices[0], f)
+	return addedLater(f.choices[0], f)
 }
 
-// MaxName is the largest length of a run's name.
+// MaxName is the maximum length of a run's name, in bytes.
 const MaxName = 64
 
 func name(key string, p *string, help string) field {
@@ -132,7 +148,8 @@ func wrap(key string, p *string, help string) field {
 }
 
 func patterns(key string, p *string, help string) field {
-	return field{key: key, value: p, help: help, allowed: fmt.Sprintf("up to %d letters of names separated by spaces, in which * stands for any text", maxPatterns),
+	return field{key: key, value: p, help: help,
+		allowed: fmt.Sprintf("names separated by spaces, up to %d bytes in all; * matches any text", maxPatterns),
 		ok: func() bool {
 			_, err := fsdp.FrozenBy(*p)
 			return err == nil && len(*p) <= maxPatterns && !strings.ContainsFunc(*p, unicode.IsControl)
@@ -141,40 +158,43 @@ func patterns(key string, p *string, help string) field {
 
 const maxPatterns = 4096
 
-// only makes a key that has a meaning for some models or data alone.
-func only(meant bool, f field) field {
-	f.off = !meant
+// only marks a key that applies to some models or data sources only.
+func only(applies bool, f field) field {
+	f.off = !applies
 	return f
 }
 
-// MaxPath is the largest length of a path in bytes.
-const MaxPath = 4096
+// maxPath is the maximum length of a path, in bytes.
+const maxPath = 4096
 
 func path(key string, p *string, help string) field {
 	return field{key: key, value: p, help: help, local: true,
-		allowed: fmt.Sprintf("a path of at most %d bytes without control characters, or a list of them", MaxPath),
+		allowed: fmt.Sprintf("a path of at most %d bytes without control characters, or a list of them", maxPath),
 		ok: func() bool {
 			return !slices.ContainsFunc(strings.Split(*p, "\n"), func(path string) bool {
-				return len(path) > MaxPath || strings.ContainsFunc(path, control)
+				return len(path) > maxPath || strings.ContainsFunc(path, isControl)
 			})
 		}}
 }
 
-// control tells characters that are in no path: those of \t, \n, \N, \L and \P in "C:\temp".
-func control(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }
+// isControl reports whether r is not allowed in a path. YAML produces such characters from \t, \n, \N, \L and \P in a
+// double-quoted Windows path like "C:\temp".
+func isControl(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }
 
 func width(key string, p *int, help string) field {
-	return field{key: key, value: p, help: help, allowed: "`8`, `16`, `32`", ok: func() bool { return *p == 8 || *p == 16 || *p == 32 }}
+	return field{key: key, value: p, help: help, allowed: "`8`, `16`, `32`",
+		ok: func() bool { return *p == 8 || *p == 16 || *p == 32 }}
 }
 
-func whole(key string, p *int, lo, hi int, help string) field {
+func integer(key string, p *int, lo, hi int, help string) field {
 	return field{key: key, value: p, help: help, allowed: fmt.Sprintf("a whole number from %d to %d", lo, hi),
 		ok: func() bool { return *p >= lo && *p <= hi }}
 }
 
 func seed(key string, p *uint64, help string) field {
-	return field{key: key, value: p, help: help, allowed: fmt.Sprintf("a whole number from 0 to %d", uint64(math.MaxUint64)),
-		ok: func() bool { return true }}
+	return field{key: key, value: p, help: help,
+		allowed: fmt.Sprintf("a whole number from 0 to %d", uint64(math.MaxUint64)),
+		ok:      func() bool { return true }}
 }
 
 func number(key string, p *float64, lo, hi float64, help string) field {
@@ -182,21 +202,21 @@ func number(key string, p *float64, lo, hi float64, help string) field {
 		ok: func() bool { return *p >= lo && *p <= hi }}
 }
 
-func truth(key string, p *bool, help string) field {
+func boolean(key string, p *bool, help string) field {
 	return field{key: key, value: p, help: help, allowed: "`true`, `false`", ok: func() bool { return true }}
 }
 
-// perhaps is a truth value, or auto.
-func perhaps(key string, p *string, help string) field {
+// boolOrAuto describes a key that is true, false or auto.
+func boolOrAuto(key string, p *string, help string) field {
 	f := choice(key, p, help, "auto", "true", "false")
-	f.truths = true
+	f.unquoted = true
 	return f
 }
 
-// decimal is the shortest text that reads back as the same number.
+// decimal returns the shortest string that parses back to f.
 func decimal(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
 
-// text is the value as a run file has it.
+// text returns the value as it is written in a run file.
 func (f *field) text() string {
 	switch p := f.value.(type) {
 	case *float64:
@@ -213,8 +233,8 @@ func (f *field) text() string {
 	return ""
 }
 
-// take sets the value that a text says, with or without quotes. If it is not allowed, the old value stays.
-func (f *field) take(text string) bool {
+// trySet sets the value from text and reports whether it is allowed. If it is not, the old value is kept.
+func (f *field) trySet(text string) bool {
 	was := f.text()
 	if f.set(text) && f.ok() {
 		return true
@@ -223,7 +243,7 @@ func (f *field) take(text string) bool {
 	return false
 }
 
-// set reads a value, allowed or not; false if it is of another type.
+// set parses text without checking its range. It returns false if text has the wrong type.
 func (f *field) set(text string) bool {
 	var err error
 	if _, free := f.value.(*string); !free || f.choices != nil {
@@ -246,22 +266,24 @@ func (f *field) set(text string) bool {
 		*p, err = strconv.ParseUint(digits(text), 10, 64)
 	case *float64:
 		if *p, err = strconv.ParseFloat(text, 64); *p == 0 {
-			*p = 0 // not minus zero
+			*p = 0 // turn -0 into 0
 		}
 		return err == nil && strings.Trim(text, "+-.0123456789_eE") == ""
 	}
 	return err == nil
 }
 
-// digits takes the underscores out of 1_000. A leading zero, which some read as octal, makes it no number.
+// digits removes the underscores from a number like 1_000. It returns "" if the number starts or ends with an
+// underscore, or has a leading zero, which some parsers read as octal.
 func digits(text string) string {
-	if n := strings.TrimLeft(text, "+-"); len(n) > 1 && n[0] == '0' || strings.HasPrefix(n, "_") || strings.HasSuffix(n, "_") {
+	n := strings.TrimLeft(text, "+-")
+	if len(n) > 1 && n[0] == '0' || strings.HasPrefix(n, "_") || strings.HasSuffix(n, "_") {
 		return ""
 	}
 	return strings.ReplaceAll(text, "_", "")
 }
 
-// zero says whether the value is that of a key that is off.
+// zero reports whether the field has its zero value, as it must if the key does not apply.
 func (f *field) zero() bool {
 	was := f.text()
 	return was == "" || was == "0" || was == "false"

@@ -13,19 +13,19 @@ import (
 	"shoal/internal/text"
 )
 
-// MaxBytes is the largest run file.
+// MaxBytes is the maximum size of a run file.
 const MaxBytes = 1 << 20
 
-// Parse reads a run file. A key that is missing has its default, or what goes with the keys that are there. An error is
-// all Faults of the file.
+// Parse parses and validates a run file. A missing key gets its default, adjusted where necessary to agree with the
+// keys that are present. Any error is of type [Faults] and lists every fault in the file.
 func Parse(file []byte) (Run, error) { return Read(file).Run() }
 
-// Read reads a run file and leaves open what it doesn't say. Run tells its faults.
+// Read parses a run file into a draft, without filling in missing keys. [Draft.Run] reports any faults.
 func Read(file []byte) *Draft {
 	file = text.UTF8(file)
 	d := read(file)
 	if d.broken != nil || len(d.faults) > 0 {
-		if usual := usualSpaces(file); !bytes.Equal(usual, file) {
+		if usual := asciiSpaces(file); !bytes.Equal(usual, file) {
 			return read(usual)
 		}
 	}
@@ -49,10 +49,10 @@ func read(file []byte) *Draft {
 	return d
 }
 
-// document is the root of the only YAML document in text. Aliases in it are not expanded.
+// document returns the root of the only YAML document in text. It does not expand aliases.
 func document(text []byte) (*yaml.Node, *Fault) {
 	if len(text) > MaxBytes {
-		return nil, &Fault{Problem: fmt.Sprintf("a run file has at most %d MiB; files to train on are named by --data", MaxBytes>>20)}
+		return nil, &Fault{Problem: fmt.Sprintf("a run file may be at most %d MiB; %s", MaxBytes>>20, dataHint)}
 	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	var doc, second yaml.Node
@@ -60,13 +60,13 @@ func document(text []byte) (*yaml.Node, *Fault) {
 	case errors.Is(err, io.EOF) || err == nil && (len(doc.Content) == 0 || doc.Content[0].Tag == "!!null"):
 		return nil, &Fault{Problem: "it is empty"}
 	case err != nil:
-		return nil, syntax(text, err)
+		return nil, syntaxFault(text, err)
 	}
 	switch err := d.Decode(&second); {
 	case errors.Is(err, io.EOF):
 		return doc.Content[0], nil
 	case err != nil:
-		return nil, syntax(text, err)
+		return nil, syntaxFault(text, err)
 	}
 	return nil, &Fault{Line: second.Line, Problem: "a second document begins, only one is allowed"}
 }
@@ -75,10 +75,10 @@ func document(text []byte) (*yaml.Node, *Fault) {
 type parser struct {
 	*Draft
 	fields map[string]*field
-	listed map[string]bool // sections whose keys a fault has listed
+	listed map[string]bool // sections whose keys have already been listed in a fault
 }
 
-// fault notes what is wrong at a line, once.
+// fault records a fault, unless it is a duplicate.
 func (p *parser) fault(line int, key, problem string, args ...any) {
 	if f := (Fault{Line: line, Key: key, Problem: fmt.Sprintf(problem, args...)}); !slices.Contains(p.faults, f) {
 		p.faults = append(p.faults, f)
@@ -87,24 +87,25 @@ func (p *parser) fault(line int, key, problem string, args ...any) {
 
 // mapping reads the keys of one section; the whole file is the section "".
 func (p *parser) mapping(section string, n *yaml.Node) {
-	if p.odd(section, n) {
+	if p.rejectUnsupported(section, n) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
 		if section == "" {
 			p.fault(n.Line, "", "a run file has sections such as `train: {steps: 100}`, this has none")
 		} else {
-			p.fault(n.Line, section, "is a section, write it as `%s: {key: value, ...}`, with the keys %s", section, strings.Join(keysIn(section), ", "))
+			p.fault(n.Line, section, "is a section, write it as `%s: {key: value, ...}`, with the keys %s",
+				section, strings.Join(keysIn(section), ", "))
 		}
 		return
 	}
-	if section == "" && p.foreign(n) {
+	if section == "" && p.rejectOtherFile(n) {
 		return
 	}
 	lines := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
-		if p.odd(section, k) || p.splits(k, v) {
+		if p.rejectUnsupported(section, k) || p.rejectSplitNumber(k, v) {
 			continue
 		}
 		key := k.Value
@@ -113,7 +114,7 @@ func (p *parser) mapping(section string, n *yaml.Node) {
 		}
 		if k.Kind == yaml.ScalarNode {
 			if lines[key] != 0 {
-				p.fault(k.Line, "", "key %s is there twice, first on line %d", short(key), lines[key])
+				p.fault(k.Line, "", "key %s appears twice, first on line %d", short(key), lines[key])
 				continue
 			}
 			lines[key] = k.Line
@@ -125,13 +126,14 @@ func (p *parser) mapping(section string, n *yaml.Node) {
 		case known && section == "" && slices.Contains(sections(), key):
 			p.mapping(key, v)
 		default:
-			p.unknown(section, key, k)
+			p.rejectUnknown(section, key, k)
 		}
 	}
 }
 
-// splits refuses what a comma makes of a number: {steps: 1,000} has a key 000.
-func (p *parser) splits(k, v *yaml.Node) bool {
+// rejectSplitNumber records a fault and returns true if a comma has split a number. YAML reads {steps: 1,000} as two
+// keys, steps and 000.
+func (p *parser) rejectSplitNumber(k, v *yaml.Node) bool {
 	if k.Value == "" || strings.Trim(k.Value, "0123456789") != "" || v.ShortTag() != "!!null" {
 		return false
 	}
@@ -139,12 +141,12 @@ func (p *parser) splits(k, v *yaml.Node) bool {
 	return true
 }
 
-// foreign refuses a file of another kind, in which no key is one of a run file or like one.
-func (p *parser) foreign(n *yaml.Node) bool {
+// rejectOtherFile records a fault and returns true if the file has several keys and none resembles a run file key.
+func (p *parser) rejectOtherFile(n *yaml.Node) bool {
 	var keys []string
 	for i := 0; i < len(n.Content); i += 2 {
 		key := n.Content[i].Value
-		if key != "" && (text.Near(key, sections(), 2) != "" || Meant("", key) != "") {
+		if key != "" && (text.Near(key, sections(), 2) != "" || SuggestKey("", key) != "") {
 			return false
 		}
 		keys = append(keys, short(key))
@@ -152,12 +154,13 @@ func (p *parser) foreign(n *yaml.Node) bool {
 	if len(keys) < 2 {
 		return false
 	}
-	p.fault(n.Line, "", "this is no run file: it has the keys %s and not %s", strings.Join(keys[:min(3, len(keys))], ", "), strings.Join(sections(), ", "))
+	p.fault(n.Line, "", "this is no run file: it has the keys %s instead of %s",
+		strings.Join(keys[:min(3, len(keys))], ", "), strings.Join(sections(), ", "))
 	return true
 }
 
-// unknown refuses a key, and names the one that was meant, or all that there are.
-func (p *parser) unknown(section, key string, k *yaml.Node) {
+// rejectUnknown records a fault for an unknown key. It suggests a similar key, or else lists the valid ones.
+func (p *parser) rejectUnknown(section, key string, k *yaml.Node) {
 	where, keys := "a run file", sections()
 	if section != "" {
 		where, keys = section, keysIn(section)
@@ -165,7 +168,7 @@ func (p *parser) unknown(section, key string, k *yaml.Node) {
 		p.fault(k.Line, "", "unknown key %s, use %s", short(key), near)
 		return
 	}
-	if near := Meant(section, strings.TrimPrefix(key, section+".")); near != "" && k.Kind == yaml.ScalarNode {
+	if near := SuggestKey(section, strings.TrimPrefix(key, section+".")); near != "" && k.Kind == yaml.ScalarNode {
 		at, inner, _ := strings.Cut(near, ".")
 		if at != section {
 			inner = fmt.Sprintf("`%s: {%s: ...}`", at, inner)
@@ -181,8 +184,8 @@ func (p *parser) unknown(section, key string, k *yaml.Node) {
 	p.fault(k.Line, "", "unknown key %s, %s has %s", short(key), where, strings.Join(keys, ", "))
 }
 
-// oneOfLines is a list of paths as a text with a line for each, or the list itself if it has something else.
-func oneOfLines(list *yaml.Node) *yaml.Node {
+// joinPaths turns a list of paths into a string with one path per line. It returns any other list unchanged.
+func joinPaths(list *yaml.Node) *yaml.Node {
 	var paths []string
 	for _, item := range list.Content {
 		if item.Kind != yaml.ScalarNode || item.Anchor != "" || item.Value == "" || strings.Contains(item.Value, "\n") {
@@ -193,13 +196,13 @@ func oneOfLines(list *yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.Join(paths, "\n"), Line: list.Line}
 }
 
-// value reads what belongs to one key.
+// value reads the value of one key.
 func (p *parser) value(f *field, k, v *yaml.Node) {
-	if p.odd(f.key, v) {
+	if p.rejectUnsupported(f.key, v) {
 		return
 	}
 	if f.local && v.Kind == yaml.SequenceNode {
-		v = oneOfLines(v)
+		v = joinPaths(v)
 	}
 	switch {
 	case v.Kind == yaml.MappingNode:
@@ -208,17 +211,17 @@ func (p *parser) value(f *field, k, v *yaml.Node) {
 		p.faults = append(p.faults, f.refuse("a list", v.Line))
 	case v.ShortTag() == "!!null":
 		p.fault(v.Line, f.key, "has no value, give it one or leave it out")
-	case f.local && v.Style&yaml.DoubleQuotedStyle != 0 && strings.ContainsFunc(v.Value, control):
+	case f.local && v.Style&yaml.DoubleQuotedStyle != 0 && strings.ContainsFunc(v.Value, isControl):
 		p.fault(v.Line, f.key, backslash)
-	case !f.take(v.Value):
+	case !f.trySet(v.Value):
 		p.faults = append(p.faults, f.refuse(v.Value, v.Line))
 	default:
 		p.lines[f.key] = k.Line
 	}
 }
 
-// odd refuses the parts of YAML that a run file does not need.
-func (p *parser) odd(key string, n *yaml.Node) bool {
+// rejectUnsupported records a fault and returns true if n has an anchor, an alias or a tag.
+func (p *parser) rejectUnsupported(key string, n *yaml.Node) bool {
 	switch {
 	case n.Kind == yaml.AliasNode || n.Anchor != "":
 		p.fault(n.Line, key, "anchors and aliases (& and *) are not allowed")
@@ -230,7 +233,7 @@ func (p *parser) odd(key string, n *yaml.Node) bool {
 	return true
 }
 
-// sections are the keys of a whole run file.
+// sections returns the top-level keys of a run file.
 func sections() (keys []string) {
 	for _, f := range fields(new(Run)) {
 		if at, _, _ := strings.Cut(f.key, "."); !slices.Contains(keys, at) {
@@ -240,7 +243,7 @@ func sections() (keys []string) {
 	return keys
 }
 
-// keysIn are the keys of a section.
+// keysIn returns the keys of a section.
 func keysIn(section string) (keys []string) {
 	for _, f := range fields(new(Run)) {
 		if key, ok := strings.CutPrefix(f.key, section+"."); ok {

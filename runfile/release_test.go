@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Each line of testdata/release-1.txt has a run file that the first release read, and the hash of what it was there:
-// the canonical form, which the run id and checkpoints hold to, and data.path. It must be the same forever.
+// Each line of testdata/release-1.txt holds a run file and the hash of its canonical form and data.path, as the first
+// release parsed it. Run ids and checkpoints depend on the canonical form, so the hashes must never change.
 func TestFirstRelease(t *testing.T) {
 	list, err := os.ReadFile("testdata/release-1.txt")
 	if err != nil {
@@ -30,7 +30,7 @@ func TestFirstRelease(t *testing.T) {
 			continue
 		}
 		if got := fmt.Sprintf("%x", sha256.Sum256(append(r.Canonical(), r.Data.Path...)))[:len(want)]; got != want {
-			t.Errorf("%s\nis another run, with data.path %q and\n%s", file, r.Data.Path, r.Canonical())
+			t.Errorf("%s\nparses as a different run, with data.path %q and\n%s", file, r.Data.Path, r.Canonical())
 		}
 	}
 	if files < 300 {

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// keysOf walks the struct and lists the keys that its tags promise.
+// keysOf returns the keys that a struct's tags declare.
 func keysOf(t reflect.Type, prefix string) []string {
 	var keys []string
 	for i := range t.NumField() {
@@ -50,7 +50,7 @@ func TestFieldsCoverTheStruct(t *testing.T) {
 		f := &list[i]
 		keys = append(keys, f.key)
 		if f.value != valueAt(reflect.ValueOf(&r).Elem(), f.key) {
-			t.Errorf("%s points elsewhere than its tag", f.key)
+			t.Errorf("%s does not point to the field with that tag", f.key)
 		}
 	}
 	promised := keysOf(reflect.TypeFor[Run](), "")
@@ -74,7 +74,7 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := everything()
+	r := allDefaults()
 	rows := regexp.MustCompile("(?m)^\\| `.*$").FindAllString(string(text), -1)
 	var want []string
 	for _, f := range fields(&r) {
@@ -94,7 +94,27 @@ func TestDocumentation(t *testing.T) {
 	}
 }
 
-// The whole default run, written out, is what an almost empty file gives.
+// Run files rely on the defaults of the keys that they leave out, so a changed default changes their results.
+func TestDefaultsNeverChange(t *testing.T) {
+	want := Run{
+		Name: "digits",
+		Model: Model{Type: "vit", Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10,
+			Vocab: 256, Context: 128},
+		Data: Data{Source: "digits", Samples: 60000, Eval: 2000, Seed: 1, Width: 16},
+		Train: Train{Steps: 450, Batch: 64, Microbatch: 8, LR: 0.002, Schedule: "cosine", Warmup: 20,
+			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1},
+		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50,
+			Timing: "lan", LostAfter: 60, Offload: "none", Standby: "auto"},
+		Precision:  Precision{Params: "bf16", Reduce: "fixed32", Exact: true, Compute: "float32"},
+		Wire:       Wire{Packing: "auto"},
+		Checkpoint: Checkpoint{Keep: 2},
+	}
+	if got := allDefaults(); got != want {
+		t.Errorf("the defaults are\n%+v\nwant\n%+v", got, want)
+	}
+}
+
+// An almost empty file gives the same run as one that spells out the defaults.
 func TestDefault(t *testing.T) {
 	def := Default()
 	if err := def.Validate(); err != nil {
@@ -104,7 +124,8 @@ func TestDefault(t *testing.T) {
 name: digits
 model: {type: vit, image: 28, patch: 7, channels: 1, dim: 64, depth: 12, heads: 4, classes: 10}
 data: {source: digits}
-train: {steps: 450, batch: 64, microbatch: 8, lr: 2e-3, schedule: cosine, warmup: 20, weight_decay: 0.05, clip: 1.0, seed: 1}
+train: {steps: 450, batch: 64, microbatch: 8, lr: 2e-3, schedule: cosine, warmup: 20,
+  weight_decay: 0.05, clip: 1.0, seed: 1}
 mesh: {strategy: fsdp, backups: 1, wrap: block}
 precision: {params: bf16, reduce: fixed32}
 wire: {packing: auto}
@@ -134,7 +155,8 @@ train:
   weight_decay: -0.0
   clip: 0
   seed: 0
-mesh: {strategy: ddp, backups: 8, reshard: false, recompute: never, audit_every: 0, timing: wan, lost_after: 3600, offload: cpu}
+mesh: {strategy: ddp, backups: 8, reshard: false, recompute: never, audit_every: 0,
+  timing: wan, lost_after: 3600, offload: cpu}
 precision: {params: fp32, exact: false, compute: bf16}
 wire: {packing: off}
 checkpoint: {every: 7, keep: 3}
@@ -145,7 +167,8 @@ checkpoint: {every: 7, keep: 3}
 		Data:  Data{Source: "digits", Samples: 100, Seed: math.MaxUint64},
 		Train: Train{Steps: 30, Batch: 5, Microbatch: 5, LR: 1e-3, MinLR: 1e-4, Schedule: "cosine", Warmup: 30, Beta2: 0.999,
 			Eps: 1e-6},
-		Mesh:      Mesh{Strategy: "ddp", Backups: 8, Wrap: "block", Reshard: "false", Recompute: "never", Timing: "wan", LostAfter: 3600, Offload: "cpu", Standby: "auto"},
+		Mesh: Mesh{Strategy: "ddp", Backups: 8, Wrap: "block", Reshard: "false", Recompute: "never", Timing: "wan",
+			LostAfter: 3600, Offload: "cpu", Standby: "auto"},
 		Precision: Precision{Params: "fp32", Reduce: "fixed32", Compute: "bf16"},
 		Wire:      Wire{Packing: "off"},
 
@@ -190,23 +213,28 @@ func TestParseErrors(t *testing.T) {
 		{"a list", "- a", "line 1: a run file has sections such as"},
 		{"a text", "digits", "line 1: a run file has sections such as"},
 		{"unknown section", "name: a\nmodle: {}", `line 2: unknown key "modle", use model`},
-		{"foreign section", "name: a\noptimizer: {}", `line 2: unknown key "optimizer", a run file has name, model, data, train, mesh, precision, wire, checkpoint`},
+		{"foreign section", "name: a\noptimizer: {}",
+			`line 2: unknown key "optimizer", a run file has name, model, data, train, mesh, precision, wire, checkpoint`},
 		{"unknown key", "model:\n  dim: 64\n  bias: 3", `line 3: unknown key "model.bias", model has type, image, patch`},
 		{"mistyped key", "train:\n  stesp: 3", `line 2: unknown key "train.stesp", use steps`},
 		{"key of another trainer", "train: {learning-rate: 3}", `line 1: unknown key "train.learning-rate", use lr`},
-		{"key of another section", "model: {batch_size: 3}", "line 1: unknown key \"model.batch_size\", use `train: {batch: ...}`"},
+		{"key of another section", "model: {batch_size: 3}",
+			"line 1: unknown key \"model.batch_size\", use `train: {batch: ...}`"},
 		{"key outside its section", "lr: 3", "line 1: unknown key \"lr\", use `train: {lr: ...}`"},
 		{"dotted key", "model.dim: 3", "unknown key \"model.dim\", use `model: {dim: ...}`"},
 		{"key that is a list", "? [a]\n: b", `line 1: unknown key ""`},
 		{"merge key", "<<: {name: x}", `unknown key "<<"`},
-		{"key twice", "model:\n  dim: 64\n  dim: 64", `line 3: key "model.dim" is there twice, first on line 2`},
-		{"section twice", "model: {}\nmodel: {}", `line 2: key "model" is there twice, first on line 1`},
-		{"section without keys", "data:\n", "line 1: data: is a section, write it as `data: {key: value, ...}`, with the keys source, path, samples"},
+		{"key twice", "model:\n  dim: 64\n  dim: 64", `line 3: key "model.dim" appears twice, first on line 2`},
+		{"section twice", "model: {}\nmodel: {}", `line 2: key "model" appears twice, first on line 1`},
+		{"section without keys", "data:\n",
+			"line 1: data: is a section, write it as `data: {key: value, ...}`, with the keys source, path, samples"},
 		{"section that is a number", "data: 3\n", "line 1: data: is a section"},
-		{"text for a number", "model:\n  dim: wide", `line 2: model.dim: "wide" is not allowed here, use a whole number from 1 to 16384`},
+		{"text for a number", "model:\n  dim: wide",
+			`line 2: model.dim: "wide" is not allowed here, use a whole number from 1 to 16384`},
 		{"no value", "model: {dim: }", "line 1: model.dim: has no value, give it one or leave it out"},
 		{"list for a number", "model: {dim: [1]}", `model.dim: "a list" is not allowed here`},
-		{"mapping for a text", "mesh: {wrap: {layers: 2}}", "mesh.wrap: \"a mapping\" is not allowed here, use `block`, `layers:K`, `bytes:N`"},
+		{"mapping for a text", "mesh: {wrap: {layers: 2}}",
+			"mesh.wrap: \"a mapping\" is not allowed here, use `block`, `layers:K`, `bytes:N`"},
 		{"fraction", "train: {steps: 1.5}", `train.steps: "1.5" is not allowed here`},
 		{"octal", "train: {steps: 010}", `train.steps: "010" is not allowed here`},
 		{"hexadecimal", "train: {steps: 0x10}", `train.steps: "0x10" is not allowed here`},
@@ -225,75 +253,105 @@ func TestParseErrors(t *testing.T) {
 		{"yes", "mesh: {reshard: yes}", "mesh.reshard: "},
 		{"name with a line break", `name: "a\nb"`, `name: "a\nb" is not allowed here`},
 		{"long name", "name: " + strings.Repeat("a", 65), `name: "aaaa`},
-		{"unknown strategy", "mesh: {strategy: hsdp}", "mesh.strategy: \"hsdp\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
-		{"checkpoints of a fraction", "checkpoint: {every: 0.5}", `checkpoint.every: "0.5" is not allowed here, use a whole number from 0 to 1000000000`},
-		{"no checkpoints to keep", "checkpoint: {every: 5, keep: 0}", `checkpoint.keep: "0" is not allowed here, use a whole number from 1 to 1000`},
+		{"unknown strategy", "mesh: {strategy: hsdp}",
+			"mesh.strategy: \"hsdp\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
+		{"checkpoints of a fraction", "checkpoint: {every: 0.5}",
+			`checkpoint.every: "0.5" is not allowed here, use a whole number from 0 to 1000000000`},
+		{"no checkpoints to keep", "checkpoint: {every: 5, keep: 0}",
+			`checkpoint.keep: "0" is not allowed here, use a whole number from 1 to 1000`},
 		{"backups", "mesh: {backups: 9}", `mesh.backups: "9" is not allowed here, use a whole number from 0 to 8`},
 		{"timing", "mesh: {timing: slow}", "mesh.timing: \"slow\" is not allowed here, use `lan`, `wan`"},
-		{"never waited for", "mesh: {lost_after: 0}", `mesh.lost_after: "0" is not allowed here, use a whole number from 1 to 86400`},
-		{"unknown reduce", "precision: {reduce: int8}", "precision.reduce: \"int8\" is not allowed here, use `fixed32`, `fixed16`, `fp32`, `bf16`"},
+		{"never waited for", "mesh: {lost_after: 0}",
+			`mesh.lost_after: "0" is not allowed here, use a whole number from 1 to 86400`},
+		{"unknown reduce", "precision: {reduce: int8}",
+			"precision.reduce: \"int8\" is not allowed here, use `fixed32`, `fixed16`, `fp32`, `bf16`"},
 		{"channels", "model: {channels: 3}", "line 1: model.channels: 3 is not allowed here, digits have 1"},
 		{"classes", "model: {classes: 9}", "line 1: model.classes: 9 is not allowed here, digits have 10"},
 		{"patch", "model: {patch: 5, image: 28}", "line 1: model.patch: 5 does not divide model.image, 28"},
-		{"patch for images of a size", "model: {patch: 5}\ndata: {source: mnist}", "line 1: model.patch: 5 does not divide model.image, 28"},
+		{"patch for images of a size", "model: {patch: 5}\ndata: {source: mnist}",
+			"line 1: model.patch: 5 does not divide model.image, 28"},
 		{"heads", "model:\n  dim: 64\n  heads: 5", "line 3: model.heads: 5 does not divide model.dim, 64"},
 		{"microbatch", "train: {microbatch: 65, batch: 64}", "line 1: train.microbatch: 65 is more than train.batch, 64"},
 		{"warmup", "train:\n  steps: 10\n  warmup: 11", "line 3: train.warmup: 11 is more than train.steps, 10"},
 		{"min_lr", "train: {min_lr: 1, lr: 0.002}", "line 1: train.min_lr: 1 is more than train.lr, 0.002"},
-		{"images for tokens", "model: {type: gpt}\ndata: {source: digits}", "line 2: data.source: digits is for model.type vit, not gpt"},
-		{"text for images", "model: {type: vit}\ndata: {source: text}", "line 2: data.source: text is for model.type gpt, not vit"},
-		{"custom model with drawn data", "model: {type: custom}\ndata: {source: digits}", "line 2: data.source: digits is for model.type vit, not custom"},
-		{"bf16 in an exact run", "precision: {compute: bf16, exact: true}", "line 1: precision.compute: bf16 gives other bits than the peers that have no such format: say exact: false, too"},
+		{"images for tokens", "model: {type: gpt}\ndata: {source: digits}",
+			"line 2: data.source: digits is for model.type vit, not gpt"},
+		{"text for images", "model: {type: vit}\ndata: {source: text}",
+			"line 2: data.source: text is for model.type gpt, not vit"},
+		{"custom model with drawn data", "model: {type: custom}\ndata: {source: digits}",
+			"line 2: data.source: digits is for model.type vit, not custom"},
+		{"bf16 in an exact run", "precision: {compute: bf16, exact: true}",
+			"line 1: precision.compute: bf16 changes the result, because only GPUs use it: set exact: false as well"},
 		{"path of drawn data", "data: {source: digits, path: x}", "data.path: has no meaning with data.source digits"},
-		{"key of the gpt in a vit", "model: {type: vit, context: 64}", "line 1: model.context: has no meaning with model.type vit, leave it out"},
-		{"vocab for text", "data: {source: text}\nmodel: {vocab: 255}", "line 2: model.vocab: 255 is not allowed here, text has 256 different bytes"},
-		{"more scores than fit", "model: {vocab: 16777216, context: 65536}", "line 1: model.context: 65536 tokens x model.vocab 16777216 are more than 1073741824 scores, use less"},
+		{"key of the gpt in a vit", "model: {type: vit, context: 64}",
+			"line 1: model.context: has no meaning with model.type vit, leave it out"},
+		{"vocab for text", "data: {source: text}\nmodel: {vocab: 255}",
+			"line 2: model.vocab: 255 is not allowed here, text has 256 different bytes"},
+		{"more scores than fit", "model: {vocab: 16777216, context: 65536}",
+			"line 1: model.context: 65536 tokens x model.vocab 16777216 are more than 1073741824 scores, use less"},
 		{"microbatch of large images", "model: {image: 1024, patch: 8}\ntrain: {batch: 512, microbatch: 512}",
 			"line 2: train.microbatch: 512 images are more than"},
-		{"min_lr of a constant", "train: {min_lr: 1e-4, schedule: constant}", "train.min_lr: has no meaning with schedule constant"},
-		{"key of a custom model", "model:\n  type: custom\n  dim: 3", "line 3: model.dim: has no meaning with model.type custom, leave it out"},
-		{"key of custom data", "data: {samples: 5, source: custom}", "line 1: data.samples: has no meaning with data.source custom, leave it out"},
-		{"samples of files", "data: {source: mnist, samples: 5}", "line 1: data.samples: has no meaning with data.source mnist, leave it out"},
+		{"min_lr of a constant", "train: {min_lr: 1e-4, schedule: constant}",
+			"train.min_lr: has no meaning with schedule constant"},
+		{"key of a custom model", "model:\n  type: custom\n  dim: 3",
+			"line 3: model.dim: has no meaning with model.type custom, leave it out"},
+		{"key of custom data", "data: {samples: 5, source: custom}",
+			"line 1: data.samples: has no meaning with data.source custom, leave it out"},
+		{"samples of files", "data: {source: mnist, samples: 5}",
+			"line 1: data.samples: has no meaning with data.source mnist, leave it out"},
 		{"path with a line break", `data: {source: mnist, path: "a\nb"}`, "data.path: in double quotes"},
-		{"long path", "data: {source: mnist, path: " + strings.Repeat("a", MaxPath+1) + "}", "data.path: "},
+		{"long path", "data: {source: mnist, path: " + strings.Repeat("a", maxPath+1) + "}", "data.path: "},
 		{"width", "data: {source: tokens, width: 24}", "data.width: \"24\" is not allowed here, use `8`, `16`, `32`"},
-		{"key of the vit in a gpt", "model: {type: gpt, patch: 7}\ndata: {source: text}", "line 1: model.patch: has no meaning with model.type gpt, leave it out"},
-		{"context", "model: {type: gpt, context: 0}\ndata: {source: text}", `line 1: model.context: "0" is not allowed here, use a whole number from 1 to 65536`},
-		{"microbatch of many scores", "model: {type: gpt, vocab: 50257, context: 1024}\ndata: {source: tokens}\ntrain: {microbatch: 21}",
+		{"key of the vit in a gpt", "model: {type: gpt, patch: 7}\ndata: {source: text}",
+			"line 1: model.patch: has no meaning with model.type gpt, leave it out"},
+		{"context", "model: {type: gpt, context: 0}\ndata: {source: text}",
+			`line 1: model.context: "0" is not allowed here, use a whole number from 1 to 65536`},
+		{"microbatch of many scores",
+			"model: {type: gpt, vocab: 50257, context: 1024}\ndata: {source: tokens}\ntrain: {microbatch: 21}",
 			"line 3: train.microbatch: 21 samples of model.context x model.vocab scores are more than"},
 		{"unknown model", "model: {type: rnn}", "model.type: \"rnn\" is not allowed here, use `vit`, `gpt`, `custom`"},
 		{"anchor", "model: &a {dim: 3}", "line 1: model: anchors and aliases (& and *) are not allowed"},
 		{"alias", "name: &a b\nmesh: {wrap: *a}", "line 1: name: anchors"},
-		{"alias bomb", "a: &a [x,x]\nb: &b [*a,*a]\nc: [*b,*b]", `line 1: this is no run file: it has the keys "a", "b", "c" and not name, model, data`},
+		{"alias bomb", "a: &a [x,x]\nb: &b [*a,*a]\nc: [*b,*b]",
+			`line 1: this is no run file: it has the keys "a", "b", "c" instead of name, model, data`},
 		{"tag", "name: !!str x", "line 1: name: tags (!) are not allowed"},
 		{"two documents", "name: a\n---\nname: b", "line 2: a second document begins, only one is allowed"},
-		{"broken second document", "name: a\n---\n[", "line 3: an indentation, a quote, a bracket or a colon is wrong here (did not find expected node content)"},
-		{"syntax", "name: a\n  b: c", "line 2: an indentation, a quote, a bracket or a colon is wrong here (mapping values are not allowed in this context)"},
-		{"wrong indentation", "name: a\ntrain:\n  steps: 3\n lr: 3\nmesh: {}\n", "line 4: an indentation, a quote, a bracket or a colon is wrong here"},
-		{"open quote", "name: a\ntrain: {schedule: 'constant}\nmesh: {}\n", "line 2: an indentation, a quote"},
-		{"quote inside", "# c\nname: 'it's'\nmesh: {}\n", "line 2: an indentation, a quote"},
-		{"open bracket", "name: a\ntrain: {steps: 3\nmesh: {}\n", "an indentation, a quote, a bracket"},
-		{"no space after a colon", "name:a\ntrain:{steps: 3}", "line 2: an indentation, a quote, a bracket or a colon is wrong here"},
-		{"tab", "model:\n\tdim: 3", "line 2: a tab, indent with spaces"},
-		{"tab among spaces", "model:\n  dim: 3\n \theads: 1", "line 3: a tab, indent with spaces"},
+		{"broken second document", "name: a\n---\n[",
+			"line 3: check the indentation, quotes, brackets and colons (did not find expected node content)"},
+		{"syntax", "name: a\n  b: c",
+			"line 2: check the indentation, quotes, brackets and colons (mapping values are not allowed in this context)"},
+		{"wrong indentation", "name: a\ntrain:\n  steps: 3\n lr: 3\nmesh: {}\n",
+			"line 4: check the indentation, quotes, brackets and colons"},
+		{"open quote", "name: a\ntrain: {schedule: 'constant}\nmesh: {}\n", "line 2: check the indentation, quotes"},
+		{"quote inside", "# c\nname: 'it's'\nmesh: {}\n", "line 2: check the indentation, quotes"},
+		{"open bracket", "name: a\ntrain: {steps: 3\nmesh: {}\n", "check the indentation, quotes, brackets"},
+		{"no space after a colon", "name:a\ntrain:{steps: 3}", "line 2: check the indentation, quotes, brackets and colons"},
+		{"tab", "model:\n\tdim: 3", "line 2: tabs are not allowed, indent with spaces"},
+		{"tab among spaces", "model:\n  dim: 3\n \theads: 1", "line 3: tabs are not allowed, indent with spaces"},
 		{"comment of another language", "// a\nname: a\n", "line 1: a comment begins with #"},
 		{"Markdown fence", "```yaml\nname: a\n```\n", "line 1: a Markdown fence"},
 		{"end of a Markdown fence", "name: a\n```\n", "line 2: a Markdown fence"},
-		{"backslash that is no escape", "data:\n  path: \"C:\\data\\x.txt\"", `line 2: in double quotes a \ begins a special character, use single quotes`},
-		{"backslashes that are escapes", "data:\n  path: \"C:\\temp\\new.txt\"", `line 2: data.path: in double quotes a \ begins a special character, use single quotes`},
+		{"backslash that is no escape", "data:\n  path: \"C:\\data\\x.txt\"",
+			`line 2: in double quotes a \ begins a special character, use single quotes`},
+		{"backslashes that are escapes", "data:\n  path: \"C:\\temp\\new.txt\"",
+			`line 2: data.path: in double quotes a \ begins a special character, use single quotes`},
 		{"backslash that is a rare escape", `data: {path: "D:\Literature"}`, "use single quotes"},
 		{"comma for thousands", "train: {steps: 1,000, batch: 4}", "line 1: a comma ends a value: write 1000 for 1,000"},
-		{"comma for thousands, on a line of its own", "train:\n  steps: 1,000", `line 2: train.steps: "1,000" is not allowed here, use a whole number from 1 to 1000000000, in digits alone`},
-		{"decimal comma", "train:\n  lr: 0,002", `line 2: train.lr: "0,002" is not allowed here, use a number from 1e-12 to 100, with a point`},
-		{"thousand as k", "train: {steps: 1k}", "in digits alone"},
-		{"thousand with a point", "train: {steps: 1.000}", "in digits alone"},
-		{"notebook", `{"cells": [], "metadata": {}, "nbformat": 4}`, `line 1: this is no run file: it has the keys "cells", "metadata", "nbformat" and not name, model`},
-		{"text to train on", "First Citizen:\nBefore we proceed, hear me speak.\n\nAll:\nSpeak.\n", "this is no run file: it has none of name, model, data"},
+		{"comma for thousands, on a line of its own", "train:\n  steps: 1,000",
+			`line 2: train.steps: "1,000" is not allowed here, use a whole number from 1 to 1000000000, with digits only`},
+		{"decimal comma", "train:\n  lr: 0,002",
+			`line 2: train.lr: "0,002" is not allowed here, use a number from 1e-12 to 100, with a decimal point`},
+		{"thousand as k", "train: {steps: 1k}", "with digits only"},
+		{"thousand with a point", "train: {steps: 1.000}", "with digits only"},
+		{"notebook", `{"cells": [], "metadata": {}, "nbformat": 4}`,
+			`line 1: this is no run file: it has the keys "cells", "metadata", "nbformat" instead of name, model`},
+		{"text to train on", "First Citizen:\nBefore we proceed, hear me speak.\n\nAll:\nSpeak.\n",
+			"this is no run file: it has none of name, model, data"},
 		{"packed file", "\x1f\x8b\x08\x00abc", "this is no run file: it isn't text"},
 		{"zero byte", "\x00", "it isn't text"},
 		{"bad UTF-8", "name: a\n# Gr\xf6\xdfe\n", "line 2: this isn't UTF-8, save the file in that encoding"},
 		{"deep", "name: " + strings.Repeat("[", 100000), "exceeded max depth"},
-		{"too long", strings.Repeat("#", MaxBytes+1), "a run file has at most 1 MiB; files to train on are named by --data"},
+		{"too long", strings.Repeat("#", MaxBytes+1), "a run file may be at most 1 MiB; use --data for training files"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, err := Parse([]byte(c.text))
@@ -309,17 +367,20 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-// What people write between quotes, or as other languages have it, is what they mean.
+// Quoted values and the spellings of other languages are accepted.
 func TestSpellings(t *testing.T) {
-	want, err := Parse([]byte("name: '12'\ntrain: {steps: 1000, lr: 1e-3, schedule: constant}\nmesh: {reshard: false}\nprecision: {exact: true}"))
+	want, err := Parse([]byte("name: '12'\ntrain: {steps: 1000, lr: 1e-3, schedule: constant}\n" +
+		"mesh: {reshard: false}\nprecision: {exact: true}"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{
-		`{name: 12, train: {steps: "1000", lr: " 1e-3", schedule: "constant "}, mesh: {reshard: "false"}, precision: {exact: "true"}}`,
+		`{name: 12, train: {steps: "1000", lr: " 1e-3", schedule: "constant "}, ` +
+			`mesh: {reshard: "false"}, precision: {exact: "true"}}`,
 		`{name: 12, train: {steps: 1_000, lr: 1E-3, schedule: Constant}, mesh: {reshard: False}, precision: {exact: TRUE}}`,
 		"\ufeffname: 12\r\ntrain: {steps: '+1000', lr: .001, schedule: 'CONSTANT'}\r\nmesh: {reshard: FALSE}\r\n",
-		"name\u00a0:\u00a012\ntrain:\n\u00a0\u00a0steps: 1000\n\u00a0 lr:\u30001e-3\n \u00a0schedule: constant\nmesh: {reshard:\u00a0false}", // from a web page
+		"name\u00a0:\u00a012\ntrain:\n\u00a0\u00a0steps: 1000\n\u00a0 lr:\u30001e-3\n \u00a0schedule: constant\n" +
+			"mesh: {reshard:\u00a0false}", // copied from a web page
 	} {
 		if got, err := Parse([]byte(text)); err != nil || got != want {
 			t.Errorf("%s\nis %+v, %v\nwant %+v", text, got, err, want)
@@ -327,31 +388,34 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
-// What a file leaves open goes with what it says.
+// Missing keys get values that agree with the keys in the file.
 func TestOpenKeysFit(t *testing.T) {
 	for open, whole := range map[string]string{
-		"train: {steps: 10, batch: 4}":                  "train: {steps: 10, batch: 4, microbatch: 4, warmup: 10}",
-		"train: {microbatch: 100, warmup: 500}":         "train: {microbatch: 100, batch: 100, warmup: 500, steps: 500}",
-		"train: {min_lr: 0.01}":                         "train: {min_lr: 0.01, lr: 0.01}",
-		"model: {image: 32}":                            "model: {image: 32, patch: 8}",
-		"model: {image: 29}":                            "model: {image: 29, patch: 1}",
-		"model: {patch: 5}":                             "model: {patch: 5, image: 30}",
-		"model: {patch: 1024}":                          "model: {patch: 1024, image: 1024}",
-		"model: {dim: 90}":                              "model: {dim: 90, heads: 5}",
-		"model: {heads: 6}":                             "model: {heads: 6, dim: 96}",
-		"model: {heads: 1024}":                          "model: {heads: 1024, dim: 16384}",
-		"precision: {compute: bf16}":                    "precision: {compute: bf16, exact: false}",
-		"data: {source: text}":                          "model: {type: gpt}\ndata: {source: text}",
-		"data: {source: tokens}":                        "model: {type: gpt}\ndata: {source: tokens}",
-		"data: {width: 32}":                             "model: {type: gpt}\ndata: {source: tokens, width: 32}",
-		"data: {path: a.txt}":                           "model: {type: gpt}\ndata: {source: text, path: a.txt}",
-		"model: {type: gpt}":                            "model: {type: gpt}\ndata: {source: text}",
-		"model: {context: 64}":                          "model: {type: gpt, context: 64}\ndata: {source: text}",
-		"model: {vocab: 100}":                           "model: {type: gpt, vocab: 100}\ndata: {source: tokens}",
-		"model: {type: custom}":                         "model: {type: custom}\ndata: {source: custom}",
-		"data: {source: custom}":                        "model: {type: custom}\ndata: {source: custom}",
-		"model: {vocab: 50257, context: 20000}":         "model: {type: gpt, vocab: 50257, context: 20000}\ndata: {source: text}\ntrain: {microbatch: 1}",
-		"model: {type: gpt, heads: 5}\ndata: {eval: 0}": "model: {type: gpt, heads: 5, dim: 80}\ndata: {source: text, eval: 0}",
+		"train: {steps: 10, batch: 4}":          "train: {steps: 10, batch: 4, microbatch: 4, warmup: 10}",
+		"train: {microbatch: 100, warmup: 500}": "train: {microbatch: 100, batch: 100, warmup: 500, steps: 500}",
+		"train: {min_lr: 0.01}":                 "train: {min_lr: 0.01, lr: 0.01}",
+		"model: {image: 32}":                    "model: {image: 32, patch: 8}",
+		"model: {image: 29}":                    "model: {image: 29, patch: 1}",
+		"model: {patch: 5}":                     "model: {patch: 5, image: 30}",
+		"model: {patch: 1024}":                  "model: {patch: 1024, image: 1024}",
+		"model: {dim: 90}":                      "model: {dim: 90, heads: 5}",
+		"model: {heads: 6}":                     "model: {heads: 6, dim: 96}",
+		"model: {heads: 1024}":                  "model: {heads: 1024, dim: 16384}",
+		"precision: {compute: bf16}":            "precision: {compute: bf16, exact: false}",
+		"data: {source: text}":                  "model: {type: gpt}\ndata: {source: text}",
+		"data: {source: tokens}":                "model: {type: gpt}\ndata: {source: tokens}",
+		"data: {width: 32}":                     "model: {type: gpt}\ndata: {source: tokens, width: 32}",
+		"data: {path: a.txt}":                   "model: {type: gpt}\ndata: {source: text, path: a.txt}",
+		"model: {type: gpt}":                    "model: {type: gpt}\ndata: {source: text}",
+		"model: {context: 64}":                  "model: {type: gpt, context: 64}\ndata: {source: text}",
+		"model: {vocab: 100}":                   "model: {type: gpt, vocab: 100}\ndata: {source: tokens}",
+		"model: {type: custom}":                 "model: {type: custom}\ndata: {source: custom}",
+		"data: {source: custom}":                "model: {type: custom}\ndata: {source: custom}",
+
+		"model: {vocab: 50257, context: 20000}": "model: {type: gpt, vocab: 50257, context: 20000}\n" +
+			"data: {source: text}\ntrain: {microbatch: 1}",
+		"model: {type: gpt, heads: 5}\ndata: {eval: 0}": "model: {type: gpt, heads: 5, dim: 80}\n" +
+			"data: {source: text, eval: 0}",
 	} {
 		got, err := Parse([]byte(open))
 		want, bad := Parse([]byte(whole))
@@ -361,7 +425,7 @@ func TestOpenKeysFit(t *testing.T) {
 	}
 }
 
-// All that is wrong with a file comes at once, in the order of its lines.
+// All faults of a file are reported together, in line order.
 func TestFaults(t *testing.T) {
 	_, err := Parse([]byte(`name: a b
 model: {type: gpt, patch: 7, context: x}
@@ -384,17 +448,19 @@ nmae: c
 	}
 }
 
-// What a program sets is said more strongly than what the file says.
+// A program's overrides take precedence over the file.
 func TestDraft(t *testing.T) {
-	const file = "model: {type: vit, dim: 32}\ndata: {source: mnist, eval: 5, path: a}\ntrain: {steps: 50, warmup: 40, batch: 32, microbatch: 16}"
+	const train = "train: {steps: 50, warmup: 40, batch: 32, microbatch: 16}"
+	const file = "model: {type: vit, dim: 32}\ndata: {source: mnist, eval: 5, path: a}\n" + train
 	for _, c := range []struct {
 		set  string // keys and values
 		want string // a whole run file, or the error
 	}{
-		{"train.steps=10 train.batch=4", "model: {dim: 32}\ndata: {source: mnist, eval: 5, path: a}\ntrain: {steps: 10, warmup: 10, batch: 4, microbatch: 4}"},
-		{"data.source=mnist data.path=b", "model: {dim: 32}\ndata: {source: mnist, eval: 5, path: b}\ntrain: {steps: 50, warmup: 40, batch: 32, microbatch: 16}"},
-		{"data.source=digits", "model: {dim: 32}\ntrain: {steps: 50, warmup: 40, batch: 32, microbatch: 16}"},
-		{"data.source=text model.type=gpt", "model: {type: gpt}\ndata: {source: text}\ntrain: {steps: 50, warmup: 40, batch: 32, microbatch: 16}"},
+		{"train.steps=10 train.batch=4", "model: {dim: 32}\ndata: {source: mnist, eval: 5, path: a}\n" +
+			"train: {steps: 10, warmup: 10, batch: 4, microbatch: 4}"},
+		{"data.source=mnist data.path=b", "model: {dim: 32}\ndata: {source: mnist, eval: 5, path: b}\n" + train},
+		{"data.source=digits", "model: {dim: 32}\n" + train},
+		{"data.source=text model.type=gpt", "model: {type: gpt}\ndata: {source: text}\n" + train},
 		{"data.source=text", "data.source: text is for model.type gpt, not vit"},
 		{"train.steps=0", `train.steps: "0" is not allowed here, use a whole number from 1 to 1000000000`},
 		{"data.source=imagenet", "data.source: \"imagenet\" is not allowed here, use `digits`"},
@@ -406,11 +472,12 @@ func TestDraft(t *testing.T) {
 		}
 		got, err := d.Run()
 		want, bad := Parse([]byte(c.want))
-		if bad == nil && (err != nil || got != want) || bad != nil && (err == nil || !strings.HasPrefix(err.Error(), c.want)) {
+		if bad == nil && (err != nil || got != want) ||
+			bad != nil && (err == nil || !strings.HasPrefix(err.Error(), c.want)) {
 			t.Errorf("%s: %+v, %v\nwant %s", c.set, got, err, c.want)
 		}
 	}
-	d := Read([]byte("model: {dim: 32}")) // of a vit, whatever is set first
+	d := Read([]byte("model: {dim: 32}")) // this dim belongs to a vit, whichever key is set first
 	d.Set("data.source", "text")
 	d.Set("model.type", "gpt")
 	if got, err := d.Run(); err != nil || got.Model.Dim != 64 {
@@ -424,7 +491,7 @@ func TestDraft(t *testing.T) {
 	}
 }
 
-// A program changes a Run by its flags and validates it again; such errors have no line.
+// Faults in a Run that a program has changed have no line number.
 func TestValidate(t *testing.T) {
 	for _, c := range []struct {
 		change func(*Run)
@@ -433,7 +500,8 @@ func TestValidate(t *testing.T) {
 		{func(r *Run) { r.Train.Steps = 0 }, `train.steps: "0" is not allowed here, use a whole number from 1 to 1000000000`},
 		{func(r *Run) { r.Train.LR = math.NaN() }, `train.lr: "NaN" is not allowed here, use a number from 1e-12 to 100`},
 		{func(r *Run) { r.Train.Clip = math.Inf(1) }, `train.clip: "+Inf" is not allowed here, use a number from 0 to 1e+09`},
-		{func(r *Run) { r.Mesh.Strategy = "x" }, "mesh.strategy: \"x\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
+		{func(r *Run) { r.Mesh.Strategy = "x" },
+			"mesh.strategy: \"x\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
 		{func(r *Run) { r.Model.Patch = 0 }, `model.patch: "0" is not allowed here, use a whole number from 1 to 1024`},
 		{func(r *Run) { r.Train.Batch = 4 }, "train.microbatch: 8 is more than train.batch, 4"},
 	} {
@@ -453,10 +521,10 @@ func TestCanonical(t *testing.T) {
 	if !bytes.Equal(a.Canonical(), Default().Canonical()) {
 		t.Error("equal runs have different canonical forms")
 	}
-	// Each key counts.
+	// Every key affects the canonical form.
 	r := Default()
 	for i := range fields(&r) {
-		r, f := where(i)
+		r, f := runUsing(i)
 		if f.local {
 			continue
 		}
@@ -483,16 +551,16 @@ func TestCanonical(t *testing.T) {
 	}
 }
 
-// Keys that came later leave the run ids of files without them as they were.
+// Adding a key must not change the run ids of files that don't use it.
 func TestCanonicalStays(t *testing.T) {
 	const want = "90a853ca51baaa21aadf038ac5cac4abed297ca05805fca482cb0eed83353f0f"
 	if got := fmt.Sprintf("%x", sha256.Sum256(Default().Canonical())); got != want {
-		t.Errorf("the default run's canonical form has another hash than ever: %s, want %s", got, want)
+		t.Errorf("the default run's canonical form has the hash %s, want %s", got, want)
 	}
 }
 
-// where is a run in which the key at index i of fields has a meaning, and that key.
-func where(i int) (*Run, *field) {
+// runUsing returns a run to which field i applies, and that field.
+func runUsing(i int) (*Run, *field) {
 	for source, kind := range map[string]string{"digits": "vit", "tokens": "gpt", "mnist": "vit"} {
 		r := Default()
 		r.SetSource(source)
@@ -504,7 +572,7 @@ func where(i int) (*Run, *field) {
 	panic("a key that never has a meaning")
 }
 
-// A path is this machine's own: it goes through a run file, and is no part of the run.
+// data.path survives Marshal and Parse, but is not part of the canonical form.
 func TestPath(t *testing.T) {
 	got, err := Parse([]byte("data: {source: mnist, path: 'a b/c'}"))
 	if err != nil || got.Data != (Data{Source: "mnist", Path: "a b/c", Eval: 2000}) {
@@ -513,7 +581,8 @@ func TestPath(t *testing.T) {
 	if again, err := Parse(Marshal(got)); err != nil || again != got {
 		t.Errorf("Marshal and Parse give %+v, %v\nwant %+v", again, err, got)
 	}
-	for _, path := range []string{"123", "2026-01-01", "0x1F", "true", "007.txt", "~/a"} { // as it is written, without quotes, too
+	// An unquoted path is taken literally.
+	for _, path := range []string{"123", "2026-01-01", "0x1F", "true", "007.txt", "~/a"} {
 		if r, err := Parse([]byte("data: {source: text, path: " + path + "}")); err != nil || r.Data.Path != path {
 			t.Errorf("path %s is %q, %v", path, r.Data.Path, err)
 		}
@@ -524,13 +593,13 @@ func TestPath(t *testing.T) {
 	}
 }
 
-// What a checkpoint may be gone on with is everything but how the work is shared out, travels and is kept.
+// Result covers every section except mesh, wire and checkpoint.
 func TestResult(t *testing.T) {
 	r := Default()
 	for _, f := range fields(&r) {
 		section, _, _ := strings.Cut(f.key, ".")
 		want := !f.off && !f.local && section != "mesh" && section != "wire" && section != "checkpoint"
-		if got := slices.Contains(r.Result(), f.key+"="+f.text()); got != (want && !f.unsaid) {
+		if got := slices.Contains(r.Result(), f.key+"="+f.text()); got != (want && !f.implicit) {
 			t.Errorf("%s is part of the result: %v, want %v", f.key, got, want)
 		}
 	}
@@ -540,7 +609,7 @@ func TestSetSource(t *testing.T) {
 	r := Default()
 	r.Data.Eval = 7
 	if r.SetSource("digits"); r.Data.Eval != 7 {
-		t.Error("the source that a run has already changes it")
+		t.Error("setting the same source again resets the section")
 	}
 	if r.SetSource("tokens"); r.Data != (Data{Source: "tokens", Eval: 2000, Width: 16}) {
 		t.Errorf("tokens begin as %+v", r.Data)
@@ -567,7 +636,7 @@ func TestSetModel(t *testing.T) {
 	r := Default()
 	r.Model.Dim = 7
 	if r.SetModel("vit"); r.Model.Dim != 7 {
-		t.Error("the type that a run has already changes it")
+		t.Error("setting the same type again resets the section")
 	}
 	if r.SetModel("gpt"); r.Model != (Model{Type: "gpt", Dim: 64, Depth: 12, Heads: 4, Vocab: 256, Context: 128}) {
 		t.Errorf("a gpt begins as %+v", r.Model)
@@ -578,7 +647,8 @@ func TestSetModel(t *testing.T) {
 }
 
 func TestMarshalQuotesNames(t *testing.T) {
-	for _, name := range []string{"12", "true", "null", "1e3", "on", "-", ".nan", "a", "2026-01-01", "0x1", "---", "-a", "..."} {
+	names := []string{"12", "true", "null", "1e3", "on", "-", ".nan", "a", "2026-01-01", "0x1", "---", "-a", "..."}
+	for _, name := range names {
 		r := Default()
 		r.Name = name
 		if got, err := Parse(Marshal(r)); err != nil || got != r {
@@ -615,18 +685,21 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// What images may be like depends on where they come from.
+// The allowed numbers of classes and channels depend on the data source.
 func TestClassesAndChannels(t *testing.T) {
 	for text, want := range map[string]string{
-		"{model: {classes: 2}, data: {source: mnist}}":                "",
-		"{model: {classes: 2, channels: 3}, data: {source: images}}":  "",
-		"{model: {classes: 1000}, data: {source: images}}":            "",
-		"{model: {channels: 3}, data: {source: mnist}}":               "model.channels: 3 is not allowed here, digits have 1",
-		"{model: {channels: 2}, data: {source: images}}":              "model.channels: 2 is not allowed here, use 1 for grey or 3 for colour",
-		"{model: {classes: 2}, data: {source: digits}}":               "model.classes: 2 is not allowed here, digits have 10",
-		"{data: {source: texts, path: [a.txt, \"b c.txt\", ~/d]}}":    "",
-		"{data: {source: texts, path: [a.txt, [b.txt]]}}":             "data.path: \"a list\" is not allowed here",
-		"{model: {vocab: 100}, data: {source: jsonl, path: a.jsonl}}": "model.vocab: 100 is not allowed here, text has 256 different bytes",
+		"{model: {classes: 2}, data: {source: mnist}}":               "",
+		"{model: {classes: 2, channels: 3}, data: {source: images}}": "",
+		"{model: {classes: 1000}, data: {source: images}}":           "",
+		"{model: {channels: 3}, data: {source: mnist}}":              "model.channels: 3 is not allowed here, digits have 1",
+		"{model: {classes: 2}, data: {source: digits}}":              "model.classes: 2 is not allowed here, digits have 10",
+		"{data: {source: texts, path: [a.txt, \"b c.txt\", ~/d]}}":   "",
+		"{data: {source: texts, path: [a.txt, [b.txt]]}}":            "data.path: \"a list\" is not allowed here",
+
+		"{model: {channels: 2}, data: {source: images}}": "model.channels: 2 is not allowed here, " +
+			"use 1 for grey or 3 for colour",
+		"{model: {vocab: 100}, data: {source: jsonl, path: a.jsonl}}": "model.vocab: 100 is not allowed here, " +
+			"text has 256 different bytes",
 	} {
 		r, err := Parse([]byte(text))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

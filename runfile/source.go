@@ -8,11 +8,11 @@ import (
 // A source is a value of data.source.
 type source struct {
 	name  string
-	place string // what --data names behind it; empty if there are no files
-	bytes bool   // it is a text that is learned byte by byte
+	place string // placeholder for the path in usage text; empty if the source has no files
+	bytes bool   // the data is text, and each byte is a token
 }
 
-// sources are all but Custom.
+// sources lists every source except Custom.
 var sources = []source{
 	{"digits", "", false},
 	{"mnist", "DIR", false},
@@ -23,7 +23,7 @@ var sources = []source{
 	{"tokens", "FILE", false},
 }
 
-// Places are all that --data can name, as in text:FILE.
+// Places lists the ways to name data files, for usage messages: "mnist:DIR, images:DIR, text:FILE, ...".
 func Places() string {
 	var list []string
 	for _, s := range sources {
@@ -34,7 +34,7 @@ func Places() string {
 	return strings.Join(list, ", ")
 }
 
-// Place is what --data names for a source of files, as in text:FILE.
+// Place returns the way to name the files of d's source, for usage messages: for example, "text:FILE".
 func (d *Data) Place() string {
 	for _, s := range sources {
 		if s.name == d.Source {
@@ -44,17 +44,17 @@ func (d *Data) Place() string {
 	return d.Source
 }
 
-// Files says whether the data are files, which a peer has or gets from others.
+// Files reports whether the data comes from files, which a peer either has or fetches from other peers.
 func (d *Data) Files() bool {
 	return slices.ContainsFunc(sources, func(s source) bool { return s.name == d.Source && s.place != "" })
 }
 
-// Bytes says whether the data are a text that is learned byte by byte.
+// Bytes reports whether the data is text in which each byte is a token.
 func (d *Data) Bytes() bool {
 	return slices.ContainsFunc(sources, func(s source) bool { return s.name == d.Source && s.bytes })
 }
 
-// Paths are the files or folders that Path names, each on a line of its own.
+// Paths returns the files or folders listed in d.Path.
 func (d *Data) Paths() []string {
 	if d.Path == "" {
 		return nil
@@ -62,7 +62,8 @@ func (d *Data) Paths() []string {
 	return strings.Split(strings.TrimSpace(d.Path), "\n")
 }
 
-// CutSource parts what --data says, as in text:FILE, into a source and a path. A path alone has the source "".
+// CutSource splits a string such as "text:my.txt" into a source name and a path. If data does not start with a known
+// source, CutSource returns "" and data.
 func CutSource(data string) (name, path string) {
 	name, path, _ = strings.Cut(data, ":")
 	if slices.ContainsFunc(sources, func(s source) bool { return s.name == name }) || name == Custom {

@@ -8,32 +8,70 @@ import (
 	"shoal/internal/text"
 )
 
-// others are names that other trainers have for a key of a run file.
-var others = map[string]string{
-	"learning_rate": "train.lr", "max_lr": "train.lr", "base_lr": "train.lr",
-	"max_iters": "train.steps", "iters": "train.steps", "iterations": "train.steps", "max_steps": "train.steps", "num_steps": "train.steps",
-	"epochs": "train.steps", "max_epochs": "train.steps", "num_epochs": "train.steps", "num_train_epochs": "train.steps",
-	"batch_size": "train.batch", "global_batch_size": "train.batch", "train_batch_size": "train.batch",
-	"micro_batch_size": "train.microbatch", "per_device_train_batch_size": "train.microbatch",
-	"warmup_steps": "train.warmup", "warmup_iters": "train.warmup", "wd": "train.weight_decay",
-	"lr_scheduler": "train.schedule", "lr_scheduler_type": "train.schedule",
-	"grad_clip": "train.clip", "gradient_clipping": "train.clip", "max_grad_norm": "train.clip", "random_seed": "train.seed",
-	"layers": "model.depth", "n_layer": "model.depth", "num_layers": "model.depth", "num_hidden_layers": "model.depth",
-	"n_head": "model.heads", "num_heads": "model.heads", "num_attention_heads": "model.heads",
-	"width": "model.dim", "n_embd": "model.dim", "d_model": "model.dim", "hidden_size": "model.dim", "embed_dim": "model.dim",
-	"block_size": "model.context", "seq_len": "model.context", "context_length": "model.context", "max_seq_length": "model.context",
-	"vocab_size": "model.vocab", "num_classes": "model.classes", "image_size": "model.image", "patch_size": "model.patch",
-	"dataset": "data.source", "data_dir": "data.path", "data_path": "data.path", "file": "data.path",
-	"save_steps": "checkpoint.every", "save_every": "checkpoint.every", "save_interval": "checkpoint.every",
+// synonyms maps the setting names of other training tools to run file keys.
+var synonyms = map[string]string{
+	"learning_rate":               "train.lr",
+	"max_lr":                      "train.lr",
+	"base_lr":                     "train.lr",
+	"max_iters":                   "train.steps",
+	"iters":                       "train.steps",
+	"iterations":                  "train.steps",
+	"max_steps":                   "train.steps",
+	"num_steps":                   "train.steps",
+	"epochs":                      "train.steps",
+	"max_epochs":                  "train.steps",
+	"num_epochs":                  "train.steps",
+	"num_train_epochs":            "train.steps",
+	"batch_size":                  "train.batch",
+	"global_batch_size":           "train.batch",
+	"train_batch_size":            "train.batch",
+	"micro_batch_size":            "train.microbatch",
+	"per_device_train_batch_size": "train.microbatch",
+	"warmup_steps":                "train.warmup",
+	"warmup_iters":                "train.warmup",
+	"wd":                          "train.weight_decay",
+	"lr_scheduler":                "train.schedule",
+	"lr_scheduler_type":           "train.schedule",
+	"grad_clip":                   "train.clip",
+	"gradient_clipping":           "train.clip",
+	"max_grad_norm":               "train.clip",
+	"random_seed":                 "train.seed",
+	"layers":                      "model.depth",
+	"n_layer":                     "model.depth",
+	"num_layers":                  "model.depth",
+	"num_hidden_layers":           "model.depth",
+	"n_head":                      "model.heads",
+	"num_heads":                   "model.heads",
+	"num_attention_heads":         "model.heads",
+	"width":                       "model.dim",
+	"n_embd":                      "model.dim",
+	"d_model":                     "model.dim",
+	"hidden_size":                 "model.dim",
+	"embed_dim":                   "model.dim",
+	"block_size":                  "model.context",
+	"seq_len":                     "model.context",
+	"context_length":              "model.context",
+	"max_seq_length":              "model.context",
+	"vocab_size":                  "model.vocab",
+	"num_classes":                 "model.classes",
+	"image_size":                  "model.image",
+	"patch_size":                  "model.patch",
+	"dataset":                     "data.source",
+	"data_dir":                    "data.path",
+	"data_path":                   "data.path",
+	"file":                        "data.path",
+	"save_steps":                  "checkpoint.every",
+	"save_every":                  "checkpoint.every",
+	"save_interval":               "checkpoint.every",
 }
 
-// Meant is the key that somebody meant who typed another name for it, rather one of the section where it was typed; ""
-// if there is none.
-func Meant(section, typed string) string {
+// SuggestKey returns the key that a user probably meant by typed, which may be a misspelling or another tool's name for
+// the setting. It prefers keys in the given section. It returns "" if no key is close.
+func SuggestKey(section, typed string) string {
 	for _, wrong := range []int{0, 2} {
 		for _, at := range []string{section + ".", ""} {
 			keys := map[string]string{}
-			for name, key := range others {
+			for name, key := range synonyms {
 				if strings.HasPrefix(key, at) {
 					keys[name] = key
 				}

@@ -14,12 +14,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// syntax says why a file is no YAML: by what usually spoils one, else in the YAML parser's words.
-func syntax(file []byte, err error) *Fault {
+// syntaxFault explains why file is not valid YAML. It looks for common mistakes first, and falls back on the parser's
+// message.
+func syntaxFault(file []byte, err error) *Fault {
 	if bytes.ContainsFunc(file, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\r\f\x1b", r) }) {
-		return &Fault{Problem: "this is no run file: it isn't text; files to train on are named by --data"}
+		return &Fault{Problem: "this is no run file: it isn't text; " + dataHint}
 	}
-	problem := words(err)
+	problem := parserMessage(err)
 	escape := strings.Contains(problem, "escape character") || strings.Contains(problem, "hexdecimal")
 	ours := false
 	for i, line := range strings.Split(string(file), "\n") {
@@ -28,11 +29,11 @@ func syntax(file []byte, err error) *Fault {
 		case !utf8.ValidString(line):
 			return &Fault{Line: i + 1, Problem: "this isn't UTF-8, save the file in that encoding"}
 		case strings.HasPrefix(rest, "```"):
-			return &Fault{Line: i + 1, Problem: "a Markdown fence (```), leave out this line and the one at the other end"}
+			return &Fault{Line: i + 1, Problem: "a Markdown fence (```) is not YAML, remove it at both ends"}
 		case strings.HasPrefix(rest, "//"):
 			return &Fault{Line: i + 1, Problem: "a comment begins with #, not with //"}
 		case strings.HasPrefix(rest, "\t"):
-			return &Fault{Line: i + 1, Problem: "a tab, indent with spaces"}
+			return &Fault{Line: i + 1, Problem: "tabs are not allowed, indent with spaces"}
 		case escape && strings.Contains(line, `"`) && strings.Contains(line, `\`):
 			return &Fault{Line: i + 1, Problem: backslash}
 		}
@@ -40,13 +41,13 @@ func syntax(file []byte, err error) *Fault {
 		ours = ours || slices.Contains(sections(), strings.Trim(key, `" `))
 	}
 	if !ours {
-		return &Fault{Problem: "this is no run file: it has none of " + strings.Join(sections(), ", ") + "; files to train on are named by --data"}
+		return &Fault{Problem: "this is no run file: it has none of " + strings.Join(sections(), ", ") + "; " + dataHint}
 	}
 	lines := bytes.SplitAfter(file, []byte("\n"))
-	first := sort.Search(len(lines)-1, func(i int) bool { // the parser's own number is often that of a line before
-		return words(decode(bytes.Join(lines[:i+1], nil))) == problem
+	first := sort.Search(len(lines)-1, func(i int) bool { // the parser often reports too early a line
+		return parserMessage(decode(bytes.Join(lines[:i+1], nil))) == problem
 	})
-	return &Fault{Line: first + 1, Problem: "an indentation, a quote, a bracket or a colon is wrong here (" + problem + ")"}
+	return &Fault{Line: first + 1, Problem: "check the indentation, quotes, brackets and colons (" + problem + ")"}
 }
 
 // decode reads all documents of a file.
@@ -62,8 +63,8 @@ func decode(file []byte) error {
 	}
 }
 
-// words are what the YAML parser says, without a line.
-func words(err error) string {
+// parserMessage returns the YAML parser's message without its line number.
+func parserMessage(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -74,12 +75,12 @@ func words(err error) string {
 	return text
 }
 
-// betweenWords are spaces that YAML wants to be usual ones.
-var betweenWords = regexp.MustCompile(`(?m)^\p{Zs}+|\p{Zs}*[:,{]\p{Zs}*`)
+// syntaxSpaces matches Unicode spaces in positions where YAML needs ASCII spaces.
+var syntaxSpaces = regexp.MustCompile(`(?m)^\p{Zs}+|\p{Zs}*[:,{]\p{Zs}*`)
 
-// usualSpaces is a file with usual spaces where web pages have others, such as the no-break space.
-func usualSpaces(file []byte) []byte {
-	return betweenWords.ReplaceAllFunc(file, func(found []byte) []byte {
+// asciiSpaces replaces the special spaces in text copied from a web page, such as the no-break space.
+func asciiSpaces(file []byte) []byte {
+	return syntaxSpaces.ReplaceAllFunc(file, func(found []byte) []byte {
 		return bytes.Map(func(r rune) rune {
 			if unicode.IsSpace(r) {
 				return ' '
@@ -89,5 +90,8 @@ func usualSpaces(file []byte) []byte {
 	})
 }
 
-// backslash is what is wrong with "C:\data".
+// dataHint is for users who pass their training data in place of a run file.
+const dataHint = "use --data for training files"
+
+// backslash explains what is wrong with "C:\data".
 const backslash = `in double quotes a \ begins a special character, use single quotes`

@@ -7,13 +7,14 @@ import (
 	"strings"
 )
 
-// A Fault is what is wrong with one key of a run, or with the place in the file.
+// A Fault is one problem in a run file.
 type Fault struct {
-	Line    int    // 0 if no line is at fault
-	Key     string // may be empty
-	Problem string
+	Line    int    // counted from 1; 0 if the fault is not tied to a line
+	Key     string // such as "train.lr"; may be empty
+	Problem string // what is wrong
 }
 
+// String formats the fault as "line N: key: problem", without the parts that are missing.
 func (f Fault) String() string {
 	at := ""
 	if f.Line > 0 {
@@ -25,9 +26,10 @@ func (f Fault) String() string {
 	return at + f.Problem
 }
 
-// Faults is the error of a run file: all that is wrong with it, in the order of its lines. There is at least one.
+// Faults is the error type of this package. It lists one or more faults, in line order.
 type Faults []Fault
 
+// Error joins the faults on one line.
 func (f Faults) Error() string {
 	var all []string
 	for _, one := range f {
@@ -36,8 +38,8 @@ func (f Faults) Error() string {
 	return strings.Join(all, "; ")
 }
 
-// Validate tells all values that are not allowed, or don't go with another one, as Faults. Parse has done it; a program
-// that changes a Run does it again.
+// Validate checks that all values are allowed and agree with each other. Any error is of type [Faults]. [Parse] already
+// validates; call Validate after changing a Run.
 func (r *Run) Validate() error {
 	if faults := r.faults(); len(faults) > 0 {
 		return faults
@@ -51,7 +53,8 @@ func (r *Run) faults() (faults Faults) {
 		f := &list[i]
 		switch {
 		case f.off && !f.zero():
-			faults = append(faults, Fault{Key: f.key, Problem: fmt.Sprintf("is %s, but this key has no meaning with %s", short(f.text()), r.kindOf(f.key))})
+			problem := fmt.Sprintf("is %s, but this key has no meaning with %s", short(f.text()), r.kindOf(f.key))
+			faults = append(faults, Fault{Key: f.key, Problem: problem})
 		case !f.off && !f.ok():
 			faults = append(faults, f.refuse(f.text(), 0))
 		}
@@ -59,10 +62,10 @@ func (r *Run) faults() (faults Faults) {
 	if len(faults) > 0 {
 		return faults
 	}
-	return r.disagreements()
+	return r.conflicts()
 }
 
-// kindOf is the choice that decides which keys the section of key has.
+// kindOf returns the setting that decides whether key applies, such as "model.type gpt".
 func (r *Run) kindOf(key string) string {
 	if strings.HasPrefix(key, "data.") {
 		return "data.source " + r.Data.Source
@@ -70,32 +73,35 @@ func (r *Run) kindOf(key string) string {
 	return "model.type " + r.Model.Type
 }
 
-// refuse says that text is no value for f.
+// refuse returns the fault for text, an invalid value of f.
 func (f *field) refuse(text string, line int) Fault {
 	how := ""
 	if strings.ContainsAny(text, "0123456789") {
 		switch f.value.(type) {
 		case *int, *uint64:
 			if digits(text) == "" || strings.Trim(text, "+-0123456789") != "" {
-				how = ", in digits alone, as in 1000"
+				how = ", with digits only, as in 1000"
 			}
 		case *float64:
 			if strings.Contains(text, ",") {
-				how = ", with a point, as in 0.002"
+				how = ", with a decimal point, as in 0.002"
 			}
 		}
 	}
-	return Fault{Line: line, Key: f.key, Problem: fmt.Sprintf("%s is not allowed here, use %s%s", short(text), f.allowed, how)}
+	return Fault{Line: line, Key: f.key,
+		Problem: fmt.Sprintf("%s is not allowed here, use %s%s", short(text), f.allowed, how)}
 }
 
 // A pair is a model.type and a data.source.
 type pair struct{ model, source string }
 
-// pairs are those that go together. Where a run file leaves them open, the first that fits is taken.
-var pairs = []pair{{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"}, {"gpt", "texts"}, {"gpt", "jsonl"},
-	{"vit", "images"}, {Custom, Custom}}
+// pairs lists the valid combinations. If a run file leaves the choice open, the first one that fits is used.
+var pairs = []pair{
+	{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"},
+	{"gpt", "texts"}, {"gpt", "jsonl"}, {"vit", "images"}, {Custom, Custom},
+}
 
-// modelsFor are the types of models that learn from a source.
+// modelsFor returns the model types that can train on source.
 func modelsFor(source string) string {
 	var types []string
 	for _, p := range pairs {
@@ -109,11 +115,11 @@ func modelsFor(source string) string {
 // maxValues bounds the memory of a microbatch of images, in float32 values.
 const maxValues = 1 << 28
 
-// maxLogits bounds a microbatch's scores of tokens, in float32 values.
+// maxLogits limits the logits of a microbatch, in float32 values.
 const maxLogits = 1 << 30
 
-// mostSamples is the largest microbatch that these bounds allow.
-func (r *Run) mostSamples() int {
+// maxMicrobatch returns the largest microbatch that these limits allow.
+func (r *Run) maxMicrobatch() int {
 	switch m := &r.Model; m.Type {
 	case "vit":
 		return max(1, maxValues/(m.Channels*m.Image*m.Image))
@@ -123,35 +129,41 @@ func (r *Run) mostSamples() int {
 	return math.MaxInt
 }
 
-// disagreements are the values that don't go with others. Each value alone is allowed.
-func (r *Run) disagreements() (faults Faults) {
+// conflicts returns the faults that involve several keys. Each value must already be valid by itself.
+func (r *Run) conflicts() (faults Faults) {
 	m, d, t := &r.Model, &r.Data, &r.Train
-	vit, gpt, own := m.Type == "vit", m.Type == "gpt", m.Type == Custom
-	const others = "; name other images by --data"
+	vit, gpt, custom := m.Type == "vit", m.Type == "gpt", m.Type == Custom
+	const hint = "; use --data to train on other images"
 	for _, c := range []struct {
 		wrong   bool
 		key     string
 		problem string
 	}{
-		{!slices.Contains(pairs, pair{m.Type, d.Source}), "data.source", fmt.Sprintf("%s is for model.type %s, not %s", d.Source, modelsFor(d.Source), m.Type)},
+		{!slices.Contains(pairs, pair{m.Type, d.Source}), "data.source",
+			fmt.Sprintf("%s is for model.type %s, not %s", d.Source, modelsFor(d.Source), m.Type)},
 		{vit && m.Image%m.Patch != 0, "model.patch", fmt.Sprintf("%d does not divide model.image, %d", m.Patch, m.Image)},
-		{!own && m.Dim%m.Heads != 0, "model.heads", fmt.Sprintf("%d does not divide model.dim, %d", m.Heads, m.Dim)},
-		{(d.Source == "digits" || d.Source == "mnist") && vit && m.Channels != 1, "model.channels", fmt.Sprintf("%d is not allowed here, digits have 1%s", m.Channels, others)},
+		{!custom && m.Dim%m.Heads != 0, "model.heads", fmt.Sprintf("%d does not divide model.dim, %d", m.Heads, m.Dim)},
+		{(d.Source == "digits" || d.Source == "mnist") && vit && m.Channels != 1, "model.channels",
+			fmt.Sprintf("%d is not allowed here, digits have 1%s", m.Channels, hint)},
 		{d.Source == "images" && vit && m.Channels != 1 && m.Channels != 3, "model.channels",
 			fmt.Sprintf("%d is not allowed here, use 1 for grey or 3 for colour", m.Channels)},
-		{d.Source == "digits" && vit && m.Classes < 10, "model.classes", fmt.Sprintf("%d is not allowed here, digits have 10%s", m.Classes, others)},
-		{d.Bytes() && gpt && m.Vocab < 256, "model.vocab", fmt.Sprintf("%d is not allowed here, text has 256 different bytes", m.Vocab)},
+		{d.Source == "digits" && vit && m.Classes < 10, "model.classes",
+			fmt.Sprintf("%d is not allowed here, digits have 10%s", m.Classes, hint)},
+		{d.Bytes() && gpt && m.Vocab < 256, "model.vocab",
+			fmt.Sprintf("%d is not allowed here, text has 256 different bytes", m.Vocab)},
 		{t.Microbatch > t.Batch, "train.microbatch", fmt.Sprintf("%d is more than train.batch, %d", t.Microbatch, t.Batch)},
-		{vit && t.Microbatch > r.mostSamples(), "train.microbatch",
+		{vit && t.Microbatch > r.maxMicrobatch(), "train.microbatch",
 			fmt.Sprintf("%d images are more than %d values, use fewer", t.Microbatch, maxValues)},
-		{gpt && t.Microbatch > r.mostSamples(), "train.microbatch",
-			fmt.Sprintf("%d samples of model.context x model.vocab scores are more than %d values, use fewer", t.Microbatch, maxLogits)},
+		{gpt && t.Microbatch > r.maxMicrobatch(), "train.microbatch",
+			fmt.Sprintf("%d samples of model.context x model.vocab scores are more than %d values, use fewer",
+				t.Microbatch, maxLogits)},
 		{gpt && m.Context > maxLogits/m.Vocab, "model.context",
 			fmt.Sprintf("%d tokens x model.vocab %d are more than %d scores, use less", m.Context, m.Vocab, maxLogits)},
 		{t.MinLR > t.LR, "train.min_lr", fmt.Sprintf("%s is more than train.lr, %s", decimal(t.MinLR), decimal(t.LR))},
-		{t.MinLR > 0 && t.Schedule != "cosine", "train.min_lr", "has no meaning with schedule " + t.Schedule + ", leave it out"},
+		{t.MinLR > 0 && t.Schedule != "cosine", "train.min_lr",
+			"has no meaning with schedule " + t.Schedule + ", leave it out"},
 		{r.Precision.Exact && r.Precision.Compute != "float32", "precision.compute",
-			fmt.Sprintf("%s gives other bits than the peers that have no such format: say exact: false, too", r.Precision.Compute)},
+			r.Precision.Compute + " changes the result, because only GPUs use it: set exact: false as well"},
 		{t.Warmup > t.Steps, "train.warmup", fmt.Sprintf("%d is more than train.steps, %d", t.Warmup, t.Steps)},
 	} {
 		if c.wrong {
@@ -161,11 +173,11 @@ func (r *Run) disagreements() (faults Faults) {
 	return faults
 }
 
-// short quotes text from outside on one line and cuts it.
+// short quotes user input for a one-line message, truncating it if it is long.
 func short(text string) string {
-	const most = 40
-	if r := []rune(text); len(r) > most {
-		text = string(r[:most]) + "..."
+	const limit = 40
+	if r := []rune(text); len(r) > limit {
+		text = string(r[:limit]) + "..."
 	}
 	return fmt.Sprintf("%q", text)
 }

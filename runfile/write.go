@@ -10,7 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Canonical is r as stable bytes, for the run id: equal runs give equal bytes, whatever their files look like.
+// Canonical returns a stable encoding of r, from which the run id is derived. Equal runs have equal encodings, however
+// their files are formatted. Data.Path is not included.
 func (r Run) Canonical() []byte {
 	var b bytes.Buffer
 	b.WriteString("shoal run file 1\n")
@@ -20,18 +21,18 @@ func (r Run) Canonical() []byte {
 	return b.Bytes()
 }
 
-// lines are the keys that are part of the run, with their values; those that came later only where they change something.
+// lines returns "key=value" for each key of the canonical form.
 func (r Run) lines() (lines []string) {
 	for _, f := range fields(&r) {
-		if !f.off && !f.local && !f.unsaid {
+		if !f.off && !f.local && !f.implicit {
 			lines = append(lines, f.key+"="+f.text())
 		}
 	}
 	return lines
 }
 
-// Result is the part of Canonical that the result depends on: not how the work is shared out, travels and is kept. A run
-// goes on from a checkpoint of a run with the same Result.
+// Result returns the "key=value" lines of [Run.Canonical] that define what is trained: all except the mesh, wire and
+// checkpoint sections. A run can resume from the checkpoint of a run with the same Result.
 func (r Run) Result() []string {
 	return slices.DeleteFunc(r.lines(), func(line string) bool {
 		section, _, _ := strings.Cut(line, ".")
@@ -39,10 +40,10 @@ func (r Run) Result() []string {
 	})
 }
 
-// Marshal is r as a run file with a comment on each key. Parse reads it back as r if r is valid.
+// Marshal formats r as a run file with a comment on each key. If r is valid, [Parse] reads it back unchanged.
 func Marshal(r Run) []byte {
 	var b bytes.Buffer
-	b.WriteString("# A run of Shoal. Missing keys have the values shown by `shoal init`; docs/run-file.md explains each.\n\n")
+	b.WriteString("# A Shoal run file. `shoal init` shows the defaults; docs/run-file.md explains each key.\n\n")
 	section := ""
 	for _, f := range fields(&r) {
 		if f.off || f.local && f.zero() {
@@ -68,7 +69,7 @@ func Marshal(r Run) []byte {
 	return b.Bytes()
 }
 
-// scalar is a value as YAML has it: a text that would read as a number or a truth value is quoted.
+// scalar formats the value as YAML. A string that would parse as a number or a boolean is quoted.
 func (f *field) scalar() string {
 	text := f.text()
 	if f.local && strings.Contains(text, "\n") { // several paths
@@ -76,7 +77,7 @@ func (f *field) scalar() string {
 			return string(list) + " "
 		}
 	}
-	if _, isText := f.value.(*string); isText && !f.truths {
+	if _, isText := f.value.(*string); isText && !f.unquoted {
 		if quoted, err := yaml.Marshal(text); err == nil {
 			return strings.TrimSpace(string(quoted)) + " "
 		}

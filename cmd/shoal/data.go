@@ -45,7 +45,7 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	case len(data) == 0:
 		if paths = was.Paths(); was.Source == "" && len(paths) > 0 {
 			if kind, err := source.Guess(paths); err == nil { // what can't be opened is told when it is
-				d.Learn(kind)
+				d.DefaultSource(kind)
 			}
 		}
 	case kind == "" && was.Source == "tokens": // they may be numbers that look like a text

@@ -44,7 +44,7 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 		}
 	}
 	names := slices.Sorted(maps.Keys(flags))
-	key := runfile.Meant("", typed)
+	key := runfile.SuggestKey("", typed)
 	_, inner, _ := strings.Cut(key, ".")
 	near := text.Near(typed, names, 2)
 	switch exact := text.Near(typed, names, 0); {

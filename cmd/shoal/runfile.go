@@ -107,7 +107,7 @@ func (a *app) readRunFile(path string) (*runfile.Draft, error) {
 		return nil, wrongInput{fmt.Errorf("run file %s: %w", path, err)}
 	}
 	d := runfile.Read(text)
-	d.Place(func(files string) string {
+	d.MapPaths(func(files string) string {
 		files, wrong := inHome(files)
 		if wrong != nil {
 			err = wrong
@@ -200,7 +200,7 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 		}
 		// Runs that earlier releases took are named as they were, for their checkpoints.
 		if data := d.Data(); path == "" && !slices.Contains([]string{"", "digits", "mnist"}, data.Source) && !o.cmd.Flags().Changed("model") {
-			d.Call(nameFor(&data))
+			d.DefaultName(nameFor(&data))
 		}
 	}
 	for _, set := range o.set {
