@@ -9,7 +9,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 )
 
-// kind is the transport that an address is for, in the order in which it is dialled.
+// kind is an address's transport. The constants are in dialling order.
 type kind int
 
 const (
@@ -25,8 +25,8 @@ func (k kind) String() string {
 	return [...]string{"tcp", "quic", "webtransport", "ws", "circuit", "other"}[k]
 }
 
-// kindOf looks at the protocols after the host part: tcp, udp/quic-v1, udp/quic-v1/webtransport, tcp/ws, tcp/wss or
-// tcp/tls/ws. What ends in p2p-circuit is a way through the peer before it.
+// kindOf classifies an address by the protocols after its host: tcp, udp/quic-v1, udp/quic-v1/webtransport, tcp/ws,
+// tcp/wss or tcp/tls/ws. An address that ends in p2p-circuit leads through a relay.
 func kindOf(a ma.Multiaddr) kind {
 	var codes []int
 	for _, c := range a {
@@ -58,10 +58,10 @@ func startsWithIP(a ma.Multiaddr) bool {
 	return len(a) > 0 && (a[0].Protocol().Code == ma.P_IP4 || a[0].Protocol().Code == ma.P_IP6)
 }
 
-// parseAddr parses a multiaddr without a peer id in it, except that of a relay.
+// parseAddr parses a multiaddr. The only peer id that it may contain is a relay's.
 func parseAddr(text string) (ma.Multiaddr, error) {
 	if len(text) > maxAddrText {
-		return nil, fmt.Errorf("address of %d bytes, at most %d", len(text), maxAddrText)
+		return nil, fmt.Errorf("address has %d bytes, want at most %d", len(text), maxAddrText)
 	}
 	a, err := ma.NewMultiaddr(text)
 	if err != nil {
@@ -77,12 +77,12 @@ func parseAddr(text string) (ma.Multiaddr, error) {
 	return a, nil
 }
 
-// withoutCertHashes is a without the hashes of certificates, which change every few days.
+// withoutCertHashes returns a without its certificate hashes, which change every few days.
 func withoutCertHashes(a ma.Multiaddr) ma.Multiaddr {
 	return slices.DeleteFunc(slices.Clone(a), func(c ma.Component) bool { return c.Protocol().Code == ma.P_CERTHASH })
 }
 
-// certHashes are the multihashes of certificates in an address.
+// certHashes returns the certificate multihashes in an address.
 func certHashes(a ma.Multiaddr) (hashes [][]byte) {
 	for _, c := range a {
 		if c.Protocol().Code == ma.P_CERTHASH {
@@ -95,7 +95,7 @@ func certHashes(a ma.Multiaddr) (hashes [][]byte) {
 // parsePeer parses a peer id in text form.
 func parsePeer(text string) (peer.ID, error) {
 	if len(text) > 128 {
-		return "", fmt.Errorf("peer id of %d bytes", len(text))
+		return "", fmt.Errorf("peer id of %d bytes is too long", len(text))
 	}
 	id, err := peer.Decode(text)
 	if err != nil {
@@ -104,8 +104,8 @@ func parsePeer(text string) (peer.ID, error) {
 	return id, nil
 }
 
-// dialable keeps what another machine can try: no unspecified and no link-local address. Loopback goes last, and within
-// that the transports keep the order in which they are dialled. Duplicates go.
+// dialable removes duplicate, unspecified and link-local addresses. It sorts the rest by transport in dialling order,
+// with loopback addresses last.
 func dialable(addrs []ma.Multiaddr) []ma.Multiaddr {
 	addrs = slices.DeleteFunc(ma.Unique(slices.Clone(addrs)), func(a ma.Multiaddr) bool {
 		return manet.IsIPUnspecified(a) || manet.IsIP6LinkLocal(a)

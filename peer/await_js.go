@@ -9,9 +9,9 @@ import (
 
 // [Note: calls from JavaScript]
 //
-// A js.Func lives until it is released, and JavaScript may call it late or never. So there is one for the whole process,
-// onCall. What JavaScript gets to call is onCall bound to a number: the binding is JavaScript's own garbage. Here the number
-// leads to a Go function, until that is taken out again.
+// A js.Func lives until it is released, and JavaScript may call it late or never. So the whole process shares a single
+// one, onCall. JavaScript is given onCall bound to a number, and garbage-collects that binding itself. On the Go side,
+// a table maps the number to a function until the entry is removed.
 
 type callbacks struct {
 	mu   sync.Mutex
@@ -21,7 +21,7 @@ type callbacks struct {
 
 var calls = callbacks{at: map[int]func(js.Value){}}
 
-// onCall calls the function of the number that is its first argument with the second one.
+// onCall looks up a Go function by its first argument, and calls it with the second.
 var onCall = sync.OnceValue(func() js.Func {
 	return js.FuncOf(func(_ js.Value, args []js.Value) any {
 		var arg js.Value
@@ -38,7 +38,7 @@ var onCall = sync.OnceValue(func() js.Func {
 	})
 })
 
-// add is the number under which f, which must not block, is called. remove takes it out.
+// add registers f, which must not block, and returns its number. remove unregisters it.
 func (c *callbacks) add(f func(arg js.Value)) (number int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,23 +55,23 @@ func (c *callbacks) remove(numbers ...int) {
 	}
 }
 
-// pending is how many functions JavaScript may still call.
+// pending returns the number of functions that JavaScript may still call.
 func (c *callbacks) pending() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.at)
 }
 
-// function is the JavaScript function that calls what has that number.
+// function returns a JavaScript function that calls the Go function with this number.
 func function(number int) js.Value { return onCall().Call("bind", js.Null(), number) }
 
-// settled is what became of a promise.
+// settled is the outcome of a promise.
 type settled struct {
 	value js.Value
-	err   error // not nil if it was rejected, with value
+	err   error // non-nil if the promise was rejected; value is then the reason
 }
 
-// then has f called, which must not block, with what becomes of a promise, unless forget is called before.
+// then calls f when the promise settles, unless forget is called first. f must not block.
 func then(promise js.Value, f func(settled)) (forget func()) {
 	var yes, no int
 	forget = func() { calls.remove(yes, no) }
@@ -85,7 +85,7 @@ func then(promise js.Value, f func(settled)) (forget func()) {
 	return forget
 }
 
-// soon has f called, which must not block, as a task of its own: once what is under way is done, and what follows from it.
+// soon calls f in a new task, after the current task and its microtasks. f must not block.
 func soon(f func()) {
 	var number int
 	number = calls.add(func(js.Value) {
@@ -95,7 +95,7 @@ func soon(f func()) {
 	js.Global().Call("setTimeout", function(number), 0)
 }
 
-// await waits for a promise. When ctx ends first, nobody hears of what becomes of it.
+// await waits for a promise. If ctx ends first, the promise's outcome is discarded.
 func await(ctx context.Context, promise js.Value) (js.Value, error) {
 	c := make(chan settled, 1)
 	forget := then(promise, func(s settled) { c <- s })
@@ -108,12 +108,12 @@ func await(ctx context.Context, promise js.Value) (js.Value, error) {
 	}
 }
 
-// ignore keeps the browser from complaining that nobody looks at how a promise ends.
+// ignore suppresses the browser's warning about an unhandled rejection.
 func ignore(promise js.Value) {
 	promise.Call("catch", js.Global().Get("Boolean")) // any function that does nothing
 }
 
-// jsError is what JavaScript has thrown, as an error of one line.
+// jsError converts a JavaScript exception to a one-line error.
 func jsError(v js.Value) error {
 	if v.Type() == js.TypeObject {
 		if m := v.Get("message"); m.Type() == js.TypeString && m.String() != "" {
@@ -123,7 +123,7 @@ func jsError(v js.Value) error {
 	return errors.New(oneLine(js.Global().Call("String", v).String()))
 }
 
-// try calls f and returns what JavaScript throws in it.
+// try calls f and returns any JavaScript exception as an error.
 func try(f func()) (err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -138,5 +138,5 @@ func try(f func()) (err error) {
 	return nil
 }
 
-// uint8Array is the constructor.
+// uint8Array returns the Uint8Array constructor.
 var uint8Array = sync.OnceValue(func() js.Value { return js.Global().Get("Uint8Array") })

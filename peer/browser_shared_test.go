@@ -14,8 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 )
 
-// long runs what takes minutes.
-var long = flag.Bool("long", false, "ten times 64 MiB each way between a browser and a daemon, and what memory that takes")
+// long enables the tests that take minutes.
+var long = flag.Bool("long", false, "send 64 MiB each way between browser and daemon ten times, and check memory")
 
 const (
 	sumProto  = "/shoal/test/sum/1"
@@ -23,7 +23,7 @@ const (
 	doProto   = "/shoal/test/do/1"
 )
 
-// roomyMuxer has room for as many streams as the tests of transports open at once; a Host has not.
+// roomyMuxer allows all the streams that the transport tests open at once, which is more than a Host allows.
 func roomyMuxer() *yamux.Transport {
 	m := newMuxer()
 	m.MaxIncomingStreams = 4096
@@ -31,7 +31,7 @@ func roomyMuxer() *yamux.Transport {
 	return m
 }
 
-// roomyUpgrader is what a transport is tested with, nothing above it: Noise and a roomyMuxer, under a new key.
+// roomyUpgrader returns the minimal stack for testing a transport: Noise and a roomyMuxer, with a new key.
 func roomyUpgrader(t *testing.T) (crypto.PrivKey, peer.ID, *noise.Transport, transport.Upgrader) {
 	t.Helper()
 	key, _, err := crypto.GenerateEd25519Key(rand.Reader)

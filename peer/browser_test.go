@@ -22,8 +22,8 @@ import (
 	"shoal/internal/browsertest"
 )
 
-// TestBrowser runs the tests whose files end in _js_test.go: in Chromium, on a secure page and on one that isn't, and in
-// Node. Here are the daemons that they talk to.
+// TestBrowser starts daemons and runs the tests in *_js_test.go against them: in Chromium, on a secure and an insecure
+// page, and in Node.
 func TestBrowser(t *testing.T) {
 	dir := browsertest.Build(t, ".", true)
 	args := func(run string) []string {
@@ -49,7 +49,8 @@ func TestBrowser(t *testing.T) {
 		t.Parallel()
 		ip := ownIP(t)
 		page := browsertest.Page{Plain: true, Host: ip}
-		browsertest.GoTest{Dir: dir, Args: args("^TestTab(Echo|Insecure|Circuit)$"), Env: startTabDaemons(t, ip), Page: page}.Run(t)
+		browsertest.GoTest{Dir: dir, Args: args("^TestTab(Echo|Insecure|Circuit)$"), Env: startTabDaemons(t, ip),
+			Page: page}.Run(t)
 	})
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
@@ -57,7 +58,8 @@ func TestBrowser(t *testing.T) {
 		for k, v := range startContract(t).env() {
 			env[k] = v
 		}
-		g := browsertest.GoTest{Dir: dir, Args: args("^(TestTabEcho|TestTabCircuit|TestContractReset|TestContractEnd)$"), Env: env}
+		g := browsertest.GoTest{Dir: dir,
+			Args: args("^(TestTabEcho|TestTabCircuit|TestContractReset|TestContractEnd)$"), Env: env}
 		g.RunNode(t, nodeFlags(t)...)
 	})
 }
@@ -66,17 +68,17 @@ func (c contract) env() map[string]string {
 	return map[string]string{"SHOAL_CONTRACT": fmt.Sprintf("%s %s %s", c.id, c.ws, c.wt)}
 }
 
-// nodeFlags give Node a WebSocket: it has one by itself from version 22 on, and under a flag in version 20.
+// nodeFlags returns the flags that enable WebSocket. Node 20 needs one; Node 22 and later don't.
 func nodeFlags(t *testing.T) []string {
 	t.Helper()
 	out, err := exec.Command("node", "-p", "typeof WebSocket").Output()
 	if err == nil && strings.TrimSpace(string(out)) == "undefined" {
 		return []string{"--experimental-websocket"}
 	}
-	return nil // no Node at all is RunNode's affair
+	return nil // RunNode handles a missing Node
 }
 
-// ownIP is an address of this machine that is not loopback: pages from there are not secure.
+// ownIP returns a non-loopback address of this machine. Browsers treat pages from it as insecure.
 func ownIP(t *testing.T) string {
 	t.Helper()
 	all, err := net.InterfaceAddrs()
@@ -92,20 +94,20 @@ func ownIP(t *testing.T) string {
 	return ""
 }
 
-// tabDaemons are three peers of a run, and a way to the first one that can be cut.
+// tabDaemons holds three peers of a run, and a proxy to the first one that can be frozen.
 type tabDaemons struct {
 	t       *testing.T
 	first   *Host
 	other   *Host // is asked to dial a tab
 	path    *freezer
-	members sync.Map // whom they relay for, by peer id
+	members sync.Map // ids of the peers that they relay for
 
 	mu      sync.Mutex
-	restart *Host // can be asked to end and to begin again
+	restart *Host // can be asked to stop and restart
 	config  Config
 }
 
-// startTabDaemons starts them at an address of this machine, and gives the environment by which tests in a tab find them.
+// startTabDaemons starts the daemons at ip, and returns the environment that tells the tab's tests where they are.
 func startTabDaemons(t *testing.T, ip string) map[string]string {
 	t.Helper()
 	at := net.JoinHostPort(ip, "0")
@@ -139,14 +141,14 @@ func (d *tabDaemons) serve(h *Host) {
 		return ok
 	})
 	serve(h, echo)
-	h.Handle(sumProto, func(_ string, c net.Conn) { // of all that comes
+	h.Handle(sumProto, func(_ string, c net.Conn) { // replies with the hash of its input
 		defer c.Close()
 		sum := sha256.New()
 		if _, err := io.Copy(sum, c); err == nil {
 			c.Write(sum.Sum(nil))
 		}
 	})
-	h.Handle(sendProto, func(_ string, c net.Conn) { // as many bytes as asked for, and their sum
+	h.Handle(sendProto, func(_ string, c net.Conn) { // sends the requested bytes, then their hash
 		defer c.Close()
 		var n int64
 		if binary.Read(c, binary.LittleEndian, &n) != nil {
@@ -176,10 +178,10 @@ func (d *tabDaemons) serve(h *Host) {
 	})
 }
 
-// do is what a tab asks for.
+// do runs a command from a tab.
 func (d *tabDaemons) do(from string, words []string) (answer string, err error) {
 	switch words[0] {
-	case "member": // from now on: the one who asks, and others
+	case "member": // relay for the caller and the listed peers
 		for _, id := range append(words[1:], from) {
 			d.members.Store(id, true)
 		}
@@ -194,7 +196,7 @@ func (d *tabDaemons) do(from string, words []string) (answer string, err error) 
 		if d.restart, err = New(testContext(d.t), d.config); err == nil {
 			d.serve(d.restart)
 		}
-	case "dial": // a peer at addresses, from the other daemon
+	case "dial": // make the other daemon dial a peer
 		c, err := d.other.Open(testContext(d.t), words[1], words[2:], testProto)
 		if err != nil {
 			return "", err
@@ -209,13 +211,12 @@ func (d *tabDaemons) do(from string, words []string) (answer string, err error) 
 		}
 		return fmt.Sprintf("%s from %s", text, c.RemoteAddr()), nil
 	default:
-		err = fmt.Errorf("what is %q?", words)
+		err = fmt.Errorf("unknown command %q", words)
 	}
 	return "done", err
 }
 
-// freezer passes connections on to the WebSocket of a Host, until it freezes: then nothing passes any more, and nobody hears
-// of that.
+// freezer is a proxy to a Host's WebSocket port. Once frozen, it silently stops forwarding.
 type freezer struct {
 	l      net.Listener
 	target string

@@ -6,10 +6,10 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// CipherRate measures how many bytes a second this process encrypts, as Noise does: about what limits its streams
-// where the network doesn't. The best of many short rounds counts, so that neither a machine that is busy for the
-// moment looks slow, nor a browser that is still compiling. That takes some milliseconds; in a browser a hundred or
-// more.
+// CipherRate measures how many bytes per second this process can encrypt with Noise's cipher. On a fast network, that
+// is roughly the limit of its streams. It returns the best of many short rounds, so that a briefly busy machine or a
+// browser that is still compiling doesn't look slow. The call takes a few milliseconds, or a hundred or more in a
+// browser.
 func CipherRate() int64 {
 	const (
 		total = 8 << 20 // bytes
@@ -17,7 +17,7 @@ func CipherRate() int64 {
 		block = 16 << 10
 	)
 	aead, err := chacha20poly1305.New(make([]byte, chacha20poly1305.KeySize))
-	if err != nil { // forbidden in this process
+	if err != nil { // the cipher is disabled in this process
 		return 0
 	}
 	nonce, text := make([]byte, aead.NonceSize()), make([]byte, block, block+aead.Overhead())

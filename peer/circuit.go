@@ -17,38 +17,38 @@ import (
 
 // [Note: circuits]
 //
-// Nobody can dial a browser. So each daemon is also a relay (libp2p's circuit relay, version 2): it carries connections
-// between peers that are connected to it, and can't read them, since they are encrypted from end to end. A browser asks each
-// daemon that it dials for such a place, and its addresses are "daemon's address/p2p/daemon/p2p-circuit". Whoever wants to
-// reach it takes one of these, or tries the daemons that it is connected to itself, the ones that are there now.
+// A browser cannot be dialled, so every daemon is also a relay (libp2p's circuit relay v2). It carries connections
+// between the peers connected to it. It cannot read them, because they are encrypted end to end. A browser asks each
+// daemon that it dials for a reservation, which gives it the address "DAEMON-ADDRESS/p2p/DAEMON-ID/p2p-circuit". To
+// reach the browser, a peer dials one of these addresses or tries the daemons that it is connected to.
 //
-// A daemon that reaches a browser like this asks it, over the circuit, to be dialled: a direct connection is twice as fast
-// and costs no third peer anything. So circuits are what browsers use among themselves.
+// A daemon that reaches a browser through a circuit asks the browser to dial back. A direct connection is twice as fast
+// and puts no load on a third peer. So circuits normally stay in use only between browsers.
 
 const (
-	// dialMeProtocol asks a peer, which can't be dialled, to dial the asker at the addresses that it is sent, one a line. The
-	// answer is dialledYou, or why it can't.
+	// dialMeProtocol asks a peer that cannot be dialled to dial back. The request lists addresses, one per line. The
+	// answer is dialledYou or an error message.
 	dialMeProtocol = "/shoal/dial-me/1"
 	dialledYou     = "ok"
-	maxDialMe      = maxLinkAddrs * (maxAddrText + 1) // bytes of the addresses or of the answer
+	maxDialMe      = maxLinkAddrs * (maxAddrText + 1) // maximum bytes in a request or an answer
 )
 
-// Relaying is what a daemon carries for peers that can't reach one another, which are browsers.
+// Relaying describes the traffic that a daemon relays for browsers, which cannot reach each other directly.
 type Relaying struct {
-	Circuits int   `json:"circuits"` // connections between two others that are open now
-	Peers    int   `json:"peers"`    // that others may reach through this one
-	Bytes    int64 `json:"bytes"`    // carried since the start, both directions together
+	Circuits int   `json:"circuits"` // relayed connections that are open now
+	Peers    int   `json:"peers"`    // peers that can be reached through this daemon
+	Bytes    int64 `json:"bytes"`    // bytes relayed so far, in both directions
 
-	MostPeers    int `json:"most_peers"`    // the limit of Peers
-	MostCircuits int `json:"most_circuits"` // the limit of Circuits to and from one peer
+	MostPeers    int `json:"most_peers"`    // the limit on Peers
+	MostCircuits int `json:"most_circuits"` // the limit on circuits to and from one peer
 }
 
 func isCircuit(a ma.Multiaddr) bool { return kindOf(a) == kindCircuit }
 
-// throughCircuit says whether a connection is carried by a relay.
+// throughCircuit reports whether a connection is carried by a relay.
 func throughCircuit(c network.Conn) bool { return isCircuit(c.RemoteMultiaddr()) }
 
-// relayOf is the relay of an address of kindCircuit.
+// relayOf returns the relay in a circuit address.
 func relayOf(a ma.Multiaddr) (peer.ID, bool) {
 	if !isCircuit(a) || len(a) < 2 {
 		return "", false
@@ -57,12 +57,12 @@ func relayOf(a ma.Multiaddr) (peer.ID, bool) {
 	return id, err == nil && a[len(a)-2].Protocol().Code == ma.P_P2P
 }
 
-// circuitVia is the address of whoever is connected to a relay, which is known already or dialled at addr.
+// circuitVia returns a circuit address through relay. addr is the relay's address, or nil if that is already known.
 func circuitVia(addr ma.Multiaddr, relay peer.ID) ma.Multiaddr {
 	return ma.Join(addr, ma.StringCast(fmt.Sprintf("/p2p/%s/p2p-circuit", relay)))
 }
 
-// dialCircuit is a connection to a peer through a relay, a new one if there is none.
+// dialCircuit returns a relayed connection to a peer, dialling one if necessary.
 func (h *Host) dialCircuit(ctx context.Context, id peer.ID) (network.Conn, error) {
 	store := h.host.Peerstore()
 	for _, relay := range h.host.Network().Peers() {
@@ -71,13 +71,13 @@ func (h *Host) dialCircuit(ctx context.Context, id peer.ID) (network.Conn, error
 		}
 	}
 	if s, ok := h.host.Network().(*swarm.Swarm); ok {
-		s.Backoff().Clear(id) // how often to try is the caller's affair
+		s.Backoff().Clear(id) // the caller decides how often to retry
 	}
 	return h.host.Network().DialPeer(ctx, id)
 }
 
-// rankCircuits puts those first whose relay is connected: they need no other dial. Among these each pair of peers has an
-// order of its own, so that not all pairs choose the same relay.
+// rankCircuits sorts circuit addresses. Connected relays come first, because they need no extra dial. Beyond that, each
+// peer uses a different order, so that they don't all choose the same relay.
 func (h *Host) rankCircuits(circuits []ma.Multiaddr) {
 	marks := map[string][]byte{}
 	for _, a := range circuits {

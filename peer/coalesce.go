@@ -18,10 +18,10 @@ import (
 
 // [Note: coalesced records]
 //
-// crypto/tls makes one system call per record of 16 KiB in each direction, a good part of what a fast link costs. Here
-// a batchConn sits between TLS and the socket: while a Write of the secure connection runs, it collects the records,
-// and they leave in one call; reads go through a buffer of several records. The bytes on the wire are the same, so the
-// other side need not know. BenchmarkStream: a seventh less CPU per byte.
+// crypto/tls makes one system call per 16 KiB record in each direction, which is much of the CPU cost of a fast link.
+// So a batchConn sits between TLS and the socket. It collects the records of one Write and sends them in one call, and
+// it reads several records at a time. The bytes on the wire are the same, so the other side need not know. In
+// BenchmarkStream this saves a seventh of the CPU time per byte.
 
 const recordBuffer = 128 << 10 // bytes read at a time: 8 records
 
@@ -45,27 +45,27 @@ func (t coalescingTLS) SecureOutbound(ctx context.Context, c net.Conn, p peer.ID
 	return b.secured(t.Transport.SecureOutbound(ctx, b, p))
 }
 
-// batchConn is what TLS takes for the socket.
+// batchConn is the connection that TLS uses in place of the socket.
 type batchConn struct {
 	net.Conn
 	r *bufio.Reader
 
-	handshaking bool          // by one goroutine; it has ended before others use the connection
-	asked       time.Time     // when the handshake has written something that it has no answer to
-	roundTrip   time.Duration // the least that an answer took; 0: there was none
+	handshaking bool          // needs no lock: only one goroutine uses the connection during the handshake
+	asked       time.Time     // when the handshake wrote a message that is still unanswered
+	roundTrip   time.Duration // the fastest answer during the handshake; 0 if there was none
 
 	mu       sync.Mutex // held while writing to the socket, so that records keep their order
 	batching bool       // under mu
 	batch    []byte     // under mu
 
-	rate  float64   // of the network, in bytes a second, 0 if unknown; under mu
-	rated time.Time // when it was asked for; under mu
+	rate  float64   // delivery rate in bytes per second, 0 if unknown; under mu
+	rated time.Time // when rate was last read; under mu
 
-	bytes, busy atomic.Int64 // written to the socket, and nanoseconds that the network takes for them
+	bytes, busy atomic.Int64 // bytes written to the socket, and the nanoseconds needed to deliver them
 }
 
 func newBatchConn(c net.Conn) *batchConn {
-	_ = shortQueue(c) // without it messages wait longer, no more
+	_ = shortQueue(c) // a failure only adds latency
 	return &batchConn{Conn: c, r: bufio.NewReaderSize(c, recordBuffer), handshaking: true}
 }
 
@@ -108,7 +108,7 @@ func (b *batchConn) send(p []byte) (int, error) {
 		b.rate, b.rated = deliveryRate(b.Conn), start
 	}
 	n, err := b.Conn.Write(p)
-	took := time.Since(start) // little, where the socket has room for all
+	took := time.Since(start) // close to zero if everything fits in the socket's buffer
 	if b.rate > 0 {
 		took = max(took, time.Duration(float64(n)/b.rate*float64(time.Second)))
 	}
@@ -118,9 +118,9 @@ func (b *batchConn) send(p []byte) (int, error) {
 }
 
 const (
-	// rateEvery is how often a socket is asked for its network's rate, at most.
+	// rateEvery is the minimum time between two reads of a socket's delivery rate.
 	rateEvery = 10 * time.Millisecond
-	// rateFrom is after how many bytes that rate means something: small messages go at the rate at which they are written.
+	// rateFrom is how many bytes must be sent before the rate is meaningful. Small messages don't fill the link.
 	rateFrom = 1 << 20
 )
 
@@ -164,7 +164,8 @@ func (c *batchedSecureConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close interrupts a Write in progress, as TLS does: TLS itself can't see it and would wait for its turn to say goodbye.
+// Close interrupts a Write in progress. TLS normally does this, but it cannot see a batched write and would block on
+// sending its closing alert.
 func (c *batchedSecureConn) Close() error {
 	if c.writing.Load() {
 		c.raw.Conn.Close()

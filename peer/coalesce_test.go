@@ -28,7 +28,7 @@ func (c countingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// tcpPair is a connection over loopback.
+// tcpPair returns both ends of a loopback connection.
 func tcpPair(t testing.TB) (client, server net.Conn) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -67,7 +67,7 @@ func tlsTransport(t testing.TB, coalesce bool) (sec.SecureTransport, peer.ID) {
 	return tr.Transport, self
 }
 
-// securePair puts TLS on a connection over loopback. writes counts the client's.
+// securePair returns both ends of a TLS connection over loopback. writes counts the client's socket writes.
 func securePair(t testing.TB, clientCoalesces, serverCoalesces bool, writes *int) (client, server sec.SecureConn) {
 	rawClient, rawServer := tcpPair(t)
 	clientTLS, _ := tlsTransport(t, clientCoalesces)
@@ -84,7 +84,7 @@ func securePair(t testing.TB, clientCoalesces, serverCoalesces bool, writes *int
 	return client, server
 }
 
-// Either side may coalesce: the bytes on the wire are TLS's own.
+// Either side may coalesce, because the bytes on the wire are plain TLS.
 func TestCoalesceIsTLS(t *testing.T) {
 	sent := make([]byte, 1<<20)
 	rand.Read(sent)
@@ -109,7 +109,7 @@ func TestCoalesceIsTLS(t *testing.T) {
 				}
 				wg.Wait()
 				if !bytes.Equal(got, sent) {
-					t.Error("other bytes arrived")
+					t.Error("the wrong bytes arrived")
 				}
 				client.Close()
 				if _, err := server.Read(got); err != io.EOF {
@@ -120,7 +120,7 @@ func TestCoalesceIsTLS(t *testing.T) {
 	}
 }
 
-// Close ends a Write that nobody reads, and doesn't wait for it.
+// Close interrupts a blocked Write without waiting for it.
 func TestCoalesceClose(t *testing.T) {
 	var writes int
 	client, _ := securePair(t, true, true, &writes)
@@ -143,7 +143,7 @@ func TestCoalesceClose(t *testing.T) {
 	}
 }
 
-// BenchmarkTLS compares one Write per message with and without.
+// BenchmarkTLS measures one Write per message, with and without coalescing.
 func BenchmarkTLS(b *testing.B) {
 	for _, coalesce := range []bool{false, true} {
 		for _, size := range []int{64 << 10, 128 << 10, 256 << 10, 1 << 20} {

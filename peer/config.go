@@ -10,44 +10,44 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Config says how a Host is made. Zero means default, in every field.
+// Config configures a Host. The zero value of each field selects its default.
 type Config struct {
-	// Identity is the path of the file that holds the private key. It is made if it isn't there, and belongs to one
-	// process at a time. Default "": a new key that lives as long as the Host.
+	// Identity is the path of the private key file. The file is created if it doesn't exist, and only one process may
+	// use it at a time. Default: a new key that lasts as long as the Host.
 	Identity string
 
-	// Listen are the addresses to listen on: multiaddrs (/ip4/../tcp/.., /ip4/../tcp/../ws, /ip4/../udp/../quic-v1,
-	// /ip4/../udp/../quic-v1/webtransport), or the short form host:port, which is all four on that port: TCP and WebSocket
-	// share it, QUIC and WebTransport too. ":4001" is port 4001 on all interfaces. Port 0 takes a free one. Default: ":0".
+	// Listen lists the addresses to listen on. Each is a multiaddr (/ip4/../tcp/.., /ip4/../tcp/../ws,
+	// /ip4/../udp/../quic-v1, /ip4/../udp/../quic-v1/webtransport) or host:port, which means all four transports on
+	// that port. ":4001" is port 4001 on all interfaces. Port 0 picks a free port. Default: ":0".
 	Listen []string
 
-	// Announce are more addresses under which others reach this peer, such as those of a router that forwards a port:
-	// multiaddrs or host:port, where host may be a name. Default: only the interfaces' own addresses.
+	// Announce lists extra addresses at which others can reach this peer, such as a port forwarded by a router. Each is
+	// a multiaddr or host:port, where host may be a name. Default: only the addresses of the interfaces.
 	Announce []string
 
-	// MaxPeers is how many other peers this one is made for; connections, streams and memory are capped accordingly.
-	// Larger costs nothing until they come. Default 64, at most 4096.
+	// MaxPeers is the number of other peers to allow for. Connections, streams and memory are capped accordingly. A
+	// larger value costs nothing until the peers connect. Default 64, at most 4096.
 	MaxPeers int
 
 	// Version is the program's version, which other peers see as "shoal/<version>". Default "dev".
 	Version string
 
-	// Log gets what an operator may want to know. Default: nothing is logged.
+	// Log receives messages for the operator. Default: nothing is logged.
 	Log *slog.Logger
 }
 
 const (
 	defaultMaxPeers = 64
-	mostPeers       = 4096
+	maxPeersLimit   = 4096
 	maxAddrText     = 512 // bytes of one address as text
 )
 
-// settings is a Config that was checked, in the types that libp2p wants.
+// settings is a validated Config, converted to libp2p's types.
 type settings struct {
 	Config
 	listen   []listenAddr
 	announce []ma.Multiaddr
-	good     *goodAddrs // not a setting: what the host has learnt
+	good     *goodAddrs // not a setting: filled in while the host runs
 }
 
 // listenAddr is one address to listen on. An optional one may fail because the machine has no such network.
@@ -62,8 +62,8 @@ func (c Config) validate() (settings, error) {
 	if s.MaxPeers == 0 {
 		s.MaxPeers = defaultMaxPeers
 	}
-	if s.MaxPeers < 1 || s.MaxPeers > mostPeers {
-		return s, fmt.Errorf("peer: MaxPeers is %d, want 1 to %d", c.MaxPeers, mostPeers)
+	if s.MaxPeers < 1 || s.MaxPeers > maxPeersLimit {
+		return s, fmt.Errorf("peer: MaxPeers is %d, want 1 to %d", c.MaxPeers, maxPeersLimit)
 	}
 	if s.Version == "" {
 		s.Version = "dev"
@@ -100,16 +100,17 @@ func parseListen(text string) ([]listenAddr, error) {
 			return nil, err
 		}
 		if k := kindOf(a); k == kindOther || k == kindCircuit || !startsWithIP(a) {
-			return nil, fmt.Errorf("can't listen on %q: want /ip4/../tcp/.., /ip4/../tcp/../ws, /ip4/../udp/../quic-v1, /ip4/../udp/../quic-v1/webtransport or host:port", text)
+			return nil, fmt.Errorf("can't listen on %q: want /ip4/../tcp/.., /ip4/../tcp/../ws, /ip4/../udp/../quic-v1, "+
+				"/ip4/../udp/../quic-v1/webtransport or host:port", text)
 		}
-		return []listenAddr{{addr: withoutCertHashes(a)}}, nil // the certificate is a new one
+		return []listenAddr{{addr: withoutCertHashes(a)}}, nil // the listener creates its own certificate
 	}
 	host, port, err := splitHostPort(text)
 	if err != nil {
 		return nil, err
 	}
 	if host == "" {
-		// A machine without IPv6 is no reason to fail when nobody asked for it by name.
+		// IPv6 is optional unless the user asked for it explicitly.
 		return append(listenOn("/ip4/0.0.0.0", port, false), listenOn("/ip6/::", port, true)...), nil
 	}
 	if host == "localhost" {
@@ -159,7 +160,8 @@ func parseAnnounce(text string) ([]ma.Multiaddr, error) {
 	return allTransports(part, port), nil
 }
 
-// allTransports is what host:port stands for. ip must be valid ("/ip4/192.0.2.7", "/dns/example.org").
+// allTransports expands host:port to one address per transport. ip must be a valid multiaddr, such as "/ip4/192.0.2.7"
+// or "/dns/example.org".
 func allTransports(ip string, port int) []ma.Multiaddr {
 	return []ma.Multiaddr{
 		ma.StringCast(fmt.Sprintf("%s/tcp/%d", ip, port)),
@@ -179,7 +181,7 @@ func ipPart(ip netip.Addr) string {
 
 func splitHostPort(text string) (string, int, error) {
 	if len(text) > maxAddrText {
-		return "", 0, fmt.Errorf("address of %d bytes, at most %d", len(text), maxAddrText)
+		return "", 0, fmt.Errorf("address has %d bytes, want at most %d", len(text), maxAddrText)
 	}
 	host, portText, err := net.SplitHostPort(text)
 	if err != nil {

@@ -9,9 +9,12 @@ import (
 
 func TestParseListen(t *testing.T) {
 	for text, want := range map[string][]string{
-		"127.0.0.1:7":             {"/ip4/127.0.0.1/tcp/7", "/ip4/127.0.0.1/udp/7/quic-v1", "/ip4/127.0.0.1/tcp/7/ws", "/ip4/127.0.0.1/udp/7/quic-v1/webtransport"},
-		"localhost:0":             {"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1", "/ip4/127.0.0.1/tcp/0/ws", "/ip4/127.0.0.1/udp/0/quic-v1/webtransport"},
-		"[::1]:7":                 {"/ip6/::1/tcp/7", "/ip6/::1/udp/7/quic-v1", "/ip6/::1/tcp/7/ws", "/ip6/::1/udp/7/quic-v1/webtransport"},
+		"127.0.0.1:7": {"/ip4/127.0.0.1/tcp/7", "/ip4/127.0.0.1/udp/7/quic-v1",
+			"/ip4/127.0.0.1/tcp/7/ws", "/ip4/127.0.0.1/udp/7/quic-v1/webtransport"},
+		"localhost:0": {"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1",
+			"/ip4/127.0.0.1/tcp/0/ws", "/ip4/127.0.0.1/udp/0/quic-v1/webtransport"},
+		"[::1]:7": {"/ip6/::1/tcp/7", "/ip6/::1/udp/7/quic-v1",
+			"/ip6/::1/tcp/7/ws", "/ip6/::1/udp/7/quic-v1/webtransport"},
 		"/ip4/10.0.0.1/tcp/5/ws":  {"/ip4/10.0.0.1/tcp/5/ws"},
 		"/ip6/::/udp/5/quic-v1":   {"/ip6/::/udp/5/quic-v1"},
 		"127.0.0.1":               nil,
@@ -70,7 +73,7 @@ func TestParseAnnounce(t *testing.T) {
 	}
 }
 
-// TCP comes before QUIC, QUIC before WebSocket, loopback last of its transport.
+// The dialling order is TCP, QUIC, WebSocket, with loopback last within each transport.
 func TestRankDials(t *testing.T) {
 	var in []ma.Multiaddr
 	want := []string{
@@ -120,8 +123,10 @@ func TestKinds(t *testing.T) {
 		if want := kindOf(a) == kindCircuit && text != "/p2p-circuit"; ok != want || ok && id.String() != somePeer {
 			t.Errorf("%s leads through %s, %v", text, id, ok)
 		}
-		// A relay's machine is not the peer's: that it refuses says nothing about the peer.
-		if _, ok := tcpEnd(a); ok != (want == kindTCP || want == kindWS && a[0].Protocol().Code != ma.P_DNS || text == "/ip4/192.0.2.1/tcp/1/p2p/"+somePeer) {
+		// A refusal from a relay's machine says nothing about the peer behind it.
+		wantTCP := want == kindTCP || want == kindWS && a[0].Protocol().Code != ma.P_DNS ||
+			text == "/ip4/192.0.2.1/tcp/1/p2p/"+somePeer
+		if _, ok := tcpEndpoint(a); ok != wantTCP {
 			t.Errorf("%s begins with a TCP port: %v", text, ok)
 		}
 	}

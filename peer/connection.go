@@ -14,8 +14,8 @@ import (
 
 var layerNames = map[string]string{libp2ptls.ID: "TLS", noise.ID: "Noise", yamux.ID: "yamux"}
 
-// Connection says what the connection to a peer is made of, as in "tcp, TLS, yamux"; "" if there is none. Of several it is
-// the one on which Open opens a stream.
+// Connection describes the protocol stack of the connection to a peer, as in "tcp, TLS, yamux". It returns "" if there
+// is no connection. If there are several, it describes the one that Open would use.
 func (h *Host) Connection(peerID string) string {
 	id, err := parsePeer(peerID)
 	if err != nil {
@@ -27,14 +27,14 @@ func (h *Host) Connection(peerID string) string {
 	}
 	parts := []string{transportNames[kindOf(c.RemoteMultiaddr())]}
 	for _, layer := range []string{string(c.ConnState().Security), string(c.ConnState().StreamMultiplexer)} {
-		if layer != "" { // QUIC has both in it
+		if layer != "" { // QUIC has both built in
 			parts = append(parts, cmp.Or(layerNames[layer], layer))
 		}
 	}
 	return strings.Join(parts, ", ")
 }
 
-// JoinAddr is an address of Addrs with the peer that listens there, as one multiaddr.
+// JoinAddr combines an address from Addrs and a peer id into one multiaddr.
 func JoinAddr(addr, peerID string) string { return addr + "/p2p/" + peerID }
 
 // SplitAddr is the reverse of JoinAddr. An error says what is wrong with text.
@@ -52,7 +52,7 @@ func SplitAddr(text string) (addr, peerID string, err error) {
 		return "", "", err
 	}
 	if kindOf(a) == kindOther {
-		return "", "", fmt.Errorf("address %.100q: nothing that this program speaks listens at %q", text, addr)
+		return "", "", fmt.Errorf("address %.100q: %q uses an unsupported transport", text, addr)
 	}
 	return addr, peerID, nil
 }

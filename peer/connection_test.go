@@ -28,10 +28,11 @@ func TestSplitAddr(t *testing.T) {
 			t.Errorf("%s: got %q, %q, %v", want, addr, peerID, err)
 		}
 	}
-	for _, text := range []string{"", "192.0.2.7:4001", "/ip4/192.0.2.7/tcp/4001", "/ip4/192.0.2.7/tcp/4001/p2p/", "/ip4/192.0.2.7/tcp/4001/p2p/x",
+	for _, text := range []string{"", "192.0.2.7:4001", "/ip4/192.0.2.7/tcp/4001", "/ip4/192.0.2.7/tcp/4001/p2p/",
+		"/ip4/192.0.2.7/tcp/4001/p2p/x",
 		"/p2p/" + id, "/ip4/192.0.2.7/p2p/" + id, "/ip4/192.0.2.7/udp/4001/p2p/" + id, "x/p2p/" + id} {
 		if _, _, err := SplitAddr(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

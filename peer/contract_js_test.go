@@ -22,9 +22,9 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// What libp2p asks of a transport (its p2p/transport/testsuite, which wants both ends in one process), and what the hosts
-// here ask beyond: deadlines, codes of resets, ends of connections that are noticed, and nothing left behind. The other end
-// is that of contract_test.go.
+// These tests check libp2p's requirements for a transport. (Its p2p/transport/testsuite needs both ends in one
+// process.) They also check what a Host relies on: deadlines, reset codes, detection of closed connections, and no
+// leaks. contract_test.go implements the remote end.
 
 type browserTransport struct {
 	transport.Transport
@@ -32,10 +32,10 @@ type browserTransport struct {
 	id   peer.ID
 }
 
-// contracts are the transports that this browser has, by name.
+// contracts returns this browser's transports by name.
 func contracts(t *testing.T) map[string]browserTransport {
 	t.Helper()
-	text := os.Getenv("SHOAL_CONTRACT") // peer id, address of WebSocket, address of WebTransport
+	text := os.Getenv("SHOAL_CONTRACT") // peer id, WebSocket address, WebTransport address
 	if text == "" {
 		t.Skip("there is no other end: browser_test.go runs this")
 	}
@@ -53,7 +53,7 @@ func contracts(t *testing.T) map[string]browserTransport {
 	return out
 }
 
-// eachContract runs f for each transport, and wants nothing to be left afterwards.
+// eachContract runs f for each transport and checks for leaks.
 func eachContract(t *testing.T, f func(t *testing.T, tr browserTransport)) {
 	all := contracts(t)
 	for name, tr := range all {
@@ -64,7 +64,7 @@ func eachContract(t *testing.T, f func(t *testing.T, tr browserTransport)) {
 	}
 }
 
-// leaveNothing waits, at the end of a test, until nothing is left that was not there before.
+// leaveNothing fails the test if it leaks goroutines or callbacks.
 func leaveNothing(t *testing.T) {
 	t.Helper()
 	routines, pending := goroutines(), calls.pending()
@@ -74,14 +74,14 @@ func leaveNothing(t *testing.T) {
 	})
 }
 
-// goroutines are those of Go code: the runtime has one for calls from JavaScript.
+// goroutines counts goroutines, except the runtime's handler for calls from JavaScript.
 func goroutines() int {
 	buf := make([]byte, 4<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	return bytes.Count(buf, []byte("\n\ngoroutine ")) - bytes.Count(buf, []byte("runtime.handleEvent("))
 }
 
-// settle waits until count is not above want.
+// settle waits until count is at most want.
 func settle(t *testing.T, what string, want int, count func() int) {
 	t.Helper()
 	end := time.After(patience)
@@ -116,7 +116,7 @@ func (tr browserTransport) dial(t *testing.T) transport.CapableConn {
 	return c
 }
 
-// ask opens a stream and says what the other end is to do with it.
+// ask opens a stream and sends a command to the remote end.
 func ask(t *testing.T, c transport.CapableConn, line string) network.MuxedStream {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -143,7 +143,8 @@ func readAll(t *testing.T, s io.Reader) string {
 
 func TestContractDial(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
-		if tr.CanDial(ma.StringCast("/ip4/1.2.3.4")) || tr.CanDial(ma.StringCast("/ip4/1.2.3.4/tcp/1")) || !tr.CanDial(tr.addr) {
+		if tr.CanDial(ma.StringCast("/ip4/1.2.3.4")) || tr.CanDial(ma.StringCast("/ip4/1.2.3.4/tcp/1")) ||
+			!tr.CanDial(tr.addr) {
 			t.Error("CanDial")
 		}
 		if _, err := tr.Listen(tr.addr); !errors.Is(err, errors.ErrUnsupported) {
@@ -155,7 +156,8 @@ func TestContractDial(t *testing.T) {
 			t.Errorf("dial with an ended context: %v", err)
 		}
 		c := tr.dial(t)
-		if c.RemotePeer() != tr.id || !tr.id.MatchesPublicKey(c.RemotePublicKey()) || c.IsClosed() || c.Scope() == nil || c.Transport() == nil {
+		if c.RemotePeer() != tr.id || !tr.id.MatchesPublicKey(c.RemotePublicKey()) || c.IsClosed() || c.Scope() == nil ||
+			c.Transport() == nil {
 			t.Errorf("connection: %v %v", c.RemotePeer(), c.IsClosed())
 		}
 		if err := c.Close(); err != nil || !c.IsClosed() {
@@ -171,7 +173,7 @@ func TestContractDial(t *testing.T) {
 	})
 }
 
-// Nobody else is taken for the peer, and who doesn't answer costs no more than the context allows.
+// Dial rejects the wrong peer, and gives up on a silent one when the context ends.
 func TestContractDialFails(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -188,20 +190,22 @@ func TestContractDialFails(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		if _, err := tr.Dial(short, nobody, tr.id); err == nil {
-			t.Error("dialled nobody")
+			t.Error("dialling an address without a listener succeeded")
 		}
 		if d := time.Since(begin); d > patience/2 {
 			t.Errorf("it took %v", d)
 		}
-		if hashes := certHashes(tr.addr); len(hashes) > 0 { // those of another certificate
-			wrong := strings.Replace(tr.addr.String(), tr.addr[len(tr.addr)-1].Value(), "uEiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", 1)
+		if hashes := certHashes(tr.addr); len(hashes) > 0 { // try the hashes of another certificate
+			const otherHash = "uEiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+			wrong := strings.Replace(tr.addr.String(), tr.addr[len(tr.addr)-1].Value(), otherHash, 1)
 			wrong = strings.Replace(wrong, tr.addr[len(tr.addr)-2].Value(), "uEiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", 1)
 			if _, err := tr.Dial(ctx, ma.StringCast(wrong), tr.id); err == nil {
-				t.Error("took any certificate")
+				t.Error("accepted the wrong certificate")
 			}
-			// One hash is right, so that the browser is content; the other one isn't the peer's.
-			wrong = strings.Replace(tr.addr.String(), tr.addr[len(tr.addr)-1].Value(), "uEiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA", 1)
-			if _, err := tr.Dial(ctx, ma.StringCast(wrong), tr.id); err == nil || !strings.Contains(err.Error(), "not one of this peer's") {
+			// One hash is correct, which satisfies the browser. The other doesn't belong to the peer.
+			wrong = strings.Replace(tr.addr.String(), tr.addr[len(tr.addr)-1].Value(), otherHash, 1)
+			if _, err := tr.Dial(ctx, ma.StringCast(wrong), tr.id); err == nil ||
+				!strings.Contains(err.Error(), "not one of this peer's") {
 				t.Errorf("a certificate that the peer doesn't name: %v", err)
 			}
 		}
@@ -226,7 +230,7 @@ func TestContractStreams(t *testing.T) {
 	})
 }
 
-// messages sends messages of 2 KiB through a stream and wants them back.
+// messages sends n messages of 2 KiB on a stream and checks the echo.
 func messages(t *testing.T, c transport.CapableConn, n int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
@@ -253,7 +257,7 @@ func messages(t *testing.T, c transport.CapableConn, n int) {
 	}
 }
 
-// A thousand streams that the other end opens at once, right after connecting, lose nothing either.
+// No data is lost when the remote end opens a thousand streams right after connecting.
 func TestContractAccept(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
@@ -283,7 +287,7 @@ func TestContractAccept(t *testing.T) {
 	})
 }
 
-// A thousand streams that are opened at once, right after connecting, lose nothing.
+// No data is lost when this end opens a thousand streams right after connecting.
 func TestContractOpen(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
@@ -309,18 +313,19 @@ func TestContractReset(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
 		defer c.Close()
-		// By the other end.
+		// Reset by the remote end.
 		s := ask(t, c, "reset 7")
 		io.WriteString(s, "x")
 		var streamErr *network.StreamError
-		if _, err := s.Read(make([]byte, 1)); !errors.Is(err, network.ErrReset) || !errors.As(err, &streamErr) || !streamErr.Remote {
+		if _, err := s.Read(make([]byte, 1)); !errors.Is(err, network.ErrReset) || !errors.As(err, &streamErr) ||
+			!streamErr.Remote {
 			t.Errorf("Read after a reset: %v", err)
 		}
 		if _, muxed := c.(*wtConn); !muxed && streamErr.ErrorCode != 7 { // libp2p sends no codes over WebTransport
 			t.Errorf("code %d", streamErr.ErrorCode)
 		}
 		var err error
-		for err == nil { // until the news is here
+		for err == nil { // until the reset arrives
 			_, err = s.Write([]byte("x"))
 		}
 		if !errors.Is(err, network.ErrReset) {
@@ -328,7 +333,7 @@ func TestContractReset(t *testing.T) {
 		}
 		s.Close()
 
-		// By this end, while somebody reads.
+		// Reset by this end, during a Read.
 		s = ask(t, c, "why")
 		if _, err := io.ReadFull(s, make([]byte, 1)); err != nil {
 			t.Fatal(err)
@@ -340,10 +345,10 @@ func TestContractReset(t *testing.T) {
 		}()
 		s.ResetWithError(9)
 		if err := <-mine; !errors.Is(err, network.ErrReset) {
-			t.Errorf("own Read: %v", err)
+			t.Errorf("local Read: %v", err)
 		}
 		if _, err := s.Write([]byte("x")); !errors.Is(err, network.ErrReset) {
-			t.Errorf("own Write: %v", err)
+			t.Errorf("local Write: %v", err)
 		}
 		in, err := c.AcceptStream()
 		if err != nil {
@@ -358,7 +363,7 @@ func TestContractReset(t *testing.T) {
 	})
 }
 
-// Each direction is closed by itself.
+// Each direction can be closed separately.
 func TestContractClose(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
@@ -399,7 +404,7 @@ func TestContractDeadlines(t *testing.T) {
 				t.Errorf("Read: %v", err)
 			}
 		}
-		// One that is moved while somebody waits.
+		// Move the deadline while a Read is waiting.
 		s.SetReadDeadline(time.Time{})
 		late := make(chan error, 1)
 		go func() {
@@ -411,7 +416,7 @@ func TestContractDeadlines(t *testing.T) {
 		if err := <-late; !timedOut(err) {
 			t.Errorf("Read: %v", err)
 		}
-		// It was not the end.
+		// The stream still works.
 		s.SetReadDeadline(time.Now().Add(patience))
 		io.WriteString(s, "hello")
 		s.CloseWrite()
@@ -421,7 +426,7 @@ func TestContractDeadlines(t *testing.T) {
 	})
 }
 
-// Writing comes to a stop when nobody reads there, until somebody does; what was counted as written arrives, and no more.
+// Write blocks until the remote end reads. Exactly the bytes that Write reported arrive.
 func TestContractBackpressure(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
@@ -443,7 +448,7 @@ func TestContractBackpressure(t *testing.T) {
 		if !timedOut(err) {
 			t.Errorf("Write: %v", err)
 		}
-		t.Logf("%d KiB were taken ahead", written>>10)
+		t.Logf("%d KiB were buffered", written>>10)
 		s.SetDeadline(time.Now().Add(patience))
 		n, err := s.Write(chunk)
 		if err != nil {
@@ -458,7 +463,7 @@ func TestContractBackpressure(t *testing.T) {
 	})
 }
 
-// The end of a connection is noticed at once by all who use it.
+// All users of a connection notice at once when it ends.
 func TestContractEnd(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		c := tr.dial(t)
@@ -475,7 +480,7 @@ func TestContractEnd(t *testing.T) {
 		}()
 		ask(t, c, "end")
 		if err := <-accepted; err == nil {
-			t.Error("a stream came")
+			t.Error("accepted a stream")
 		}
 		if err := <-read; err == nil || timedOut(err) {
 			t.Errorf("Read: %v", err)
@@ -492,8 +497,8 @@ func TestContractEnd(t *testing.T) {
 	})
 }
 
-// A connection may end, by either end, while writes wait for room; resetting their streams then, as everybody does, is harmless.
-// (Chromium's tab crashes when a stream is aborted between the end of its session and the failure of its write.)
+// Either end may close a connection while writes are blocked, and resetting their streams must then be harmless.
+// Chromium's tab crashes if a stream is aborted after its session ends but before its write fails.
 func TestContractEndWhileWriting(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
 		for _, other := range []bool{false, true} {
@@ -522,7 +527,7 @@ func TestContractEndWhileWriting(t *testing.T) {
 			for _, s := range streams {
 				writers.Go(func() {
 					if _, err := s.Write(chunk); err == nil {
-						t.Error("wrote to whom nobody reads")
+						t.Error("Write succeeded without a reader")
 					}
 					resetAll()
 				})

@@ -24,14 +24,14 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// contract is the other end of the tests in contract_js_test.go: libp2p's own transports with nothing above. Each stream
-// begins with a line that says what its other end is to do; see contractStream.
+// contract is the remote end of the tests in contract_js_test.go. It uses libp2p's bare transports. Each stream starts
+// with a command line; see contractStream.
 type contract struct {
 	id     peer.ID
 	ws, wt ma.Multiaddr
 }
 
-// startContract ends with the test.
+// startContract starts the remote end, which stops when the test ends.
 func startContract(t *testing.T) contract {
 	t.Helper()
 	key, id, _, up := roomyUpgrader(t)
@@ -85,7 +85,7 @@ func acceptContract(t *testing.T, tr transport.Transport, at string) ma.Multiadd
 	return l.Multiaddr()
 }
 
-// contractStream does what the first line says.
+// contractStream runs the command in the stream's first line.
 func contractStream(c transport.CapableConn, s network.MuxedStream) {
 	defer s.Close()
 	r := bufio.NewReader(s)
@@ -100,11 +100,11 @@ func contractStream(c transport.CapableConn, s network.MuxedStream) {
 	switch word {
 	case "echo": // until EOF
 		io.Copy(s, r)
-	case "sum": // of all that comes
+	case "sum": // hash all input
 		h := sha256.New()
 		count, err := io.Copy(h, r)
 		fmt.Fprintf(s, "%d %x %v", count, h.Sum(nil), err)
-	case "send": // n bytes, and their sum at the end
+	case "send": // n bytes, then their hash
 		h := sha256.New()
 		chunk := make([]byte, 1<<20)
 		rand.Read(chunk)
@@ -116,7 +116,7 @@ func contractStream(c transport.CapableConn, s network.MuxedStream) {
 	case "reset": // with a code, after one byte
 		r.ReadByte()
 		s.ResetWithError(network.StreamErrorCode(n))
-	case "why": // says "!", waits for the stream's end, and says in a stream of its own how it was
+	case "why": // send "!", wait for the stream to end, and report the error on a new stream
 		io.WriteString(s, "!")
 		_, err := io.Copy(io.Discard, r)
 		report(c, fmt.Sprint(err))
@@ -125,7 +125,7 @@ func contractStream(c transport.CapableConn, s network.MuxedStream) {
 		h := sha256.New()
 		count, err := io.Copy(h, r)
 		fmt.Fprintf(s, "%d %x %v", count, h.Sum(nil), err)
-	case "open": // n streams, all at once, each with its number, which come back
+	case "open": // n streams at once, expecting an echo on each
 		var all sync.WaitGroup
 		failed := make(chan error, n)
 		for i := range n {
@@ -140,7 +140,7 @@ func contractStream(c transport.CapableConn, s network.MuxedStream) {
 		for err := range failed {
 			fmt.Fprintln(s, err)
 		}
-	case "end": // of the connection
+	case "end": // close the connection
 		c.Close()
 	}
 }
@@ -154,7 +154,7 @@ func report(c transport.CapableConn, text string) {
 	s.Close()
 }
 
-// roundTrip sends a text through a stream of its own and wants it back.
+// roundTrip sends text on a new stream and checks the echo.
 func roundTrip(c transport.CapableConn, text string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

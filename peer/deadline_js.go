@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// deadline is a time that can be moved while somebody waits for it. The zero value never comes.
+// A deadline can be moved while a goroutine waits for it. The zero value never expires.
 type deadline struct {
 	mu    sync.Mutex
 	timer *time.Timer
-	past  chan struct{} // closed once it has come; nil before the first use
+	past  chan struct{} // closed on expiry; nil before the first use
 	off   bool
 }
 
-// done is closed when the deadline has come. A deadline that is moved gets a new channel if the old one is closed.
+// done returns a channel that is closed when the deadline expires. Moving an expired deadline creates a new channel.
 func (d *deadline) done() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,15 +27,15 @@ func (d *deadline) channel() chan struct{} {
 	return d.past
 }
 
-// set moves the deadline; the zero time is never.
+// set moves the deadline. The zero time means no deadline.
 func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil {
-		d.timer.Stop() // one that fires at this moment waits for mu, and finds another timer in its place
+		d.timer.Stop() // if it is firing right now, it will see that it has been replaced
 		d.timer = nil
 	}
-	if over(d.channel()) {
+	if isClosed(d.channel()) {
 		d.past = make(chan struct{})
 	}
 	if t.IsZero() || d.off {
@@ -58,7 +58,7 @@ func (d *deadline) set(t time.Time) {
 	d.timer = timer
 }
 
-// stop ends its timer, for ever.
+// stop stops the timer permanently.
 func (d *deadline) stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -69,7 +69,7 @@ func (d *deadline) stop() {
 	}
 }
 
-// deadlines are those of a stream, as net.Conn has them.
+// deadlines implements the deadline methods of net.Conn.
 type deadlines struct{ readDeadline, writeDeadline deadline }
 
 func (d *deadlines) SetDeadline(t time.Time) error {
@@ -88,14 +88,14 @@ func (d *deadlines) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// stop ends their timers, for ever.
+// stop stops both timers permanently.
 func (d *deadlines) stop() {
 	d.readDeadline.stop()
 	d.writeDeadline.stop()
 }
 
-// over says whether c is closed.
-func over(c <-chan struct{}) bool {
+// isClosed reports whether c is closed.
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

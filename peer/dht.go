@@ -27,21 +27,21 @@ import (
 	"github.com/multiformats/go-multihash"
 )
 
-// The DHT is Shoal's own: its protocol has another name than the public one's, there are no peers built in to start
-// from, and so it has just the peers that were told of one another, of whatever runs. All it holds is who is a member of
-// which run. (Kademlia: Maymounkov and Mazieres, 2002.)
+// Shoal has its own DHT (Kademlia: Maymounkov and Mazieres, 2002). It uses a different protocol name from the public
+// one and has no built-in bootstrap peers. So it contains only peers that were pointed at each other, from any run. It
+// stores nothing except which peers belong to which run.
 const (
-	provideEvery = 10 * time.Minute
-	provideValid = 3 * provideEvery // how long a record outlives its member
-	provideDelay = time.Second      // after a new connection, before records are put again
-	viaTimeout   = 5 * time.Second  // of reaching a peer that is asked
-	lookTimeout  = 10 * time.Second // of one look for members
-	maxFound     = 16               // members that are asked at once
-	mostVia      = 16
-	refusals     = 3 // looks that find nobody but members with another secret, before that is believed
+	provideEvery  = 10 * time.Minute
+	provideValid  = 3 * provideEvery // how long a record outlives its member
+	provideDelay  = time.Second      // wait after a new connection before publishing records again
+	viaTimeout    = 5 * time.Second  // for connecting to a bootstrap peer
+	lookupTimeout = 10 * time.Second // for one lookup of a run's members
+	maxFound      = 16               // members that are asked at once
+	maxVia        = 16
+	refusals      = 3 // lookups that must end in ErrWrongSecret before FindRun gives up
 )
 
-// discovery is what a Host has of it.
+// discovery is a Host's DHT and mDNS state.
 type discovery struct {
 	mu   sync.Mutex
 	node *dht.IpfsDHT // nil until it is needed
@@ -78,8 +78,8 @@ func runCID(run string) (cid.Cid, error) {
 	return cid.NewCidV1(cid.Raw, mh), err
 }
 
-// ProvideRun has members be found by FindRun: this peer answers for the run as long as the Host lives. It needs no other
-// node yet; those that connect later get to know.
+// ProvideRun publishes this peer as a member of the run until the Host is closed, so that FindRun can find it. No other
+// node has to be connected yet: nodes that connect later receive the record too.
 func (h *Host) ProvideRun(l Link) error {
 	node, err := h.dhtNode()
 	if err != nil {
@@ -111,7 +111,7 @@ func (h *Host) ProvideRun(l Link) error {
 	return nil
 }
 
-// keepProviding puts the record where it belongs, and again as it gets old and as peers come.
+// keepProviding publishes the record, and publishes it again periodically and when peers connect.
 func (h *Host) keepProviding(node *dht.IpfsDHT, id cid.Cid) {
 	came := make(chan struct{}, 1)
 	bundle := &network.NotifyBundle{ConnectedF: func(network.Network, network.Conn) {
@@ -136,9 +136,9 @@ func (h *Host) keepProviding(node *dht.IpfsDHT, id cid.Cid) {
 			}
 		case <-timer.C:
 			soon = false
-			ctx, cancel := context.WithTimeout(h.ctx, lookTimeout)
+			ctx, cancel := context.WithTimeout(h.ctx, lookupTimeout)
 			if err := node.Provide(ctx, id, true); err != nil {
-				h.log.Debug("run is not in the DHT of others", "err", err) // there are none yet, or none answers
+				h.log.Debug("could not publish the run in the DHT", "err", err) // no other nodes yet, or none answers
 			}
 			cancel()
 			timer.Reset(provideEvery)
@@ -146,8 +146,8 @@ func (h *Host) keepProviding(node *dht.IpfsDHT, id cid.Cid) {
 	}
 }
 
-// JoinDHT makes this host and the peers at via nodes of one DHT. An address is host:port, or a multiaddr with or
-// without /p2p/ID. It returns when one of them was reached, or with the reason why none was.
+// JoinDHT joins the DHT of the peers at via. Each address is host:port, or a multiaddr with or without /p2p/ID. JoinDHT
+// retries until it reaches one of them or ctx ends.
 func (h *Host) JoinDHT(ctx context.Context, via []string) error {
 	if _, err := h.dhtNode(); err != nil {
 		return err
@@ -169,9 +169,9 @@ func (h *Host) JoinDHT(ctx context.Context, via []string) error {
 	}
 }
 
-// FindRun finds a member of a run by asking the peers at via (see JoinDHT), which need not be members. It looks until
-// ctx ends, and wraps ErrRunNotFound or ErrWrongSecret. The secret stays here: members prove that they know it; see
-// [Note: who gets the secret].
+// FindRun finds a member of a run by asking the peers at via (see JoinDHT), which need not be members. It searches
+// until ctx ends. If it finds no member, the error wraps ErrRunNotFound or ErrWrongSecret. FindRun never sends the
+// secret; instead, members prove that they know it. See [Note: who gets the secret].
 func (h *Host) FindRun(ctx context.Context, run, secret string, via []string) (Link, error) {
 	node, err := h.dhtNode()
 	if err != nil {
@@ -183,11 +183,12 @@ func (h *Host) FindRun(ctx context.Context, run, secret string, via []string) (L
 	}
 	var why error
 	for refused := 0; ; {
-		l, err := h.look(ctx, node, run, secret, targets)
+		l, err := h.lookup(ctx, node, run, secret, targets)
 		if err == nil {
 			return l, nil
 		}
-		if ctx.Err() == nil || why == nil || errors.Is(err, ErrUnknownHost) { // a look that was cut short knows less than the one before
+		// An interrupted lookup gives a less useful error than the previous one.
+		if ctx.Err() == nil || why == nil || errors.Is(err, ErrUnknownHost) {
 			why = err
 		}
 		if errors.Is(err, ErrWrongSecret) {
@@ -199,7 +200,7 @@ func (h *Host) FindRun(ctx context.Context, run, secret string, via []string) (L
 	}
 }
 
-// pause waits a moment.
+// pause waits between two attempts.
 func (h *Host) pause(ctx context.Context) error {
 	timer := time.NewTimer(findPause)
 	defer timer.Stop()
@@ -213,11 +214,11 @@ func (h *Host) pause(ctx context.Context) error {
 	}
 }
 
-// look asks once.
-func (h *Host) look(ctx context.Context, node *dht.IpfsDHT, run, secret string, targets []*target) (Link, error) {
+// lookup searches the DHT once for a member of the run.
+func (h *Host) lookup(ctx context.Context, node *dht.IpfsDHT, run, secret string, targets []*target) (Link, error) {
 	var wait sync.WaitGroup
 	defer wait.Wait()
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	defer context.AfterFunc(h.ctx, cancel)()
 	if err := h.reach(ctx, targets); err != nil {
@@ -245,7 +246,7 @@ func (h *Host) look(ctx context.Context, node *dht.IpfsDHT, run, secret string, 
 	}
 	why := fmt.Errorf("%w: no node knows a member of it", ErrRunNotFound)
 	if node.RoutingTable().Size() == 0 {
-		why = fmt.Errorf("%w: the peer that was asked is no node of Shoal's DHT (yet)", ErrRunNotFound)
+		why = fmt.Errorf("%w: the peer that was asked is not a node of Shoal's DHT (yet)", ErrRunNotFound)
 	}
 	for range asked {
 		a := <-answers
@@ -271,14 +272,14 @@ func (h *Host) prove(ctx context.Context, id peer.ID, addrs []string, run, secre
 	case err != nil:
 		return fmt.Errorf("%w: a member can't be reached: %w", ErrRunNotFound, err)
 	case len(answer) == 0:
-		return fmt.Errorf("%w: peer %s is no member any more", ErrRunNotFound, id)
+		return fmt.Errorf("%w: peer %s is no longer a member", ErrRunNotFound, id)
 	case !hmac.Equal(answer, proof(secret, q, h.host.ID(), id)):
 		return fmt.Errorf("%w (or peer %s only claims to be a member)", ErrWrongSecret, id)
 	}
 	return nil
 }
 
-// target is a peer that is asked. Its id may be unknown at first.
+// A target is a bootstrap peer. Its id may be unknown at first.
 type target struct {
 	text  string
 	addrs []ma.Multiaddr
@@ -286,8 +287,8 @@ type target struct {
 }
 
 func parseVia(via []string) (targets []*target, err error) {
-	if len(via) == 0 || len(via) > mostVia {
-		return nil, fmt.Errorf("%d addresses to ask at, want 1 to %d", len(via), mostVia)
+	if len(via) == 0 || len(via) > maxVia {
+		return nil, fmt.Errorf("%d bootstrap addresses, want 1 to %d", len(via), maxVia)
 	}
 	for _, text := range via {
 		t := &target{text: text}
@@ -302,7 +303,7 @@ func parseVia(via []string) (targets []*target, err error) {
 	return targets, nil
 }
 
-// reach connects to the targets, all at once, and returns when one of them is there.
+// reach dials all targets in parallel and returns as soon as one is connected.
 func (h *Host) reach(ctx context.Context, targets []*target) error {
 	var wait sync.WaitGroup
 	defer wait.Wait()
@@ -319,7 +320,7 @@ func (h *Host) reach(ctx context.Context, targets []*target) error {
 		if err == nil {
 			return nil
 		}
-		if first == nil || errors.Is(first, ErrUnknownHost) { // as long as one of them may answer yet, it is tried again
+		if first == nil || errors.Is(first, ErrUnknownHost) { // prefer an error that is worth retrying
 			first = err
 		}
 	}
@@ -327,7 +328,7 @@ func (h *Host) reach(ctx context.Context, targets []*target) error {
 }
 
 func (h *Host) reachOne(ctx context.Context, t *target) error {
-	if err := known(ctx, t.addrs); err != nil {
+	if err := checkHostName(ctx, t.addrs); err != nil {
 		return err
 	}
 	if t.id == "" {
@@ -347,12 +348,12 @@ func (h *Host) reachOne(ctx context.Context, t *target) error {
 	return nil
 }
 
-// known looks for the host name in addrs, if there is one: libp2p would dial nobody and not say why.
-func known(ctx context.Context, addrs []ma.Multiaddr) error {
+// checkHostName resolves the host name in addrs, if any. Given an unknown name, libp2p fails without saying why.
+func checkHostName(ctx context.Context, addrs []ma.Multiaddr) error {
 	if len(addrs) == 0 || len(addrs[0]) == 0 {
 		return nil
 	}
-	first := addrs[0][0] // all have one host
+	first := addrs[0][0] // all the addresses have the same host
 	if !slices.Contains([]int{ma.P_DNS, ma.P_DNS4, ma.P_DNS6}, first.Protocol().Code) {
 		return nil
 	}
@@ -367,7 +368,7 @@ func known(ctx context.Context, addrs []ma.Multiaddr) error {
 	return nil
 }
 
-// whoIsAt asks for the id of whoever answers first at addrs.
+// whoIsAt returns the id of the first peer that answers at addrs.
 func (h *Host) whoIsAt(ctx context.Context, addrs []ma.Multiaddr) (peer.ID, error) {
 	type answer struct {
 		id  peer.ID
@@ -397,8 +398,8 @@ func (h *Host) whoIsAt(ctx context.Context, addrs []ma.Multiaddr) (peer.ID, erro
 	return "", first
 }
 
-// whoIsAtOne asks for the id of whoever answers at an address. libp2p dials nobody without a name, but says who answered
-// instead of the one that was meant; so it is told to dial a peer that doesn't exist.
+// whoIsAtOne returns the id of the peer at an address. libp2p cannot dial without a peer id, but its error names the
+// peer that answered instead. So we dial a made-up id.
 func (h *Host) whoIsAtOne(ctx context.Context, a ma.Multiaddr) (peer.ID, error) {
 	_, public, err := crypto.GenerateEd25519Key(rand.Reader)
 	if err != nil {
@@ -419,7 +420,7 @@ func (h *Host) whoIsAtOne(ctx context.Context, a ma.Multiaddr) (peer.ID, error) 
 	case errors.As(err, &wrong):
 		return wrong.Actual, nil
 	case err == nil:
-		return "", errors.New("a peer answers there under a name that it can't have")
+		return "", errors.New("the peer at this address answered to a made-up id")
 	}
 	return "", dialErrorOf(ctx, "the peer to ask", []ma.Multiaddr{a}, err)
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/ipfs/go-datastore/query"
 )
 
-// maxRecords is how many records of the DHT a node keeps, of all runs together. One is some hundred bytes.
+// maxRecords is how many DHT records a node keeps, across all runs. A record takes a few hundred bytes.
 const maxRecords = 4096
 
-// recordStore is a datastore in memory that forgets the oldest keys when it has too many: anybody can put records.
+// recordStore is an in-memory datastore that evicts its oldest keys when full, because anyone can add records.
 type recordStore struct {
 	mu    sync.RWMutex
 	all   *ds.MapDatastore
-	most  int
+	limit int
 	order []ds.Key // oldest first
 }
 
 var _ ds.Batching = (*recordStore)(nil)
 
-func newRecordStore(most int) *recordStore {
-	return &recordStore{all: ds.NewMapDatastore(), most: most}
+func newRecordStore(limit int) *recordStore {
+	return &recordStore{all: ds.NewMapDatastore(), limit: limit}
 }
 
 func (r *recordStore) Put(ctx context.Context, key ds.Key, value []byte) error {
@@ -36,7 +36,7 @@ func (r *recordStore) Put(ctx context.Context, key ds.Key, value []byte) error {
 		return err
 	}
 	if !known {
-		if len(r.order) == r.most {
+		if len(r.order) == r.limit {
 			if err := r.all.Delete(ctx, r.order[0]); err != nil {
 				return err
 			}

@@ -27,7 +27,7 @@ func provide(t *testing.T, h *Host, run string) Link {
 	return l
 }
 
-// at is a host's address as users write it, without its id.
+// at returns a host's address as a user would type it, without the peer id.
 func at(t *testing.T, h *Host) string {
 	t.Helper()
 	a, err := ma.NewMultiaddr(h.Addrs()[0])
@@ -49,7 +49,7 @@ func find(t *testing.T, h *Host, l Link, via ...string) Link {
 	return found
 }
 
-// A chain: each host is given just the address of the one before, which is no member, and finds the run's only member.
+// In a chain of hosts, each knows only the address of the previous one, and still finds the run's only member.
 func TestFindRunThroughOthers(t *testing.T) {
 	member := newTestHost(t, Config{})
 	l := provide(t, member, "run-1")
@@ -70,7 +70,7 @@ func TestFindRunThroughOthers(t *testing.T) {
 	}
 }
 
-// All start at once and have the address of a neighbour, in a circle, of which one is a member.
+// The hosts form a ring and start at the same time. Each knows one neighbour, and only one is a member.
 func TestFindRunAllAtOnce(t *testing.T) {
 	const n = 8
 	var hosts [n]*Host
@@ -97,7 +97,7 @@ func TestFindRunAllAtOnce(t *testing.T) {
 	wait.Wait()
 }
 
-// A member's record outlives the node through which it was put there.
+// A member's record outlives the node through which it was published.
 func TestRecordsAreSpread(t *testing.T) {
 	var hosts [4]*Host
 	for i := range hosts {
@@ -127,7 +127,7 @@ func TestRecordsAreSpread(t *testing.T) {
 		select {
 		case <-tick.C:
 		case <-end:
-			t.Fatalf("the record of key %x never came to the last host", key[:4])
+			t.Fatalf("the record of key %x never reached the last host", key[:4])
 		}
 	}
 	hosts[1].Close()
@@ -137,7 +137,7 @@ func TestRecordsAreSpread(t *testing.T) {
 	}
 }
 
-// Two runs whose nodes know each other stay apart, and a run that nobody knows is not found.
+// Two runs in the same DHT stay separate, and an unknown run is not found.
 func TestRunsDontMix(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	la, lb := provide(t, a, "run-a"), provide(t, b, "run-b")
@@ -163,7 +163,8 @@ func TestRunsDontMix(t *testing.T) {
 	}
 }
 
-// A liar says that it is a member, and passes questions on to a true one. It gets no secret, and the true one is found.
+// A liar claims to be a member and forwards proof requests to a real one. It doesn't get the secret, and the real
+// member is found.
 func TestLiarIsNotBelieved(t *testing.T) {
 	member, liar, h := newTestHost(t, Config{}), newTestHost(t, Config{}), newTestHost(t, Config{})
 	l := provide(t, member, "run")
@@ -200,8 +201,8 @@ func TestLiarIsNotBelieved(t *testing.T) {
 
 func TestFindRunFails(t *testing.T) {
 	h := newTestHost(t, Config{})
-	plain := newTestHost(t, Config{}) // speaks libp2p, is no node of the DHT
-	var wait sync.WaitGroup           // it looks until its time is over
+	plain := newTestHost(t, Config{}) // speaks libp2p, but is not a DHT node
+	var wait sync.WaitGroup           // each search runs until its timeout
 	for _, tc := range []struct {
 		name string
 		via  []string
@@ -213,7 +214,7 @@ func TestFindRunFails(t *testing.T) {
 		{"itself", []string{at(t, h)}, "own address"},
 		{"itself by id", []string{h.Addrs()[0] + "/p2p/" + h.Self()}, "own address"},
 		{"nobody there", []string{"127.0.0.1:1"}, "connection refused"},
-		{"no node", []string{at(t, plain)}, "no node of Shoal's DHT"},
+		{"no node", []string{at(t, plain)}, "not a node of Shoal's DHT"},
 		{"another id", []string{plain.Addrs()[0] + "/p2p/" + newTestHost(t, Config{}).Self()}, "is there instead"},
 	} {
 		wait.Go(func() {
@@ -237,7 +238,7 @@ func TestFindRunFails(t *testing.T) {
 	}
 }
 
-// Garbage instead of a question costs the asker its stream, and nothing else.
+// A malformed proof request only ends its own stream.
 func TestProofOfGarbage(t *testing.T) {
 	member, h := newTestHost(t, Config{}), newTestHost(t, Config{})
 	provide(t, member, "run")
@@ -258,7 +259,7 @@ func TestCloseEndsFindRun(t *testing.T) {
 		_, err := h.FindRun(context.Background(), "run", "secret", []string{at(t, other)})
 		done <- err
 	}()
-	for !h.Connected(other.Self()) { // no longer than FindRun takes
+	for !h.Connected(other.Self()) { // bounded by FindRun's timeout
 		select {
 		case err := <-done:
 			t.Fatal(err)
@@ -270,7 +271,7 @@ func TestCloseEndsFindRun(t *testing.T) {
 		t.Error("found a run that is not there")
 	}
 	if err := h.ProvideRun(Link{Run: "run"}); err == nil {
-		t.Error("a closed host provides")
+		t.Error("ProvideRun succeeded on a closed host")
 	}
 }
 
@@ -280,22 +281,25 @@ func TestInvitation(t *testing.T) {
 	if err != nil || run != l.Run || secret != l.Secret {
 		t.Errorf("%s, %s, %v", run, secret, err)
 	}
-	for _, bad := range []string{"", "run", "run.", ".secret", "ru n.secret", "shoal:abc.def", strings.Repeat("x", 200) + ".y",
-		"0000.0000", l.Run + "." + l.Secret[1:], l.Run + "0." + l.Secret, "x" + l.Run[1:] + "." + l.Secret, l.Invitation() + "." + l.Secret} {
+	for _, bad := range []string{"", "run", "run.", ".secret", "ru n.secret", "shoal:abc.def",
+		strings.Repeat("x", 200) + ".y",
+		"0000.0000", l.Run + "." + l.Secret[1:], l.Run + "0." + l.Secret,
+		"x" + l.Run[1:] + "." + l.Secret, l.Invitation() + "." + l.Secret} {
 		if _, _, err := ParseInvitation(bad); !errors.Is(err, ErrBadLink) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
 }
 
-// A host name that nobody has is no reason to look for long.
+// An unknown host name ends the search early.
 func TestUnknownHost(t *testing.T) {
 	h := newTestHost(t, Config{})
 	ctx, cancel := context.WithTimeout(testContext(t), 2*time.Second)
 	defer cancel()
 	_, err := h.FindRun(ctx, NewSecret(), NewSecret(), []string{"no-such-host.invalid:4001"})
-	if !errors.Is(err, ErrUnknownHost) && !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "host no-such-host.invalid") {
-		t.Errorf("found with %v", err)
+	if !errors.Is(err, ErrUnknownHost) && !errors.Is(err, ErrUnreachable) ||
+		!strings.Contains(err.Error(), "host no-such-host.invalid") {
+		t.Errorf("error is %v", err)
 	}
 }
 
@@ -307,7 +311,9 @@ func TestRecordStoreForgetsTheOldest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(r.Put(ctx, key(3), []byte{2}), r.Delete(ctx, key(2)), r.Put(ctx, key(5), nil), r.Delete(ctx, key(99))); err != nil {
+	if err := errors.Join(
+		r.Put(ctx, key(3), []byte{2}), r.Delete(ctx, key(2)), r.Put(ctx, key(5), nil), r.Delete(ctx, key(99)),
+	); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 6 {
@@ -320,7 +326,7 @@ func TestRecordStoreForgetsTheOldest(t *testing.T) {
 	}
 }
 
-// A record has its member's addresses kept for long after the last connection; Forget does not wait.
+// A DHT record keeps a member's addresses long after its last connection, but Forget drops them at once.
 func TestForget(t *testing.T) {
 	member, other := newTestHost(t, Config{}), newTestHost(t, Config{})
 	l := provide(t, member, "run-1")
@@ -338,7 +344,7 @@ func TestForget(t *testing.T) {
 	other.Forget(member.Self())
 	good, _ = other.good.split(addrs)
 	if left := store.Addrs(id); len(left) > 0 || len(good) > 0 || len(other.ends.at) > 0 || len(other.ends.order) > 0 {
-		t.Errorf("%v, %v and %v are kept of a peer that has gone", left, good, other.ends.order)
+		t.Errorf("%v, %v and %v remain after Forget", left, good, other.ends.order)
 	}
 	other.Forget("nobody")
 }

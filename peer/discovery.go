@@ -16,81 +16,85 @@ import (
 
 // [Note: who gets the secret]
 //
-// A link names the peer that one asks, and libp2p sees to it that nobody else answers. Whoever finds a run in another
-// way has no such name: in the DHT anybody may claim to be a member, and on a local network too. So a joiner never sends
-// the secret to a peer that it found. In the DHT it asks for a proof that the peer knows the secret (proof); on a local
-// network it has no secret, and whoever runs by that name may give it one.
+// A link names the peer to contact, and libp2p ensures that no other peer can answer. Discovery has no such guarantee:
+// anyone can claim to be a member, both in the DHT and on a local network. So a joiner never sends the secret to an
+// unverified peer. A peer found in the DHT must first prove that it knows the secret (see proof). On a local network
+// the joiner has no secret yet, and accepts one from any peer that advertises the run's name.
 
 var (
-	// ErrRunNotFound is wrapped by FindRun and FindLAN when nobody was found in time.
+	// ErrRunNotFound is wrapped by FindRun and FindLAN when no member was found in time.
 	ErrRunNotFound = errors.New("the run was not found")
 
-	// ErrUnknownHost is wrapped by FindRun and JoinDHT when the host name of an address to ask at means nothing.
+	// ErrUnknownHost is wrapped by FindRun and JoinDHT when a host name in via does not resolve.
 	ErrUnknownHost = errors.New("unknown host")
 
-	// ErrWrongSecret is wrapped by FindRun when members were found but the secret is not theirs.
+	// ErrWrongSecret is wrapped by FindRun when the members that it found have a different secret.
 	ErrWrongSecret = errors.New("the secret is not that of the run")
 )
 
 const (
-	dhtPrefix     = "/shoal" // of protocol names; nodes with another prefix are another DHT
+	dhtPrefix     = "/shoal" // prefix of the protocol names; it keeps this DHT apart from others
 	dhtProtocol   = dhtPrefix + "/kad/1.0.0"
 	proofProtocol = "/shoal/run/1"
 	proofTimeout  = 5 * time.Second
 	findPause     = 300 * time.Millisecond // before looking again
 
-	invitationDigits = 32 // of a run id and of a secret
+	invitationDigits = 32 // length of a run id, and of a secret
 
 	maxLANName   = 64
 	lanNameChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 )
 
-// Invitation is the short form of a link, for those who know the address of any peer: "run.secret".
+// Invitation returns the short form of a link, "run.secret". To use it, a joiner also needs the address of any peer.
 func (l Link) Invitation() string { return l.Run + "." + l.Secret }
 
-// ParseInvitation reads what Invitation has written. Space around it, and upper case, do no harm.
+// ParseInvitation parses the result of Invitation. It ignores case and surrounding space.
 func ParseInvitation(text string) (run, secret string, err error) {
 	run, secret, ok := strings.Cut(strings.TrimSpace(text), ".")
 	switch {
 	case strings.HasPrefix(text, linkPrefix):
-		return "", "", fmt.Errorf("%w: it is a whole link, which needs no address to ask at", ErrBadLink)
+		return "", "", fmt.Errorf("%w: it is a full link, which needs no address", ErrBadLink)
 	case !ok || run == "" || secret == "":
-		return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, as the peer that started the run shows it", ErrBadLink)
+		return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, as printed by the peer that started the run", ErrBadLink)
 	}
 	run, secret = strings.ToLower(run), strings.ToLower(secret)
 	for _, f := range []struct{ name, text string }{{"run id", run}, {"secret", secret}} {
 		if n := len(f.text); n != invitationDigits {
-			return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, of %d hexadecimal digits each; this %s has %d characters", ErrBadLink, invitationDigits, f.name, n)
+			return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, of %d hexadecimal digits each; this %s has %d characters",
+				ErrBadLink, invitationDigits, f.name, n)
 		}
 		if strings.Trim(f.text, "0123456789abcdef") != "" {
-			return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, of %d hexadecimal digits each; this %s has others", ErrBadLink, invitationDigits, f.name)
+			return "", "", fmt.Errorf("%w: want RUN-ID.SECRET, of %d hexadecimal digits each; this %s has other characters",
+				ErrBadLink, invitationDigits, f.name)
 		}
 	}
 	return run, secret, nil
 }
 
-// CheckLANName says what is wrong with a run's name on the local network, if anything.
+// CheckLANName returns an error if name is not a valid name for a run on the local network.
 func CheckLANName(name string) error {
 	if name == "" || len(name) > maxLANName || strings.Trim(name, lanNameChars) != "" {
-		return fmt.Errorf("%.100q is no name for the local network: want 1 to %d letters, digits, '.', '-' or '_'", name, maxLANName)
+		return fmt.Errorf("%.100q is no name for the local network: want 1 to %d letters, digits, '.', '-' or '_'",
+			name, maxLANName)
 	}
 	return nil
 }
 
-// runKey stands for a run where others can see it.
+// runKey returns the hash that identifies a run in public.
 func runKey(run string) [sha256.Size]byte { return sha256.Sum256([]byte("shoal run\x00" + run)) }
 
-// A proof is asked for with a runKey and as many random bytes, the nonce, and is as long. It holds for these two peers
-// only, so it is of no use to one that passes questions on.
+// A proofRequest is a runKey followed by a random nonce of the same length. The proof that answers it covers both peer
+// ids, so a peer gains nothing by forwarding the request to a real member.
 type proofRequest [2 * sha256.Size]byte
 
 func proof(secret string, q proofRequest, asker, member peer.ID) []byte {
 	h := hmac.New(sha256.New, []byte(secret))
-	fmt.Fprintf(h, "shoal: a member knows the secret\x00%s%d %s%d %s", q[:], len(asker), string(asker), len(member), string(member))
+	fmt.Fprintf(h, "shoal: a member knows the secret\x00%s%d %s%d %s",
+		q[:], len(asker), string(asker), len(member), string(member))
 	return h.Sum(nil)
 }
 
-// answerProof is a handler of proofProtocol. secret finds a run's secret.
+// answerProof returns the handler for proofProtocol. secret looks up a run's secret.
 func answerProof(self peer.ID, secret func(key [sha256.Size]byte) (string, bool)) func(from string, c net.Conn) {
 	return func(from string, c net.Conn) {
 		defer c.Close()
@@ -108,8 +112,9 @@ func answerProof(self peer.ID, secret func(key [sha256.Size]byte) (string, bool)
 	}
 }
 
-// ask opens a stream, sends a question, and reads an answer of at most that many bytes.
-func (h *Host) ask(ctx context.Context, id peer.ID, addrs []string, proto string, question []byte, most int) ([]byte, error) {
+// ask opens a stream, sends a question, and reads an answer of at most limit bytes.
+func (h *Host) ask(ctx context.Context, id peer.ID, addrs []string, proto string,
+	question []byte, limit int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
 	c, err := h.Open(ctx, id.String(), addrs, proto)
@@ -124,12 +129,12 @@ func (h *Host) ask(ctx context.Context, id peer.ID, addrs []string, proto string
 	if err := c.(*streamConn).CloseWrite(); err != nil {
 		return nil, err
 	}
-	answer, err := io.ReadAll(io.LimitReader(c, int64(most)+1))
+	answer, err := io.ReadAll(io.LimitReader(c, int64(limit)+1))
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case err == nil && len(answer) > most:
-		err = fmt.Errorf("peer %s gave an answer of more than %d bytes", id, most)
+	case err == nil && len(answer) > limit:
+		err = fmt.Errorf("peer %s gave an answer of more than %d bytes", id, limit)
 	}
 	return answer, err
 }

@@ -9,17 +9,17 @@
 // Peers are named by their libp2p peer id in text form ("12D3KooW..."), addresses are multiaddrs in text form
 // ("/ip4/192.0.2.7/tcp/4001"). A Host may be used from any goroutine.
 //
-// What a Host does: TCP with TLS 1.3 (Noise for those who have no TLS), QUIC, WebTransport and WebSocket, TCP dialled first;
-// one connection per pair of peers, any number of streams on it up to a cap. What it doesn't do: NAT port mapping.
+// A Host speaks TCP with TLS 1.3 (or Noise, for peers without TLS), QUIC, WebTransport and WebSocket. It dials TCP
+// first. Each pair of peers shares one connection, which carries many streams. There is no NAT port mapping.
 //
-// In a browser (GOOS=js), in a dedicated Worker, a Host has WebTransport and WebSocket, dials daemons, and is dialled through
-// them: each daemon is a relay for browsers. See [Note: circuits] and, for what the files *_js.go have in common, [Note: calls
-// from JavaScript]. It works in Node, too, with WebSocket alone.
+// In a browser (GOOS=js) a Host runs in a dedicated Worker and speaks WebTransport and WebSocket. It dials daemons, and
+// they relay incoming connections to it; see [Note: circuits]. It also works in Node, with WebSocket only. [Note: calls
+// from JavaScript] explains the callbacks in the *_js.go files.
 //
-// A run is found by its Link, which has everything. Without one: by name on the local network (AdvertiseLAN, FindLAN;
-// lan.go), or by its id and secret through any peer of any run (ProvideRun, FindRun; dht.go). See [Note: who gets the
-// secret]. A Host is a node of the DHT from the first call of these on.
+// A Link has everything needed to join a run. Without one, a peer can find a run by name on the local network
+// (AdvertiseLAN, FindLAN), or by its id and secret through any peer of any run (ProvideRun, FindRun). A Host becomes a
+// DHT node on its first call of JoinDHT, ProvideRun or FindRun. See [Note: who gets the secret].
 //
-// Bounds, all of them on purpose (limits.go, mux.go, records.go, relay_other.go): connections, streams per peer, circuits,
-// records of the DHT, and memory that other peers can make this one hold.
+// Every resource that other peers can use up has a limit: connections, streams, circuits, DHT records and memory. See
+// limits.go, mux.go, dht_records.go and relay_other.go.
 package peer

@@ -24,32 +24,32 @@ var (
 	// ErrUnreachable is wrapped by Open when no address of the peer could be dialled.
 	ErrUnreachable = errors.New("it can't be reached")
 
-	// ErrRefused is wrapped by Open, besides ErrUnreachable, when the peer was connected before and its machine says that
-	// nobody listens there any more: its process has ended. A machine that doesn't answer is no such proof.
+	// ErrRefused is wrapped by Open, along with ErrUnreachable, when the machine of a previously connected peer refuses
+	// connections. This shows that the peer's process has ended, which silence would not.
 	ErrRefused = errors.New("its program has ended")
 
-	// ErrWrongPeer is wrapped by Open, besides ErrUnreachable, when another peer answered at one of the addresses.
+	// ErrWrongPeer is wrapped by Open, along with ErrUnreachable, when another peer answered at one of the addresses.
 	ErrWrongPeer = errors.New("another peer answers there")
 
-	// ErrHere is wrapped by Open, besides ErrUnreachable, when nobody but this machine refuses the connection: the peer
-	// has been here, or it is on another machine at an address that leads to this one.
+	// ErrHere is wrapped by Open, along with ErrUnreachable, when all refusals came from this machine. Either the peer
+	// ran here and has ended, or it runs elsewhere and its address also belongs to this machine.
 	ErrHere = errors.New("this machine itself refuses")
 
 	// ErrProtocol is wrapped by Open when the peer has no handler for the protocol.
 	ErrProtocol = errors.New("peer doesn't speak this protocol; it may run another version of the program")
 
 	// ErrPortInUse is wrapped by New when something else listens on an address.
-	ErrPortInUse = errors.New("port is in use; choose another one to listen on, or end the program that has it")
+	ErrPortInUse = errors.New("port is in use; choose another one to listen on, or stop the program that uses it")
 )
 
 const maxCauses = 4 // addresses that a dial error lists
 
-// dialError puts libp2p's report, a tree with a line per address, on one line.
+// dialError condenses libp2p's error, which has a line per address, into one line.
 func dialError(ctx context.Context, id peer.ID, tried []ma.Multiaddr, err error) error {
 	return dialErrorOf(ctx, "peer "+short(id), tried, err)
 }
 
-// dialErrorOf is dialError for somebody whose id is not known.
+// dialErrorOf is dialError for a peer whose id may be unknown.
 func dialErrorOf(ctx context.Context, who string, tried []ma.Multiaddr, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("dial %s: %w", who, context.Canceled)
@@ -60,7 +60,7 @@ func dialErrorOf(ctx context.Context, who string, tried []ma.Multiaddr, err erro
 	var report *swarm.DialError
 	var failed []swarm.TransportError
 	if errors.As(err, &report) {
-		failed = telling(report.DialErrors)
+		failed = withoutLoopback(report.DialErrors)
 	}
 	if errors.As(err, &wrong) {
 		wrapped, verbs = append(wrapped, ErrWrongPeer), "%w: %w"
@@ -83,8 +83,9 @@ func dialErrorOf(ctx context.Context, who string, tried []ma.Multiaddr, err erro
 	return fmt.Errorf("dial %s: %w (%s): %s", who, head, list(tried), cause(err))
 }
 
-// telling leaves out the other machine's loopback addresses if there are more: they tell nothing.
-func telling(all []swarm.TransportError) []swarm.TransportError {
+// withoutLoopback drops the errors for loopback addresses, unless there are no others. They say nothing about a remote
+// machine.
+func withoutLoopback(all []swarm.TransportError) []swarm.TransportError {
 	elsewhere := func(e swarm.TransportError) bool { return !manet.IsIPLoopback(e.Address) }
 	if slices.ContainsFunc(all, elsewhere) {
 		all = slices.DeleteFunc(slices.Clone(all), func(e swarm.TransportError) bool { return !elsewhere(e) })
@@ -92,7 +93,7 @@ func telling(all []swarm.TransportError) []swarm.TransportError {
 	return all
 }
 
-// refusedHere says whether connections were refused, and all of them by this machine.
+// refusedHere reports whether connections were refused, and all of them by this machine.
 func refusedHere(failed []swarm.TransportError) bool {
 	own, err := net.InterfaceAddrs()
 	here := false
@@ -112,7 +113,7 @@ func refusedHere(failed []swarm.TransportError) bool {
 	return here && err == nil
 }
 
-// causes is "address: why; address, address: why".
+// causes formats dial errors as "address: cause; address, address: cause".
 func causes(failed []swarm.TransportError) string {
 	var order []string
 	where := map[string][]ma.Multiaddr{}
@@ -142,7 +143,7 @@ func list(addrs []ma.Multiaddr) string {
 	return strings.Join(names, ", ")
 }
 
-// brief is an address as people write it: "192.0.2.7:4001/tcp".
+// brief formats an address for people to read: "192.0.2.7:4001/tcp".
 func brief(a ma.Multiaddr) string {
 	if k := kindOf(a); k == kindOther || k == kindCircuit {
 		return a.String()
@@ -175,25 +176,25 @@ func cause(err error) string {
 		return errno.Error()
 	}
 	text := oneLine(err.Error())
-	if strings.Contains(text, "INTERNAL_ERROR (local)") { // QUIC's word for an error of the system, which stands at the end
+	if strings.Contains(text, "INTERNAL_ERROR (local)") { // QUIC's wrapper for a system error, which comes last
 		text = text[strings.LastIndex(text, ": ")+1:]
 	}
 	return strings.TrimSpace(text)
 }
 
-// CheckListen says what is wrong with an entry of Config.Listen, if anything.
+// CheckListen validates an entry of Config.Listen.
 func CheckListen(addr string) error {
 	_, err := parseListen(addr)
 	return err
 }
 
-// CheckAnnounce says what is wrong with an entry of Config.Announce, if anything.
+// CheckAnnounce validates an entry of Config.Announce.
 func CheckAnnounce(addr string) error {
 	_, err := parseAnnounce(addr)
 	return err
 }
 
-// listenError says why an address can't be listened on.
+// listenError explains why listening on an address failed.
 func listenError(a ma.Multiaddr, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) || strings.Contains(err.Error(), "address already in use") ||
 		strings.Contains(err.Error(), "Only one usage of each socket address") {
@@ -213,15 +214,15 @@ func (e singleLine) Error() string { return oneLine(e.error.Error()) }
 func (e singleLine) Unwrap() error { return e.error }
 
 func oneLine(s string) string {
-	const most = 400 // bytes
+	const limit = 400 // bytes
 	s = strings.Join(strings.Fields(s), " ")
-	if len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "..."
+	if len(s) > limit {
+		s = strings.ToValidUTF8(s[:limit], "") + "..."
 	}
 	return s
 }
 
-// short is the end of a peer id: all Ed25519 ids begin alike.
+// short abbreviates a peer id to its last characters, because all Ed25519 ids start the same way.
 func short(id peer.ID) string {
 	s := id.String()
 	return "…" + s[max(0, len(s)-8):]

@@ -10,19 +10,19 @@ import (
 
 const maxGood = 1024 // addresses that are remembered
 
-// goodAddrs remembers the addresses at which a peer has answered, so that they are the first ones dialled the next time:
-// a peer tells all its addresses, and of most machines only some can be reached from here.
+// goodAddrs remembers the addresses at which peers have answered, so that they are dialled first next time. A peer
+// advertises all its addresses, but usually only some are reachable from here.
 type goodAddrs struct {
 	mu    sync.Mutex
 	order []string // oldest first, as addrKey
 	known map[string]bool
 
-	rankCircuits func([]ma.Multiaddr) // sorts them; nil: as they are
+	rankCircuits func([]ma.Multiaddr) // sorts circuit addresses; may be nil
 }
 
 func newGoodAddrs() *goodAddrs { return &goodAddrs{known: map[string]bool{}} }
 
-// connected is for a network's notifications.
+// connected is called by libp2p for each new connection.
 func (g *goodAddrs) connected(_ network.Network, c network.Conn) {
 	if c.Stat().Direction == network.DirOutbound && !throughCircuit(c) {
 		g.add(c.RemoteMultiaddr())
@@ -53,7 +53,7 @@ func (g *goodAddrs) forget(addrs []ma.Multiaddr) {
 	g.order = slices.DeleteFunc(g.order, func(key string) bool { return !g.known[key] })
 }
 
-// split divides addrs into those that are remembered and the others, in their order.
+// split separates the remembered addresses from the others, keeping their order.
 func (g *goodAddrs) split(addrs []ma.Multiaddr) (good, others []ma.Multiaddr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,12 +10,12 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Many addresses at which something listens but never answers don't keep the one from being found that does.
+// Many silent addresses don't prevent a connection to the one that answers.
 func TestSilentAddresses(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	serve(b, echo)
 	var addrs []string
-	for range 20 { // one by one, or even 8 by 8, they would take longer than the test may
+	for range 20 { // dialling these one or even 8 at a time would time the test out
 		addrs = append(addrs, silent(t))
 	}
 	addrs = append(addrs, b.Addrs()...)
@@ -35,7 +35,7 @@ func TestSilentAddresses(t *testing.T) {
 	}
 	for _, d := range newGoodAddrs().rankDials(all) {
 		if d.Delay > dialSpread+transportStep {
-			t.Errorf("%s is dialled after %s only", d.Addr, d.Delay)
+			t.Errorf("%s is dialled after only %s", d.Addr, d.Delay)
 		}
 	}
 }

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	openTimeout  = 30 * time.Second // of Open, when its context allows more
-	addrTimeout  = 10 * time.Second // of one address
-	maxDialAddrs = 64               // addresses that Open takes
+	openTimeout  = 30 * time.Second // for Open, unless its context ends sooner
+	addrTimeout  = 10 * time.Second // for dialling one address
+	maxDialAddrs = 64               // maximum number of addresses passed to Open
 	memberTag    = "shoal-member"   // protects a connection from being trimmed
 )
 
@@ -33,7 +33,7 @@ type Host struct {
 	identity *identity
 	announce []ma.Multiaddr
 	good     *goodAddrs
-	ends     *lastEnds
+	ends     *lastEndpoints
 	log      *slog.Logger
 	maxPeers int
 	disc     discovery
@@ -45,30 +45,33 @@ type Host struct {
 	mu         sync.Mutex
 	closed     bool
 	disconnect []func(string)
-	stops      []func()       // of what has to end before the libp2p host does
+	stops      []func()       // called before the libp2p host is closed
 	handlers   sync.WaitGroup // running handlers, disconnect callbacks and background work; Add only by begin
-	lingering  sync.WaitGroup // streams that say goodbye; Add only by begin
+	lingering  sync.WaitGroup // streams that are closing; Add only by begin
 
 	close    sync.Once
 	closeErr error
 }
 
-// newHost wraps a libp2p host that listens already.
+// newHost wraps a libp2p host that is already listening.
 func newHost(h host.Host, id *identity, s settings) *Host {
 	ctx, cancel := context.WithCancel(context.Background())
-	out := &Host{host: h, identity: id, announce: s.announce, good: s.good, ends: newLastEnds(), log: s.Log, maxPeers: s.MaxPeers, ctx: ctx, cancel: cancel}
+	out := &Host{
+		host: h, identity: id, announce: s.announce, good: s.good, ends: newLastEndpoints(),
+		log: s.Log, maxPeers: s.MaxPeers, ctx: ctx, cancel: cancel,
+	}
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: s.good.connected, DisconnectedF: out.disconnected})
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: out.ends.connected})
 	s.good.rankCircuits = out.rankCircuits
 	return out
 }
 
-// Self is the own peer id.
+// Self returns this peer's id.
 func (h *Host) Self() string { return h.host.ID().String() }
 
-// Addrs are the addresses at which others may dial this peer, as multiaddrs: those of Config.Announce and those of the
-// interfaces that it listens on, with their actual ports; loopback addresses last. A browser's lead through the daemons to
-// which it is connected, one each; it has none before the first Open. At most 32, as a Link holds.
+// Addrs returns the multiaddrs at which others can dial this peer: first Config.Announce, then the listening addresses
+// with their actual ports, loopback last. It returns at most 32, the limit of a Link. A browser has one circuit address
+// per connected daemon, and so none before its first Open.
 func (h *Host) Addrs() []string { return texts(h.addrs()) }
 
 func texts(addrs []ma.Multiaddr) []string {
@@ -79,12 +82,12 @@ func texts(addrs []ma.Multiaddr) []string {
 	return out
 }
 
-// Open opens a stream to a peer, dialling it at addrs, and at addresses known from before, if there is no connection
-// yet. It returns when the peer has agreed to speak protocol, or with one of ErrUnreachable, ErrRefused, ErrWrongPeer,
-// ErrProtocol, ErrClosed or the context's error wrapped; it gives up after 30 s even if ctx doesn't.
+// Open opens a stream to a peer. If there is no connection yet, it dials addrs and any addresses that it already knows.
+// It returns once the peer has agreed to speak proto, and gives up after 30 s even if ctx allows more. The error may
+// wrap ErrUnreachable, ErrRefused, ErrWrongPeer, ErrProtocol, ErrClosed or the context's error.
 //
-// Close of the stream ends both directions: the other end reads what was written before and then EOF, and its writes
-// fail within 2 s. The stream also has CloseWrite() error.
+// Closing the stream ends both directions: the other end reads the remaining data and then EOF, and its writes fail
+// within 2 s. The stream also has a CloseWrite() error method.
 func (h *Host) Open(ctx context.Context, peerID string, addrs []string, proto string) (net.Conn, error) {
 	id, err := parsePeer(peerID)
 	if err != nil {
@@ -118,8 +121,8 @@ func (h *Host) Open(ctx context.Context, peerID string, addrs []string, proto st
 	return &streamConn{s: s, host: h}, nil
 }
 
-// Drop closes the connections to a peer: their streams are reset here, also where the other side does not hear of it, and
-// Open dials anew.
+// Drop closes all connections to a peer. Their streams are reset locally even if the peer is unreachable. The next Open
+// dials again.
 func (h *Host) Drop(peerID string) {
 	id, err := parsePeer(peerID)
 	if err != nil {
@@ -130,7 +133,7 @@ func (h *Host) Drop(peerID string) {
 	}
 }
 
-// Forget drops what is known of where a peer is that has gone. A record in the DHT would keep its addresses for half an hour.
+// Forget discards the addresses of a peer that has left. Otherwise a DHT record would keep them for half an hour.
 func (h *Host) Forget(peerID string) {
 	if id, err := parsePeer(peerID); err == nil {
 		h.ends.forget(id)
@@ -143,7 +146,7 @@ func (h *Host) open(ctx context.Context, id peer.ID, addrs []ma.Multiaddr, proto
 	if id == h.host.ID() {
 		return nil, fmt.Errorf("dial peer %s: %w: that is this peer itself", id, ErrUnreachable)
 	}
-	h.host.Peerstore().AddAddrs(id, addrs, peerstore.TempAddrTTL) // who opens streams names them each time
+	h.host.Peerstore().AddAddrs(id, addrs, peerstore.TempAddrTTL) // callers pass them to every Open
 	conn, err := h.dial(ctx, id)
 	if errors.Is(err, ErrRefused) {
 		return nil, err
@@ -152,7 +155,7 @@ func (h *Host) open(ctx context.Context, id peer.ID, addrs []ma.Multiaddr, proto
 		return nil, dialError(ctx, id, h.host.Peerstore().Addrs(id), err)
 	}
 	h.reserve(ctx, conn)
-	if ctx.Err() != nil { // yamux keeps a stream for ever that is opened with such a context
+	if ctx.Err() != nil { // yamux leaks a stream that is opened with a cancelled context
 		return nil, fmt.Errorf("open stream to peer %s: %w", short(id), context.Cause(ctx))
 	}
 	s, err := conn.NewStream(ctx)
@@ -166,8 +169,8 @@ func (h *Host) open(ctx context.Context, id peer.ID, addrs []ma.Multiaddr, proto
 	return s, nil
 }
 
-// negotiate waits for the other end's yes. (libp2p's own NewStream may put it off to the first Read, whose deadline then
-// decides about the whole stream.)
+// negotiate waits until the other end accepts the protocol. libp2p's NewStream may defer this to the first Read, where
+// a missed deadline would break the whole stream.
 func negotiate(ctx context.Context, s network.Stream, proto protocol.ID) error {
 	stop := context.AfterFunc(ctx, func() { s.Reset() })
 	err := msmux.SelectProtoOrFail(proto, s)
@@ -183,8 +186,8 @@ func negotiate(ctx context.Context, s network.Stream, proto protocol.ID) error {
 	return s.SetProtocol(proto)
 }
 
-// Handle has f called for each incoming stream of protocol, in a goroutine of its own; f owns the stream. A nil f
-// removes the handler. Close waits for f to return, so f must return when its streams fail.
+// Handle registers f for incoming streams of proto. Each call runs in its own goroutine and owns the stream. A nil f
+// removes the handler. Close waits for f, so f must return when its stream fails.
 func (h *Host) Handle(proto string, f func(peer string, stream net.Conn)) {
 	if f == nil {
 		h.host.RemoveStreamHandler(protocol.ID(proto))
@@ -200,7 +203,7 @@ func (h *Host) Handle(proto string, f func(peer string, stream net.Conn)) {
 	})
 }
 
-// Counts are the streams and the connections that are open now, those of libp2p's own protocols included.
+// Counts returns the numbers of open streams and connections, including libp2p's own.
 func (h *Host) Counts() (streams, conns int) {
 	all := h.host.Network().Conns()
 	for _, c := range all {
@@ -209,14 +212,14 @@ func (h *Host) Counts() (streams, conns int) {
 	return streams, len(all)
 }
 
-// Connected says whether there is a connection to a peer, or was a moment ago.
+// Connected reports whether there is a connection to a peer, or was a moment ago.
 func (h *Host) Connected(peerID string) bool {
 	id, err := parsePeer(peerID)
 	return err == nil && h.host.Network().Connectedness(id) == network.Connected
 }
 
-// Transports names how this peer is connected to others now, sorted: tcp, quic, ws, webtransport, and circuit for what goes
-// through a third one.
+// Transports returns the sorted names of the transports in use: tcp, quic, ws, webtransport, and circuit for relayed
+// connections.
 func (h *Host) Transports() []string {
 	used := map[string]bool{}
 	for _, c := range h.host.Network().Conns() {
@@ -227,10 +230,12 @@ func (h *Host) Transports() []string {
 	return slices.Sorted(maps.Keys(used))
 }
 
-var transportNames = map[kind]string{kindTCP: "tcp", kindQUIC: "quic", kindWS: "ws", kindWebTransport: "webtransport", kindCircuit: "circuit"}
+var transportNames = map[kind]string{
+	kindTCP: "tcp", kindQUIC: "quic", kindWS: "ws", kindWebTransport: "webtransport", kindCircuit: "circuit",
+}
 
-// OnDisconnect has f called, in a goroutine of its own, when the last connection to a peer has gone: closed, reset, or
-// given up by the transport. Close waits for f to return. The callback stays for the life of the Host.
+// OnDisconnect registers f to be called, in its own goroutine, when the last connection to a peer is closed, is reset
+// or times out. Close waits for f to return. The callback cannot be removed.
 func (h *Host) OnDisconnect(f func(peer string)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -240,7 +245,7 @@ func (h *Host) OnDisconnect(f func(peer string)) {
 func (h *Host) disconnected(n network.Network, c network.Conn) {
 	id := c.RemotePeer()
 	if n.Connectedness(id) == network.Connected {
-		return // by another connection
+		return // another connection is still open
 	}
 	h.mu.Lock()
 	callbacks := h.disconnect
@@ -256,7 +261,7 @@ func (h *Host) disconnected(n network.Network, c network.Conn) {
 	}
 }
 
-// Protect keeps the connection to a peer when there are more peers than Config.MaxPeers and connections are closed.
+// Protect exempts a peer's connection from being closed when there are more than Config.MaxPeers peers.
 func (h *Host) Protect(peerID string) {
 	if id, err := parsePeer(peerID); err == nil {
 		h.host.ConnManager().Protect(id, memberTag)
@@ -270,7 +275,7 @@ func (h *Host) Unprotect(peerID string) {
 	}
 }
 
-// beforeClose has Close call stop before it ends the libp2p host; false if Close has begun.
+// beforeClose registers stop to run before the libp2p host is closed. It returns false if Close has already begun.
 func (h *Host) beforeClose(stop func()) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -291,8 +296,8 @@ func (h *Host) begin(g *sync.WaitGroup) bool {
 	return true
 }
 
-// Close ends the Host: streams that were closed before may finish for up to 2 s, all others are reset, and handlers and
-// callbacks are waited for. It may be called more than once.
+// Close shuts the Host down. It gives streams that are already closed up to 2 s to finish, resets all others, and waits
+// for handlers and callbacks. It may be called more than once.
 func (h *Host) Close() error {
 	h.close.Do(func() {
 		h.mu.Lock()
@@ -311,7 +316,7 @@ func (h *Host) Close() error {
 	return h.closeErr
 }
 
-// waitAtMost waits for g, or for d. The caller must see to it that g gets done later.
+// waitAtMost waits for g, but no longer than d. The caller must ensure that g finishes eventually.
 func waitAtMost(g *sync.WaitGroup, d time.Duration) {
 	done := make(chan struct{})
 	go func() {

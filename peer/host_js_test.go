@@ -47,7 +47,7 @@ func linkOf(t *testing.T, name string) Link {
 	return l
 }
 
-// kinds are the addresses of a link by transport, of those that this browser has.
+// kinds groups a link's addresses by transport, for the transports that this browser has.
 func kinds(t *testing.T, l Link) map[kind][]string {
 	out := map[kind][]string{}
 	for _, text := range l.Addrs {
@@ -68,7 +68,7 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// newTabs are hosts. When they close with the test, they leave nothing behind.
+// newTabs returns two hosts. At the end of the test it closes them and checks for leaks.
 func newTabs(t *testing.T) (a, b *Host) {
 	leaveNothing(t)
 	return startTab(t), startTab(t)
@@ -103,7 +103,7 @@ func (h *Host) mustOpen(t *testing.T, id string, addrs []string, proto string) *
 	return c.(*streamConn)
 }
 
-// do has a daemon do something, and is its answer.
+// do sends a command to a daemon and returns the answer.
 func (h *Host) do(t *testing.T, l Link, words ...string) string {
 	t.Helper()
 	c := h.mustOpen(t, l.Peer, l.Addrs, doProto)
@@ -123,7 +123,7 @@ func echoHandler(_ string, c net.Conn) {
 	io.Copy(c, c)
 }
 
-// Each transport alone works, and all together.
+// Each transport works alone, and so do all of them together.
 func TestTabEcho(t *testing.T) {
 	l := daemon(t)
 	each := kinds(t, l)
@@ -144,8 +144,9 @@ func TestTabEcho(t *testing.T) {
 			if err := errors.Join(err, <-wrote); err != nil || !bytes.Equal(got, sent) {
 				t.Errorf("got %d of %d bytes, %v", len(got), len(sent), err)
 			}
-			// Of all together WebTransport begins first, but on a slow machine WebSocket may still win.
-			if at := kindOf(c.s.Conn().RemoteMultiaddr()); at != k && k != kindOther || at == kindWebTransport && !hasWebTransport() {
+			// With all transports, WebTransport is dialled first, but on a slow machine WebSocket may still win.
+			if at := kindOf(c.s.Conn().RemoteMultiaddr()); at != k && k != kindOther ||
+				at == kindWebTransport && !hasWebTransport() {
 				t.Errorf("connected by %v", at)
 			}
 			if !h.Connected(l.Peer) {
@@ -166,7 +167,7 @@ func TestTabHasWebTransport(t *testing.T) {
 	}
 }
 
-// A page that came by http from another machine has no WebTransport.
+// A page loaded over http from another machine has no WebTransport.
 func TestTabInsecure(t *testing.T) {
 	daemon(t)
 	if js.Global().Get("isSecureContext").Bool() {
@@ -177,7 +178,7 @@ func TestTabInsecure(t *testing.T) {
 	}
 }
 
-// 64 MiB each way through one stream: all of it, at some speed, and no memory is kept.
+// One stream carries 64 MiB each way, without losing data or leaking memory.
 func TestTabBulk(t *testing.T) {
 	l := daemon(t)
 	for k, addrs := range kinds(t, l) {
@@ -205,7 +206,7 @@ func TestTabBulk(t *testing.T) {
 	}
 }
 
-// send sends n random bytes and wants their sum back. It gives MB/s.
+// send sends n random bytes, checks the hash in the reply, and returns the rate in MB/s.
 func (h *Host) send(t *testing.T, id string, addrs []string, n int) float64 {
 	t.Helper()
 	c := h.mustOpen(t, id, addrs, sumProto)
@@ -236,7 +237,7 @@ func sumOf(chunk []byte, n int) hash.Hash {
 	return h
 }
 
-// fetch reads n bytes and their sum. It gives MB/s, without the time that the sum takes.
+// fetch reads n bytes, checks their hash, and returns the rate in MB/s, excluding the time for hashing.
 func (h *Host) fetch(t *testing.T, id string, addrs []string, n int) float64 {
 	t.Helper()
 	c := h.mustOpen(t, id, addrs, sendProto)
@@ -263,7 +264,7 @@ func (h *Host) fetch(t *testing.T, id string, addrs []string, n int) float64 {
 	return float64(n) / 1e6 / reading.Seconds()
 }
 
-// A thousand streams right after connecting, as many at once as a Host may have, lose nothing.
+// No data is lost on a thousand streams opened right after connecting, with as many at a time as a Host allows.
 func TestTabStreams(t *testing.T) {
 	l := daemon(t)
 	for k, addrs := range kinds(t, l) {
@@ -295,7 +296,7 @@ func TestTabStreams(t *testing.T) {
 	}
 }
 
-// What was written before Close arrives; reading and writing end on both sides.
+// Data written before Close arrives. Reads and writes then fail on both sides.
 func TestTabClose(t *testing.T) {
 	l := daemon(t)
 	for k, addrs := range kinds(t, l) {
@@ -309,10 +310,10 @@ func TestTabClose(t *testing.T) {
 			}()
 			c.Close()
 			if err := <-own; !errors.Is(err, net.ErrClosed) {
-				t.Errorf("own Read: %v", err)
+				t.Errorf("local Read: %v", err)
 			}
 			if _, err := c.Write([]byte{1}); !errors.Is(err, net.ErrClosed) {
-				t.Errorf("own Write: %v", err)
+				t.Errorf("local Write: %v", err)
 			}
 		})
 	}
@@ -336,7 +337,7 @@ func TestTabErrors(t *testing.T) {
 	refuse(t, err, context.Canceled)
 }
 
-// A daemon that ends is noticed at once, and can be dialled when it is there again.
+// A tab notices at once when a daemon stops, and can dial it after it restarts.
 func TestTabRestart(t *testing.T) {
 	l := restartable(t)
 	for k, addrs := range kinds(t, l) {
@@ -368,7 +369,7 @@ func TestTabRestart(t *testing.T) {
 	}
 }
 
-// A way that breaks without a word doesn't hold those who set deadlines; Drop forgets it, and another one is dialled.
+// Deadlines still work on a connection that fails silently. After Drop, Open dials a new one.
 func TestTabFrozen(t *testing.T) {
 	l := freezable(t)
 	h, helper := newTabs(t)
@@ -434,7 +435,7 @@ func TestTabCircuit(t *testing.T) {
 	t.Logf("tab to tab in one worker: %.0f MB/s", a.send(t, b.Self(), b.Addrs(), 8<<20))
 }
 
-// When the daemon in between is gone, another one to which both are connected will do, though nobody has told of it.
+// When the relay goes away, tabs switch to another daemon that both are connected to, without being given its address.
 func TestTabCircuitMoves(t *testing.T) {
 	l, second := daemon(t), restartable(t)
 	a, b := newTabs(t)
@@ -462,7 +463,7 @@ func TestTabCircuitMoves(t *testing.T) {
 	}
 }
 
-// A daemon that knows a tab by another daemon only has the tab dial it.
+// A daemon that reaches a tab through a relay asks the tab to dial back.
 func TestTabDialledBack(t *testing.T) {
 	l := daemon(t)
 	h := newTab(t)
@@ -479,7 +480,7 @@ func TestTabDialledBack(t *testing.T) {
 	if len(h.Addrs()) != 2 {
 		t.Errorf("addresses: %v", h.Addrs())
 	}
-	settle(t, "circuits", 0, func() int { // the one that was the way to ask
+	settle(t, "circuits", 0, func() int { // the circuit that carried the request closes
 		if strings.HasPrefix(h.do(t, l, "relaying"), "{Circuits:0 ") {
 			return 0
 		}
@@ -487,7 +488,7 @@ func TestTabDialledBack(t *testing.T) {
 	})
 }
 
-// The browser is told a name where there is one, and TLS where the address says so.
+// WebSocket URLs use the host name if there is one, and wss if the address has TLS.
 func TestTabURLs(t *testing.T) {
 	for text, want := range map[string]string{
 		"/ip4/192.0.2.1/tcp/1/ws":                       "ws://192.0.2.1:1/",

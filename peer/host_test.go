@@ -25,7 +25,7 @@ import (
 
 const testProto = "/shoal/test/1"
 
-// patience is how long a test waits for what should be there at once.
+// patience is the timeout for things that should happen at once.
 const patience = 20 * time.Second
 
 func testContext(t testing.TB) context.Context {
@@ -74,7 +74,7 @@ func receive[T any](t testing.TB, c <-chan T) T {
 	case v := <-c:
 		return v
 	case <-time.After(patience):
-		t.Fatal("nothing came")
+		t.Fatal("timed out")
 		panic("unreachable")
 	}
 }
@@ -143,7 +143,7 @@ func TestDeadlines(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("Read: %v", err)
 		}
-		// Nobody reads there, so that a Write comes to a stop when the window is used up.
+		// The remote end doesn't read, so Write blocks when the window is full.
 		c.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
 		var err error
 		for chunk := make([]byte, 1<<20); err == nil; {
@@ -155,7 +155,7 @@ func TestDeadlines(t *testing.T) {
 	})
 }
 
-// A deadline that has passed must not spoil the stream.
+// A deadline that has passed must not break the stream.
 func TestDeadlineIsNotTheEnd(t *testing.T) {
 	eachTransport(t, func(t *testing.T, a, b *Host) {
 		serve(b, echo)
@@ -176,7 +176,7 @@ func TestDeadlineIsNotTheEnd(t *testing.T) {
 	})
 }
 
-// What was written before Close arrives, though the reader is slow to begin, and though the host closes too.
+// Data written before Close arrives, even if the reader starts late and the host closes too.
 func TestCloseDelivers(t *testing.T) {
 	eachTransport(t, func(t *testing.T, a, b *Host) {
 		sent := make([]byte, 200<<10) // less than the first window, so that Write doesn't wait for the reader
@@ -208,7 +208,7 @@ func TestCloseDelivers(t *testing.T) {
 	})
 }
 
-// Close ends one's own Read and Write, and the other end's.
+// Close ends Read and Write at both ends.
 func TestCloseEndsAll(t *testing.T) {
 	eachTransport(t, func(t *testing.T, a, b *Host) {
 		result := make(chan error, 2)
@@ -228,16 +228,16 @@ func TestCloseEndsAll(t *testing.T) {
 		}()
 		c.Close()
 		if err := receive(t, own); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("own Read: %v", err)
+			t.Errorf("local Read: %v", err)
 		}
 		if _, err := c.Write([]byte{1}); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("own Write: %v", err)
+			t.Errorf("local Write: %v", err)
 		}
 		if err := c.SetDeadline(time.Time{}); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("own SetDeadline: %v", err)
+			t.Errorf("local SetDeadline: %v", err)
 		}
 		if err := receive(t, result); err != io.EOF {
-			t.Errorf("other's Read: %v", err)
+			t.Errorf("remote Read: %v", err)
 		}
 		refuse(t, receive(t, result), nil)
 	})
@@ -285,7 +285,7 @@ func TestHostCloseEndsStreams(t *testing.T) {
 	})
 }
 
-// A process that is killed says no goodbye; its connection resets at once all the same.
+// A killed process cannot close its connection, but the connection still resets at once.
 func TestKilledPeer(t *testing.T) {
 	c := exec.CommandContext(testContext(t), os.Args[0])
 	c.Env = append(os.Environ(), roleEnv+"=listen")
@@ -341,7 +341,7 @@ func TestProtocolUnknown(t *testing.T) {
 	refuse(t, err, ErrProtocol)
 }
 
-// A peer that was dialled once is found again without addresses, and after it came back at another port.
+// A peer that was dialled once can be dialled again without addresses.
 func TestKnownAddresses(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	serve(b, echo)
@@ -400,7 +400,7 @@ func TestUnreachable(t *testing.T) {
 	refuse(t, err, nil, "1000 addresses")
 }
 
-// silent listens and accepts, and never says a word.
+// silent accepts connections and never answers.
 func silent(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -443,7 +443,7 @@ func TestOpenObeysContext(t *testing.T) {
 	cancel()
 	refuse(t, receive(t, result), context.Canceled)
 
-	// Close of the host ends a dial too.
+	// Closing the host also ends a dial.
 	go func() {
 		_, err := a.Open(context.Background(), b.Self(), []string{addr}, testProto)
 		result <- err
@@ -491,7 +491,7 @@ func TestShortForm(t *testing.T) {
 	if !slices.Equal(kinds, []string{"tcp", "quic", "webtransport", "ws"}) {
 		t.Errorf("listens on %v", b.Addrs())
 	}
-	// Given all of them, TCP it is.
+	// Given all of them, Open picks TCP.
 	if c := open(t, newTestHost(t, Config{}), b); !strings.Contains(c.RemoteAddr().String(), "/tcp/") {
 		t.Errorf("connected to %v", c.RemoteAddr())
 	}
@@ -525,7 +525,7 @@ func TestManyStreamsAtOnce(t *testing.T) {
 	wg.Wait()
 }
 
-// One peer can't open streams without end.
+// The number of streams per peer is limited.
 func TestStreamCap(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	serve(b, echo)
@@ -577,23 +577,26 @@ func TestValidate(t *testing.T) {
 		_, err := New(testContext(t), c)
 		refuse(t, err, nil, name)
 	}
-	_, err := New(testContext(t), Config{MaxPeers: mostPeers + 1})
+	_, err := New(testContext(t), Config{MaxPeers: maxPeersLimit + 1})
 	refuse(t, err, nil, "MaxPeers")
 }
 
-// tail is the end of a host's id, which messages show.
+// tail returns the end of a host's id, which messages show.
 func tail(h *Host) string { return "…" + h.Self()[len(h.Self())-8:] }
 
 func TestCausesForPeople(t *testing.T) {
 	report := &swarm.DialError{}
 	for _, e := range []struct{ addr, why string }{
 		{"/ip4/127.0.0.1/tcp/4001", "connect: connection refused"},
-		{"/ip4/192.0.2.2/udp/4001/quic-v1", "INTERNAL_ERROR (local): write udp4 0.0.0.0:1->192.0.2.2:4001: sendmsg: network is unreachable"},
+		{"/ip4/192.0.2.2/udp/4001/quic-v1",
+			"INTERNAL_ERROR (local): write udp4 0.0.0.0:1->192.0.2.2:4001: sendmsg: network is unreachable"},
 		{"/ip4/192.0.2.2/tcp/4001", "network is unreachable"},
 	} {
-		report.DialErrors = append(report.DialErrors, swarm.TransportError{Address: ma.StringCast(e.addr), Cause: errors.New(e.why)})
+		report.DialErrors = append(report.DialErrors,
+			swarm.TransportError{Address: ma.StringCast(e.addr), Cause: errors.New(e.why)})
 	}
-	if got := causes(telling(report.DialErrors)); got != "192.0.2.2:4001/quic, 192.0.2.2:4001/tcp: network is unreachable" {
+	const want = "192.0.2.2:4001/quic, 192.0.2.2:4001/tcp: network is unreachable"
+	if got := causes(withoutLoopback(report.DialErrors)); got != want {
 		t.Errorf("causes are %q", got)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"shoal/internal/durable"
 )
 
-// ErrIdentityInUse is wrapped when another process holds the identity file. Two processes with one peer id would pull
-// each other's connections away.
+// ErrIdentityInUse is wrapped when another process holds the identity file. Two processes with the same peer id would
+// steal each other's connections.
 var ErrIdentityInUse = errors.New("identity is in use by another process")
 
 const (
@@ -27,7 +27,7 @@ const (
 	pemPeerID       = "Peer-Id"
 )
 
-// identity is a private key and, if it came from a file, that file, locked as long as the identity is held.
+// identity is a private key. If the key came from a file, the file stays locked until release.
 type identity struct {
 	key  crypto.PrivKey
 	file *os.File // nil if ephemeral
@@ -37,17 +37,17 @@ func (i *identity) release() error {
 	if i.file == nil {
 		return nil
 	}
-	return i.file.Close() // which unlocks it
+	return i.file.Close() // this also unlocks it
 }
 
-// openIdentity loads and locks the identity at path, and makes it if nothing is there. Path "" is a key of its own that
-// is written nowhere.
+// openIdentity loads and locks the identity at path, creating it if necessary. An empty path gives a new key that is
+// not saved.
 func openIdentity(path string) (*identity, error) {
 	if path == "" {
 		_, key, err := newKey()
 		return &identity{key: key}, err
 	}
-	// The file may be made, or replaced, between two looks at it: then look again.
+	// Retry, because another process may create or replace the file at the same time.
 	for range 10 {
 		id, err := loadIdentity(path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -107,7 +107,7 @@ func loadIdentity(path string) (_ *identity, err error) {
 	return &identity{key: key, file: f}, nil
 }
 
-// createIdentity writes a new key so that path holds all of it or doesn't exist.
+// createIdentity writes a new key to path atomically.
 func createIdentity(path string) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -127,7 +127,7 @@ func createIdentity(path string) error {
 	if err != nil {
 		return err
 	}
-	// A link, unlike a rename, doesn't replace what another process has just made.
+	// Unlike a rename, a link doesn't replace a file that another process has just created.
 	if err := os.Link(f.Name(), path); errors.Is(err, fs.ErrExist) {
 		return nil
 	} else if err != nil {
@@ -138,7 +138,7 @@ func createIdentity(path string) error {
 	return durable.SyncFolder(dir)
 }
 
-// newKey makes a key and its file's content.
+// newKey generates a key and returns it along with its PEM encoding.
 func newKey() (text []byte, _ crypto.PrivKey, _ error) {
 	_, raw, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -157,9 +157,9 @@ func newKey() (text []byte, _ crypto.PrivKey, _ error) {
 	}), key, nil
 }
 
-// decodeKey reads a PEM file with an Ed25519 key. The peer id in its header shows whether the key is still the same.
+// decodeKey parses a PEM file with an Ed25519 key. The peer id in the header serves as a checksum.
 func decodeKey(text []byte) (crypto.PrivKey, error) {
-	bad := errors.New("it is corrupt or no Ed25519 key in PEM form: restore it, or move it away to get a new identity")
+	bad := errors.New("it is corrupt or not an Ed25519 key in PEM form: restore it, or move it away to get a new identity")
 	block, _ := pem.Decode(text)
 	if len(text) > maxIdentityFile || block == nil || block.Type != "PRIVATE KEY" {
 		return nil, bad

@@ -81,7 +81,7 @@ func TestIdentityRefused(t *testing.T) {
 	refuse(t, err, nil, path, "others may read")
 }
 
-// A host that fails to start lets go of its identity.
+// A host that fails to start releases its identity.
 func TestIdentityReleased(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "identity")
 	a := newTestHost(t, Config{})
@@ -90,7 +90,7 @@ func TestIdentityReleased(t *testing.T) {
 	newTestHost(t, Config{Identity: path})
 }
 
-// Of many that make the same file at once one gets it, and the file is its key.
+// When many callers create the same file at once, exactly one gets the identity, and the file holds its key.
 func TestIdentityRace(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "identity")
 	var mu sync.Mutex

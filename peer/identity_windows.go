@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lockFile locks f until it is closed. Windows' locks are mandatory, so it takes a byte far behind the content.
+// lockFile locks f until it is closed. Windows locks are mandatory, so it locks a byte far past the end of the file.
 func lockFile(f *os.File) error {
 	const exclusiveNow = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY
 	err := windows.LockFileEx(windows.Handle(f.Fd()), exclusiveNow, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
@@ -22,4 +22,4 @@ func lockFile(f *os.File) error {
 	return nil
 }
 
-func checkPrivate(fs.FileInfo) error { return nil } // access lists, not modes, say who may read it
+func checkPrivate(fs.FileInfo) error { return nil } // Windows uses access lists instead of file modes

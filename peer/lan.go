@@ -21,10 +21,10 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 )
 
-// On a local network a run is found by its name, with multicast DNS (RFC 6762, 6763). What is called out holds the name,
-// the peer and its addresses, not the secret; for that the joiner asks the peer (lanProtocol), which gives the link to
-// whoever is on the same network. Shoal brings its own records instead of go-libp2p's, with which everybody who looks
-// also calls out.
+// On a local network, peers find a run by name with multicast DNS (RFC 6762, 6763). The records hold the name, the peer
+// id and its addresses, but not the secret. The joiner asks that peer for the link over lanProtocol, and the peer gives
+// it to anyone on the same network. Shoal doesn't use go-libp2p's mDNS service, because it makes every peer that
+// searches advertise itself too.
 
 // ErrAmbiguous is wrapped by FindLAN when several runs have the name.
 var ErrAmbiguous = errors.New("several runs have this name: choose one by its link")
@@ -33,17 +33,17 @@ const (
 	lanProtocol = "/shoal/lan/1"
 	lanService  = "_shoal._udp"
 	lanDomain   = "local"
-	lanPort     = 4001 // records must have one; the addresses have the true ones
+	lanPort     = 4001 // a required placeholder; the real ports are in the addresses
 	lanTTL      = 120  // seconds
 	lanRound    = time.Second
-	lanPatience = 3 * time.Second // before other names are told
+	lanPatience = 3 * time.Second // how long to search before reporting other runs
 	maxLANAddrs = 8               // so that records fit into a packet
 	maxLANText  = 255             // bytes of one text record
-	maxLANPeers = 64              // that are listened to in a round
+	maxLANPeers = 64              // peers considered per round
 )
 
-// AdvertiseLAN has FindLAN find the link by name, on all networks that this machine is on, until the Host is closed.
-// Whoever is on one of them may have the link, secret included: that is what it is for. Once per Host.
+// AdvertiseLAN advertises the link under name on all of this machine's networks, until the Host is closed. By design,
+// anyone on those networks can then get the link and its secret with FindLAN. It may be called once per Host.
 func (h *Host) AdvertiseLAN(name string, l Link) error {
 	if err := CheckLANName(name); err != nil {
 		return fmt.Errorf("peer: %w", err)
@@ -54,7 +54,7 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 	h.disc.mu.Lock()
 	defer h.disc.mu.Unlock()
 	if h.disc.lan {
-		return errors.New("peer: advertised already")
+		return errors.New("peer: a run is already advertised")
 	}
 	addrs, err := h.host.Network().InterfaceListenAddresses()
 	if err != nil {
@@ -62,7 +62,8 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 	}
 	ips, records := lanRecords(name, l.Peer, dialable(addrs))
 	instance := rand.Text()
-	server, err := zeroconf.RegisterProxy(instance, lanService, lanDomain, lanPort, instance, ips, records, nil, zeroconf.TTL(lanTTL))
+	server, err := zeroconf.RegisterProxy(instance, lanService, lanDomain, lanPort, instance, ips, records, nil,
+		zeroconf.TTL(lanTTL))
 	if err != nil {
 		return fmt.Errorf("peer: advertise on the local network: %w", err)
 	}
@@ -74,13 +75,13 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 	h.Handle(lanProtocol, func(_ string, c net.Conn) {
 		defer c.Close()
 		if err := answerLAN(c, name, l.String()); err != nil {
-			h.log.Warn("link was not given", "to", c.RemoteAddr(), "err", err)
+			h.log.Warn("did not give out the link", "to", c.RemoteAddr(), "err", err)
 		}
 	})
 	return nil
 }
 
-// lanRecords are the text records of a peer, and the addresses that the others must have.
+// lanRecords returns a peer's TXT records, and the IP addresses for its A and AAAA records.
 func lanRecords(name, id string, addrs []ma.Multiaddr) (ips, records []string) {
 	records = []string{"name=" + name, "peer=" + id}
 	for _, a := range addrs {
@@ -100,7 +101,7 @@ func lanRecords(name, id string, addrs []ma.Multiaddr) (ips, records []string) {
 	return ips, records
 }
 
-// parseLANRecords is lanRecords' inverse. ok is false for what is not of this kind.
+// parseLANRecords is the inverse of lanRecords. ok is false if the records don't describe a Shoal peer.
 func parseLANRecords(records []string) (name string, id peer.ID, addrs []ma.Multiaddr, ok bool) {
 	for _, r := range records[:min(len(records), 4*maxLANAddrs)] {
 		key, value, _ := strings.Cut(r, "=")
@@ -108,7 +109,7 @@ func parseLANRecords(records []string) (name string, id peer.ID, addrs []ma.Mult
 		case "name":
 			name = value
 		case "peer":
-			id, _ = parsePeer(value) // empty if it is none
+			id, _ = parsePeer(value) // empty if invalid
 		case "addr":
 			if a, err := parseAddr(value); err == nil && startsWithIP(a) && len(addrs) < maxLANAddrs {
 				addrs = append(addrs, a)
@@ -118,7 +119,7 @@ func parseLANRecords(records []string) (name string, id peer.ID, addrs []ma.Mult
 	return name, id, addrs, CheckLANName(name) == nil && id != "" && len(addrs) > 0
 }
 
-// answerLAN gives the link to who asks for it by name from the same network.
+// answerLAN sends the link if the asker is on the same network and gives the right name.
 func answerLAN(c net.Conn, name, link string) error {
 	if err := c.SetDeadline(time.Now().Add(proofTimeout)); err != nil {
 		return err
@@ -138,7 +139,7 @@ func answerLAN(c net.Conn, name, link string) error {
 	return err
 }
 
-// onOneOf says whether an address (a multiaddr) is on one of the networks that interfaces are on.
+// onOneOf reports whether the multiaddr addr is in one of the networks.
 func onOneOf(networks []net.Addr, addr string) bool {
 	a, err := ma.NewMultiaddr(addr)
 	if err != nil {
@@ -151,9 +152,9 @@ func onOneOf(networks []net.Addr, addr string) bool {
 	})
 }
 
-// FindLAN finds the run that was advertised by name and returns its link. It looks until ctx ends, and wraps
-// ErrRunNotFound or ErrAmbiguous. If all that has answered after a while has other names, onOthers, unless nil, is told them,
-// once, and the search goes on.
+// FindLAN returns the link of the run advertised under name. It searches until ctx ends. If it doesn't find exactly one
+// run, the error wraps ErrRunNotFound or ErrAmbiguous. If only other runs have answered after a few seconds, FindLAN
+// calls onOthers once with their names and keeps searching. onOthers may be nil.
 func (h *Host) FindLAN(ctx context.Context, name string, onOthers func(names []string)) (Link, error) {
 	if err := CheckLANName(name); err != nil {
 		return Link{}, fmt.Errorf("peer: %w", err)
@@ -211,7 +212,7 @@ type lanAnswer struct {
 	err  error
 }
 
-// askLAN asks all that have the name for the link, at once.
+// askLAN requests the link, in parallel, from every peer that advertises name.
 func (h *Host) askLAN(ctx context.Context, name string, found []lanPeer) (answers []lanAnswer) {
 	var mu sync.Mutex
 	var wait sync.WaitGroup
@@ -237,12 +238,13 @@ func (h *Host) askLANPeer(ctx context.Context, name string, p lanPeer) (Link, er
 	}
 	l, err := ParseLink(string(text))
 	if err == nil && l.Peer != p.id.String() {
-		err = fmt.Errorf("%w: peer %s gave that of another peer", ErrBadLink, p.id)
+		err = fmt.Errorf("%w: peer %s sent another peer's link", ErrBadLink, p.id)
 	}
 	return l, err
 }
 
-// browseLAN listens for a moment. IPv4 and IPv6 each by themselves: a machine may lack one.
+// browseLAN collects advertisements for one round. It browses IPv4 and IPv6 separately, because a machine may lack one
+// of them.
 func browseLAN(ctx context.Context) (found []lanPeer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lanRound)
 	defer cancel()

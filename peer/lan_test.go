@@ -14,7 +14,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// advertise makes a host on all interfaces that is a run's only member.
+// advertise starts a host on all interfaces and advertises it as a run's only member.
 func advertise(t *testing.T, name, run string) Link {
 	t.Helper()
 	h := newTestHost(t, Config{Listen: []string{":0"}})
@@ -25,7 +25,7 @@ func advertise(t *testing.T, name, run string) Link {
 	return l
 }
 
-// Two runs on one network stay apart; two of one name are not guessed about.
+// Two runs on one network stay separate. Two runs with the same name are an error.
 func TestLAN(t *testing.T) {
 	here := strings.ToLower(NewSecret()[:8]) // other tests may be on the same network
 	one, two := advertise(t, "one-"+here, "run-1"), advertise(t, "two-"+here, "run-2")
@@ -44,12 +44,13 @@ func TestLAN(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(testContext(t), 1500*time.Millisecond)
 	defer cancel()
-	if _, err := h.FindLAN(short, "six-"+here, nil); !errors.Is(err, ErrRunNotFound) || !strings.Contains(err.Error(), "one-"+here) {
-		t.Errorf("a name that nobody has: %v", err)
+	if _, err := h.FindLAN(short, "six-"+here, nil); !errors.Is(err, ErrRunNotFound) ||
+		!strings.Contains(err.Error(), "one-"+here) {
+		t.Errorf("an unknown name: %v", err)
 	}
 	advertise(t, "one-"+here, "run-3")
 	if _, err := h.FindLAN(testContext(t), "one-"+here, nil); !errors.Is(err, ErrAmbiguous) {
-		t.Errorf("two runs of one name: %v", err)
+		t.Errorf("two runs with the same name: %v", err)
 	}
 }
 
@@ -65,11 +66,11 @@ func TestAdvertiseRefuses(t *testing.T) {
 		}
 	}
 	if h.AdvertiseLAN("x", Link{Peer: "x"}) == nil {
-		t.Error("advertised a link that is none")
+		t.Error("advertised an invalid link")
 	}
 }
 
-// addrConn is a connection from somewhere.
+// addrConn is a connection with a chosen remote address.
 type addrConn struct {
 	net.Conn
 	from streamAddr
@@ -77,7 +78,7 @@ type addrConn struct {
 
 func (c addrConn) RemoteAddr() net.Addr { return c.from }
 
-// The link is for those who ask by its name and from here.
+// The link is only given to local peers that ask for the right name.
 func TestAnswerLAN(t *testing.T) {
 	for _, tc := range []struct {
 		name, from, asks string
@@ -113,7 +114,8 @@ func TestOnOneOf(t *testing.T) {
 		networks = append(networks, &net.IPNet{IP: ip, Mask: n.Mask})
 	}
 	for addr, want := range map[string]bool{
-		"/ip4/10.1.2.9/tcp/1": true, "/ip4/10.1.3.9/tcp/1": false, "/ip6/fd00:1::9/udp/1/quic-v1": true, "/ip6/fd00:2::9/tcp/1": false,
+		"/ip4/10.1.2.9/tcp/1": true, "/ip4/10.1.3.9/tcp/1": false, "/ip6/fd00:1::9/udp/1/quic-v1": true,
+		"/ip6/fd00:2::9/tcp/1": false,
 		"/dns/localhost/tcp/1": false, "": false, "10.1.2.9": false,
 	} {
 		if got := onOneOf(networks, addr); got != want {
@@ -122,7 +124,7 @@ func TestOnOneOf(t *testing.T) {
 	}
 }
 
-// written keeps what is written.
+// written records the data written to a connection.
 type written struct {
 	addrConn
 	b []byte
@@ -136,7 +138,8 @@ func (w *written) Write(p []byte) (int, error) {
 func TestLANRecords(t *testing.T) {
 	h := newTestHost(t, Config{})
 	var addrs []ma.Multiaddr
-	for _, a := range []string{"/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.1/udp/1/quic-v1", "/ip6/fd00::1/tcp/1", "/ip4/10.0.0.1/tcp/1/ws", "/dns/a/tcp/1"} {
+	for _, a := range []string{"/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.1/udp/1/quic-v1", "/ip6/fd00::1/tcp/1",
+		"/ip4/10.0.0.1/tcp/1/ws", "/dns/a/tcp/1"} {
 		addrs = append(addrs, ma.StringCast(a))
 	}
 	ips, records := lanRecords("digits", h.Self(), addrs)

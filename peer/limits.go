@@ -6,22 +6,22 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 )
 
-// Caps on what other peers can make this one hold. A stream is refused, and a window doesn't grow, when a cap is
-// reached; memory here is what streams may buffer, so it is promised and seldom used. Windows that are made for a long path
-// (see [Note: windows]) count as small ones, or ten streams would not fit.
+// Limits on the resources that other peers can use here. At a limit, new streams are refused and windows stop growing.
+// The memory limits count buffer space that is reserved for streams but seldom used. The large windows of high-latency
+// paths are counted as small ones, or ten streams would not fit. See [Note: windows].
 const (
 	connsPerPeer   = 8         // both sides may dial at once, over several addresses, and only one is kept in use
-	streamsPerPeer = 160       // in each direction; a member needs ten, and four for each one that it reaches by this one
-	memoryPerPeer  = 128 << 20 // bytes; windows that grow take up to half of it (yamux asks with low priority)
+	streamsPerPeer = 160       // per direction; a member needs ten, plus four per peer that it reaches through this one
+	memoryPerPeer  = 128 << 20 // bytes; growing windows take up to half, because yamux reserves at low priority
 	memoryTotal    = 2 << 30   // bytes, all peers together
-	spareConns     = 16        // for those who are refused after the handshake
+	spareConns     = 16        // for peers that are refused after the handshake
 
-	dials = 512 // in flight, all peers together: all addresses of a peer are dialled at once, and each one counts
+	dials = 512 // total dials in flight; a peer's addresses are dialled in parallel, and each one counts
 
-	dhtStreamsPerPeer = 8 // in each direction; a node asks another one over one stream
+	dhtStreamsPerPeer = 8 // per direction; a node normally needs only one
 )
 
-// resourceLimits are libp2p's limits for a host made for that many peers.
+// resourceLimits returns libp2p's limits for a host with up to maxPeers peers.
 func resourceLimits(maxPeers int) rcmgr.ConcreteLimitConfig {
 	conns, both := rcmgr.LimitVal(connLimit(maxPeers)), rcmgr.LimitVal(allConns(maxPeers))
 	streams := rcmgr.LimitVal(maxPeers * streamsPerPeer)
@@ -41,7 +41,7 @@ func resourceLimits(maxPeers int) rcmgr.ConcreteLimitConfig {
 	dht.Streams, dht.StreamsInbound, dht.StreamsOutbound = 2*dhtStreamsPerPeer, dhtStreamsPerPeer, dhtStreamsPerPeer
 	return rcmgr.PartialLimitConfig{
 		System:              all,
-		Transient:           all, // connections whose peer isn't known yet: a run's start brings all of them at once
+		Transient:           all, // connections still in their handshake; they all arrive at once when a run starts
 		ProtocolDefault:     all,
 		ProtocolPeerDefault: onePeer,
 		ProtocolPeer:        map[protocol.ID]rcmgr.ResourceLimits{dhtProtocol: dht},
@@ -51,15 +51,14 @@ func resourceLimits(maxPeers int) rcmgr.ConcreteLimitConfig {
 	}.Build(rcmgr.DefaultLimits.AutoScale())
 }
 
-// connLimit is the cap on connections in one direction.
+// connLimit returns the cap on connections in one direction.
 func connLimit(maxPeers int) int { return 2*maxPeers + spareConns }
 
-// allConns is the cap on all connections, those that are being dialled included.
+// allConns returns the cap on all connections, including dials in progress.
 func allConns(maxPeers int) int { return 2*connLimit(maxPeers) + dials }
 
-// addressLimits lets all peers sit behind one address, as they do on one machine or behind one router: no address is
-// held to less than all together. Nor is there a limit of connections a second, see RATIONALE.md, "Why may one address
-// connect as often as it likes?".
+// addressLimits allows all peers to share one IP address, as they do on one machine or behind one router. The limit per
+// address equals the total limit, and there is no limit on connections per second. RATIONALE.md explains why.
 func addressLimits(maxPeers int) []rcmgr.Option {
 	n := allConns(maxPeers)
 	return []rcmgr.Option{

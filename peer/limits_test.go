@@ -9,11 +9,12 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Peers behind one address come and go as often as they like, and so do those that a relay connects. How many there are
-// at a time is bounded.
+// Peers behind one address or one relay may reconnect as often as they like. Only the number of simultaneous
+// connections is limited.
 func TestConnectionsFromOneAddress(t *testing.T) {
 	const relay = "/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp/p2p-circuit"
-	for _, addr := range []string{"/ip4/192.0.2.7/tcp/4001", "/ip6/2001:db8::7/udp/4001/quic-v1", relay, "/ip4/192.0.2.7/tcp/4001" + relay} {
+	for _, addr := range []string{"/ip4/192.0.2.7/tcp/4001", "/ip6/2001:db8::7/udp/4001/quic-v1", relay,
+		"/ip4/192.0.2.7/tcp/4001" + relay} {
 		resources, conns, err := managers(settings{Config: Config{MaxPeers: defaultMaxPeers}})
 		if err != nil {
 			t.Fatal(err)
@@ -45,7 +46,7 @@ func TestConnectionsFromOneAddress(t *testing.T) {
 	}
 }
 
-// One of 32 members carries the streams of all others, none of which reaches another one.
+// One of 32 members can carry the streams of all the others when none of them can reach each other.
 func TestStreamsOfAllPairs(t *testing.T) {
 	const (
 		others = 31

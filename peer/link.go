@@ -18,12 +18,12 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Link is what a peer needs to join a run: who to ask, where, for which run, and the invitation's secret.
+// Link holds what a peer needs to join a run: a member's id and addresses, the run's id, and the secret.
 //
-// Its text is one word, "shoal:" and lower-case base32, which shells, chat programs and URLs leave alone. In it are, in
-// this order: version (1 byte), peer id, run, secret, count of addresses, addresses, each with its length in front, and
-// a CRC-32C of all that. In version 2 the part from the count on is compressed (DEFLATE): addresses of WebTransport have
-// two hashes each, which are the same in all of them. Of the two versions the shorter one is written.
+// Its text form is "shoal:" followed by lower-case base32, a single word that survives shells, chat programs and URLs.
+// It encodes, in order: the version (1 byte), peer id, run, secret, number of addresses, the addresses, and a CRC-32C
+// of all that. Variable-length fields have a length prefix. Version 2 compresses the addresses and their number with
+// DEFLATE, because all WebTransport addresses repeat the same two hashes. String uses whichever version is shorter.
 type Link struct {
 	Peer   string   // peer id
 	Addrs  []string // multiaddrs at which to dial it, at most 32
@@ -50,20 +50,20 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// NewSecret makes an invitation's secret: 128 random bits as 32 hexadecimal digits.
+// NewSecret returns a new secret for a run: 128 random bits as 32 hexadecimal digits.
 func NewSecret() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// Check says what is wrong with a link, if anything.
+// Check returns an error if the link is not valid.
 func (l Link) Check() error {
 	_, err := l.encode()
 	return err
 }
 
-// String is the link as text, or "" if Check has something to say.
+// String returns the link as text, or "" if the link is not valid.
 func (l Link) String() string {
 	b, err := l.encode()
 	if err != nil {
@@ -106,7 +106,7 @@ func (l Link) encode() ([]byte, error) {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
 }
 
-// ParseLink reads a link. Space around it, and upper case, do no harm.
+// ParseLink parses a link. It ignores case and surrounding space.
 func ParseLink(text string) (Link, error) {
 	text = strings.TrimSpace(text)
 	if len(text) > maxLinkText {
@@ -121,7 +121,8 @@ func ParseLink(text string) (Link, error) {
 		return Link{}, fmt.Errorf("%w: it is cut short or mistyped", ErrBadLink)
 	}
 	if b[0] != linkVersion && b[0] != linkPacked {
-		return Link{}, fmt.Errorf("%w: it is of version %d, this program reads versions up to %d", ErrBadLink, b[0], linkPacked)
+		return Link{}, fmt.Errorf("%w: it has version %d, but this program reads versions up to %d",
+			ErrBadLink, b[0], linkPacked)
 	}
 	l, err := decodeLink(b[1:len(b)-4], b[0] == linkPacked)
 	if err != nil {
@@ -130,7 +131,7 @@ func ParseLink(text string) (Link, error) {
 	return l, nil
 }
 
-// decodeLink reads the fields behind the version. packed says that the addresses are compressed.
+// decodeLink decodes the fields after the version. If packed is true, the addresses are compressed.
 func decodeLink(b []byte, packed bool) (l Link, err error) {
 	d := linkDecoder{b: b}
 	id := d.field(maxLinkPeer)
@@ -169,22 +170,22 @@ func deflate(b []byte) []byte {
 		err = w.Close()
 	}
 	if err != nil {
-		panic(err) // the level is valid, and a Buffer takes all
+		panic(err) // the level is valid, and writing to a Buffer never fails
 	}
 	return out.Bytes()
 }
 
-// inflate undoes deflate for what a link may have of addresses.
+// inflate undoes deflate. It fails if the result is larger than a link's addresses can be.
 func inflate(b []byte) ([]byte, error) {
-	const most = 1 + maxLinkAddrs*(2+maxLinkAddr) // bytes
-	out, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b)), most+1))
-	if err != nil || len(out) > most {
+	const limit = 1 + maxLinkAddrs*(2+maxLinkAddr) // bytes
+	out, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b)), limit+1))
+	if err != nil || len(out) > limit {
 		return nil, errLinkField
 	}
 	return out, nil
 }
 
-// linkDecoder reads fields; after the first error all are empty.
+// linkDecoder reads fields. After an error it returns only empty ones.
 type linkDecoder struct {
 	b   []byte
 	err error
@@ -230,7 +231,8 @@ func appendField(b, field []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
 }
 
-// appendText halves hexadecimal text, which run ids and secrets are: the lowest bit of the length says so.
+// appendText appends s with its length. Hexadecimal strings, such as run ids and secrets, are stored as bytes to halve
+// their size. The lowest bit of the length marks them.
 func appendText(b []byte, s string) []byte {
 	if raw, err := hex.DecodeString(s); err == nil && hex.EncodeToString(raw) == s {
 		return append(binary.AppendUvarint(b, uint64(len(raw))<<1|1), raw...)

@@ -22,18 +22,20 @@ func someLink() Link {
 	}
 }
 
-// longLink is that of a machine with four addresses, two of them for itself.
+// longLink returns the link of a machine with four IP addresses, two of them loopback.
 func longLink() Link {
 	l := someLink()
 	l.Addrs = nil
-	const hashes = "/certhash/uEiCnq41SYo44noHrxLnO1AhCKVQgNDuBlVLuHEunKyG9iQ/certhash/uEiCtbPH0LoLNjAFfLHgjbHrdq83jKL8ym-yca9d2VX6IjQ"
+	const hashes = "/certhash/uEiCnq41SYo44noHrxLnO1AhCKVQgNDuBlVLuHEunKyG9iQ" +
+		"/certhash/uEiCtbPH0LoLNjAFfLHgjbHrdq83jKL8ym-yca9d2VX6IjQ"
 	for _, host := range []string{"/ip4/192.0.2.7", "/ip6/2001:db8:1:2:3:4:5:6", "/ip4/127.0.0.1", "/ip6/::1"} {
-		l.Addrs = append(l.Addrs, host+"/tcp/4001", host+"/udp/4001/quic-v1", host+"/udp/4001/quic-v1/webtransport"+hashes, host+"/tcp/4001/ws")
+		l.Addrs = append(l.Addrs, host+"/tcp/4001", host+"/udp/4001/quic-v1", host+"/udp/4001/quic-v1/webtransport"+hashes,
+			host+"/tcp/4001/ws")
 	}
 	return l
 }
 
-// Addresses with the same hashes don't make a link longer than people can copy.
+// Repeated certificate hashes don't make a link too long to copy.
 func TestLongLink(t *testing.T) {
 	l := longLink()
 	text := l.String()
@@ -41,7 +43,7 @@ func TestLongLink(t *testing.T) {
 		t.Errorf("link of %d characters: %s", len(text), text)
 	}
 	t.Logf("%d characters", len(text))
-	// What is compressed can't be more than a link may have.
+	// The decompressed size is limited too.
 	big := deflate(make([]byte, 1<<20))
 	if _, err := inflate(big); err == nil {
 		t.Errorf("%d bytes became a megabyte", len(big))
@@ -60,7 +62,8 @@ func TestLinkRoundTrip(t *testing.T) {
 		"long text": {Peer: somePeer, Run: strings.Repeat("x", maxLinkField), Secret: strings.Repeat("a", maxLinkField)},
 		"new":       {Peer: somePeer, Secret: NewSecret()},
 		"packed":    longLink(),
-		"circuit":   {Peer: somePeer, Addrs: []string{"/ip4/192.0.2.7/tcp/1/ws/p2p/" + somePeer + "/p2p-circuit", "/p2p/" + somePeer + "/p2p-circuit"}},
+		"circuit": {Peer: somePeer,
+			Addrs: []string{"/ip4/192.0.2.7/tcp/1/ws/p2p/" + somePeer + "/p2p-circuit", "/p2p/" + somePeer + "/p2p-circuit"}},
 	} {
 		text := l.String()
 		for _, form := range []string{text, " " + text + "\n", strings.ToUpper(text)} {
@@ -78,9 +81,11 @@ func TestLinkRoundTrip(t *testing.T) {
 	}
 }
 
-// The text form is an interface: this link must stay readable.
+// The text form is a stable format: this link must always parse.
 func TestLinkGolden(t *testing.T) {
-	const text = "shoal:aetaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lieasgrlhrgv433ybencwpcnlzxxqci2fm6e2xtppaerukz4jvpg66iipbygqycykbeeaobqfaqbqeaiaaqeajqaaaidqmd5bbmcmaaaca6iqed5bzubrmkjaaeg3qaaaaaaaaaaaaaaaaaabayh2dxidcq3awzlymfwxa3dffzxxezygag54aa65aokyfiox"
+	const text = "shoal:aetaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lieasgrlhrgv433ybencwpcnlzxxq" +
+		"ci2fm6e2xtppaerukz4jvpg66iipbygqycykbeeaobqfaqbqeaiaaqeajqaaaidqmd5bbmcmaaaca6iqed5bzubrmkjaaeg3q" +
+		"aaaaaaaaaaaaaaaaaabayh2dxidcq3awzlymfwxa3dffzxxezygag54aa65aokyfiox"
 	if got, err := ParseLink(text); err != nil || !reflect.DeepEqual(got, someLink()) {
 		t.Errorf("got %+v, %v; the link would now be %s", got, err, someLink())
 	}
@@ -155,7 +160,7 @@ func FuzzParseLink(f *testing.F) {
 	})
 }
 
-// FuzzDecodeLink is behind the checksum, which a fuzzer can't guess.
+// FuzzDecodeLink bypasses the checksum, which a fuzzer can't guess.
 func FuzzDecodeLink(f *testing.F) {
 	for _, l := range []Link{someLink(), {Peer: somePeer}, longLink()} {
 		b, err := l.encode()
@@ -190,7 +195,7 @@ func ExampleParseLink() {
 	// not a usable link: it is cut short or mistyped
 }
 
-// refuse checks an error: it wraps want, is one line, and its text has all the parts.
+// refuse checks that err wraps want, fits on one line, and contains all the parts.
 func refuse(t testing.TB, err, want error, parts ...string) {
 	t.Helper()
 	if err == nil {

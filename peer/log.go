@@ -6,9 +6,9 @@ import (
 	"github.com/libp2p/go-libp2p/gologshim"
 )
 
-// LogTo sends what libp2p itself logs to h, for the whole process, and silences its DHT, whose log has no such switch.
-// Without it, libp2p's errors go to standard error. It has to be called before the first Host is made. Config.Log is not
-// affected.
+// LogTo sends libp2p's own log to h, for the whole process. It silences the DHT's log, which cannot be redirected. By
+// default, libp2p's errors go to standard error. Call LogTo before creating the first Host. It does not affect
+// Config.Log.
 func LogTo(h slog.Handler) {
 	gologshim.SetDefaultHandler(h)
 	silenceDHT()

@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 
 const bulk = 1 << 20 // bytes that helpers send each other over each address
 
-// helper is one of two processes. The one that listens prints its link and serves until its stdin ends; the one that
-// joins reads a link from stdin, and prints what it saw.
+// helper is the main function of a helper process. A listener prints its link and serves until stdin closes. A joiner
+// reads a link from stdin and prints what it saw.
 func helper(role string, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -71,7 +71,7 @@ func helper(role string, in io.Reader, out io.Writer) error {
 	return fmt.Errorf("unknown role %q", role)
 }
 
-// helperDial dials the link that is the first word of stdin, and prints its own; it serves until its stdin ends.
+// helperDial reads a link from stdin, dials it, and prints its own link. It serves until stdin closes.
 func helperDial(ctx context.Context, in io.Reader, out io.Writer) error {
 	h, err := New(ctx, Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}})
 	if err != nil {
@@ -96,8 +96,8 @@ func helperDial(ctx context.Context, in io.Reader, out io.Writer) error {
 	return err
 }
 
-// helperCrowd has so many hosts as the first word of stdin says open a stream to another one, all at once and all at
-// the address that is the second word. It prints how many could.
+// helperCrowd reads a number n and an address from stdin. It starts n hosts at that address, which all open a stream to
+// one other host at the same time. It prints how many succeeded.
 func helperCrowd(ctx context.Context, in io.Reader, out io.Writer) error {
 	var n int
 	var at string
@@ -132,7 +132,7 @@ func helperCrowd(ctx context.Context, in io.Reader, out io.Writer) error {
 	return errors.Join(errs...)
 }
 
-// joined is what the helper that joins reports.
+// joined is the report of helperJoin.
 type joined struct {
 	Run    string
 	Remote []string // one per connection
@@ -161,7 +161,7 @@ func helperJoin(ctx context.Context, in io.Reader, out io.Writer) error {
 	return json.NewEncoder(out).Encode(seen)
 }
 
-// helperMember is a run's member, until its stdin ends. It prints its link.
+// helperMember prints its link and acts as a run's member until stdin closes.
 func helperMember(ctx context.Context, in io.Reader, out io.Writer) error {
 	h, err := New(ctx, Config{Listen: []string{":4001"}})
 	if err != nil {
@@ -177,8 +177,8 @@ func helperMember(ctx context.Context, in io.Reader, out io.Writer) error {
 	return err
 }
 
-// helperFind finds the run in the invitation, the first word of stdin, through the address that is the second one. It
-// prints the link that it found, and is a node until its stdin ends.
+// helperFind reads an invitation and a bootstrap address from stdin, finds the run, and prints its link. It stays in
+// the DHT until stdin closes.
 func helperFind(ctx context.Context, in io.Reader, out io.Writer) error {
 	h, err := New(ctx, Config{Listen: []string{":4001"}})
 	if err != nil {
@@ -241,7 +241,7 @@ func exchange(ctx context.Context, peer string, addrs []string) (remote string, 
 	return c.RemoteAddr().String(), n, errors.Join(err, <-sent)
 }
 
-// singles are the addresses that aren't loopback, one by one.
+// singles returns each non-loopback address in a slice of its own.
 func singles(addrs []string) (out [][]string) {
 	for _, a := range addrs {
 		if !isLoopback(a) {
@@ -255,7 +255,7 @@ func isLoopback(addr string) bool {
 	return strings.HasPrefix(addr, "/ip4/127.") || strings.HasPrefix(addr, "/ip6/::1/")
 }
 
-// leaked waits until no goroutine of this package or of libp2p is left, and shows those that are left in the end.
+// leaked waits for the goroutines of this package and libp2p to exit, and returns the stacks of any that don't.
 func leaked(wait time.Duration) string {
 	end := time.After(wait)
 	tick := time.NewTicker(20 * time.Millisecond)

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// muxMessage is the most that one frame carries. yamux queues up to 64 frames per connection ahead of a heartbeat,
-	// and they are memory. Larger frames were no faster once their records leave together (coalesce.go).
+	// muxMessage is the maximum frame size. yamux queues up to 64 frames per connection, which take memory and delay
+	// heartbeats. With coalesced records (coalesce.go), larger frames are no faster.
 	muxMessage = 64 << 10
 
-	initialWindow = 1 << 20  // bytes that a stream may send before its reader has read; from the first update on
+	initialWindow = 1 << 20  // unread bytes that a stream may send; applies from the first window update
 	maxWindow     = 32 << 20 // bytes: 1 Gbit/s at 100 ms
-	fastPath      = 1e9 / 8  // bytes a second that a path is trusted to carry
+	fastPath      = 1e9 / 8  // assumed bandwidth of a path, in bytes per second
 
 	muxBacklog = 64 // streams that wait to be accepted
 )
 
-// newMuxer is yamux, tuned for few streams that carry much.
+// newMuxer returns yamux, tuned for a few high-volume streams.
 func newMuxer() *yamux.Transport {
 	c := goyamux.DefaultConfig()
 	c.LogOutput = io.Discard
@@ -37,13 +37,13 @@ func newMuxer() *yamux.Transport {
 
 // [Note: windows]
 //
-// yamux grants new bytes when half a window has been read. So a stream is never held up if in the time of a round trip, and
-// some more, no more than half a window can arrive. yamux makes windows larger as they are used, but (v5.1.0) forgets to
-// grant what was read until then: a stream whose window has grown from 1 to 32 MiB may send 16, then waits for a round trip,
-// and fills 60% of a path of 100 ms and 1 Gbit/s. So windows are made for the path when a connection begins, by the
-// round trip that the handshake has seen, and stay as they are. Where nothing was seen yamux does as it likes.
+// yamux grants more credit when half a window has been read. So a stream never stalls if half a window takes somewhat
+// longer than a round trip to arrive. yamux can grow a window, but v5.1.0 then fails to grant credit for the bytes
+// already read. A stream whose window has grown from 1 to 32 MiB sends 16 MiB and then waits for a round trip, so it
+// uses only 60% of a 1 Gbit/s path with 100 ms latency. We therefore fix the window size when a connection starts,
+// based on the handshake's round-trip time. If that is unknown, yamux grows the windows as usual.
 
-// pathMuxer is newMuxer with windows for the path of each connection.
+// pathMuxer is newMuxer with windows sized for each connection's round-trip time.
 type pathMuxer struct{}
 
 var _ network.Multiplexer = pathMuxer{}
@@ -80,14 +80,14 @@ func (c *pathConn) As(target any) bool {
 	return c.MuxedConn.As(target)
 }
 
-// windowFor is the window in bytes for a path with that round trip, see [Note: windows].
+// windowFor returns the window size in bytes for a round-trip time. See [Note: windows].
 func windowFor(roundTrip time.Duration) uint32 {
-	const spare = 1.3 // for readers that are late
+	const spare = 1.3 // headroom for slow readers
 	return uint32(max(initialWindow, min(maxWindow, 2*spare*fastPath*roundTrip.Seconds())))
 }
 
-// streamsWith is how many streams of such windows, in bytes, the other end of a connection may have open at a time: more than a
-// member needs, at any rate. It bounds what a stranger can have us buffer.
+// streamsWith returns the limit on a connection's incoming streams, given their window size in bytes. It bounds how
+// much a stranger can make us buffer, but is always more than a member needs.
 func streamsWith(window uint32) uint32 {
 	const enough = 32
 	return max(enough, min(streamsPerPeer, 2*memoryPerPeer/window))

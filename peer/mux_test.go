@@ -15,7 +15,7 @@ func TestWindowFor(t *testing.T) {
 		want      uint32
 	}{
 		{0, initialWindow},
-		{50 * time.Microsecond, initialWindow}, // this machine, a local network
+		{50 * time.Microsecond, initialWindow}, // loopback or a local network
 		{20 * time.Millisecond, 6_500_000},
 		{100 * time.Millisecond, 32_500_000},
 		{time.Minute, maxWindow},
@@ -34,7 +34,7 @@ func TestStreamsWith(t *testing.T) {
 	}
 }
 
-// Both ends of a handshake know the path's round trip, which is at most as long as the whole handshake took.
+// Both ends measure a round-trip time that is no longer than the whole handshake.
 func TestHandshakeShowsRoundTrip(t *testing.T) {
 	var writes int
 	start := time.Now()

@@ -21,7 +21,7 @@ func ip(t *testing.T, args ...string) {
 	}
 }
 
-// namespace makes a network namespace in which nothing is up, not even loopback. It goes with the test.
+// namespace creates a network namespace for the duration of the test. All its interfaces are down, even loopback.
 func namespace(t *testing.T, name string) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -38,7 +38,7 @@ func namespace(t *testing.T, name string) string {
 	return name
 }
 
-// inNamespace is this test binary as a helper process in a namespace.
+// inNamespace returns a command that runs this test binary as a helper process in a namespace.
 func inNamespace(ctx context.Context, ns, role string) *exec.Cmd {
 	c := exec.CommandContext(ctx, "ip", "netns", "exec", ns, os.Args[0])
 	c.Env = append(os.Environ(), roleEnv+"="+role)
@@ -49,8 +49,8 @@ func inNamespace(ctx context.Context, ns, role string) *exec.Cmd {
 // startListener starts a helper that listens, and returns its link. It ends with the test.
 func startListener(t *testing.T, ns string) Link { return startHelper(t, ns, "listen", "")() }
 
-// startHelper starts a helper that serves until the test ends, and says what it reads. link waits for its link.
-func startHelper(t *testing.T, ns, role, says string) (link func() Link) {
+// startHelper starts a helper with the given input. It serves until the test ends. link waits for its link.
+func startHelper(t *testing.T, ns, role, input string) (link func() Link) {
 	t.Helper()
 	c := inNamespace(testContext(t), ns, role)
 	in, err := c.StdinPipe()
@@ -70,7 +70,7 @@ func startHelper(t *testing.T, ns, role, says string) (link func() Link) {
 			t.Errorf("%s: %v", role, err)
 		}
 	})
-	if _, err := in.Write([]byte(says)); err != nil {
+	if _, err := in.Write([]byte(input)); err != nil {
 		t.Fatal(err)
 	}
 	return func() Link {
@@ -102,7 +102,7 @@ func join(t *testing.T, ns string, link Link) (seen joined) {
 	return seen
 }
 
-// Two processes in two network namespaces with a cable between them: two machines, as far as a network goes.
+// Two network namespaces joined by a virtual cable behave like two machines.
 func TestTwoMachines(t *testing.T) {
 	if _, err := os.Stat("/proc/net/if_inet6"); err != nil {
 		t.Skip("needs IPv6")
@@ -166,7 +166,7 @@ func machines(t *testing.T, n int) (ns []string) {
 	return ns
 }
 
-// Machines of which each knows the address of the one before find the run's member.
+// Each machine knows only the address of the previous one, and still finds the run's member.
 func TestMachinesFindTheRun(t *testing.T) {
 	ns := machines(t, 3)
 	member := startHelper(t, ns[0], "member", "")()
@@ -184,7 +184,7 @@ func TestMachinesFindTheRun(t *testing.T) {
 	}
 }
 
-// All peers may be at one address that isn't loopback, for which libp2p makes an exception.
+// All peers may share one address. The test avoids loopback, because libp2p exempts it from the limits.
 func TestManyAtOneAddress(t *testing.T) {
 	ns := namespace(t, "crowd")
 	ip(t, "-n", ns, "link", "set", "lo", "up")

@@ -14,8 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 )
 
-// New makes a Host that listens. A browser can't listen: there Config.Listen is ignored, and others reach the Host through
-// the daemons that it is connected to. ctx is for the making only; Close ends the Host.
+// New creates a Host and starts listening. A browser cannot listen, so it ignores Config.Listen, and others reach it
+// through the daemons that it is connected to. ctx only applies to this call; use Close to stop the Host.
 func New(ctx context.Context, c Config) (*Host, error) {
 	s, err := c.validate()
 	if err != nil {
@@ -47,20 +47,24 @@ func New(ctx context.Context, c Config) (*Host, error) {
 	return out, nil
 }
 
-// tuneLibp2p sets what libp2p has no other switch for than its variables, before the first host is made.
+// tuneLibp2p changes two settings that libp2p only offers as global variables. It runs before the first host is
+// created.
 //
-// It dials all addresses of a peer at once: libp2p would dial 8, so that 8 that don't answer hold up the others until they
-// time out. And it forgets the addresses of a peer that is gone after three minutes, not a quarter of an hour: in a run where
-// many come and go they are most of what is kept of those, and whoever dials a peer names its addresses again. (With
-// TempAddrTTL, two minutes, they would be gone with the last connection.)
+// First, all of a peer's addresses are dialled at once. With the default of 8, silent addresses could block the rest
+// until they time out.
+//
+// Second, a disconnected peer's addresses are kept for three minutes instead of fifteen. They pile up when many peers
+// come and go, and callers of Open pass them again anyway. The value must differ from TempAddrTTL (two minutes), or
+// they would be dropped with the last connection.
 var tuneLibp2p = sync.OnceFunc(func() {
 	swarm.DefaultPerPeerRateLimit = maxDialAddrs
 	peerstore.RecentlyConnectedAddrTTL = peerstore.TempAddrTTL + time.Minute
 })
 
-// managers bound what other peers can make this one hold, see limits.go. The libp2p host closes them.
+// managers creates the managers that enforce the limits in limits.go. The libp2p host closes them.
 func managers(s settings) (network.ResourceManager, connmgr.ConnManager, error) {
-	resources, err := rcmgr.NewResourceManager(rcmgr.NewFixedLimiter(resourceLimits(s.MaxPeers)), addressLimits(s.MaxPeers)...)
+	limiter := rcmgr.NewFixedLimiter(resourceLimits(s.MaxPeers))
+	resources, err := rcmgr.NewResourceManager(limiter, addressLimits(s.MaxPeers)...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("peer: resource manager: %w", err)
 	}

@@ -40,15 +40,16 @@ func newLibp2p(id *identity, s settings) (_ host.Host, err error) {
 		if err := errors.Join(store.AddPrivKey(self, id.key), store.AddPubKey(self, id.key.GetPublic())); err != nil {
 			return nil, err
 		}
-		// A dial may take as long as Open: it computes here, also the handshake, beside the other tabs that have just
-		// been started.
-		net, err := swarm.NewSwarm(self, store, bus, swarm.WithResourceManager(resources), swarm.WithDialRanker(s.good.rankDials),
+		// Allow a dial as much time as Open. The handshake competes for the CPU with other tabs that are starting up.
+		net, err := swarm.NewSwarm(self, store, bus,
+			swarm.WithResourceManager(resources), swarm.WithDialRanker(s.good.rankDials),
 			swarm.WithDialTimeout(openTimeout), swarm.WithDialTimeoutLocal(openTimeout),
 			swarm.WithUDPBlackHoleSuccessCounter(nil), swarm.WithIPv6BlackHoleSuccessCounter(nil))
 		if err != nil {
 			return nil, err
 		}
-		h, err := basichost.NewHost(net, &basichost.HostOpts{EventBus: bus, ConnManager: conns, EnablePing: true, UserAgent: "shoal/" + s.Version})
+		h, err := basichost.NewHost(net,
+			&basichost.HostOpts{EventBus: bus, ConnManager: conns, EnablePing: true, UserAgent: "shoal/" + s.Version})
 		if err != nil {
 			net.Close()
 		}
@@ -66,7 +67,7 @@ func newLibp2p(id *identity, s settings) (_ host.Host, err error) {
 	return h, nil
 }
 
-// addTransports adds those that a browser has, and circuits through daemons.
+// addTransports adds the browser's transports, and circuits through daemons.
 func addTransports(h *basichost.BasicHost, id *identity, self peer.ID) error {
 	muxers := []upgrader.StreamMuxer{{ID: yamux.ID, Muxer: newMuxer()}}
 	resources := h.Network().ResourceManager()
@@ -79,7 +80,8 @@ func addTransports(h *basichost.BasicHost, id *identity, self peer.ID) error {
 		return err
 	}
 	if js.Global().Get("WebSocket").IsUndefined() {
-		return errors.New("there is no WebSocket here: run it in a browser, or in Node 22 or later (Node 20: node --experimental-websocket)")
+		return errors.New("there is no WebSocket here: run it in a browser, or in Node 22 or later " +
+			"(Node 20: node --experimental-websocket)")
 	}
 	net := h.Network().(transport.TransportNetwork)
 	if err := net.AddTransport(&webSocket{up, resources}); err != nil {
@@ -93,5 +95,5 @@ func addTransports(h *basichost.BasicHost, id *identity, self peer.ID) error {
 	return client.AddTransport(h, up)
 }
 
-// listen has nothing to do: a browser can't.
+// listen does nothing, because a browser cannot listen.
 func listen(host.Host, settings) error { return nil }

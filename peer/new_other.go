@@ -32,27 +32,27 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 	h, err := libp2p.New(
 		libp2p.Identity(id.key),
 		libp2p.UserAgent("shoal/"+s.Version),
-		libp2p.NoListenAddrs, // listen does, address by address: libp2p is content when one works
+		libp2p.NoListenAddrs, // listen adds them one by one, because libp2p only fails if all of them do
 		libp2p.AddrsFactory(func(own []ma.Multiaddr) []ma.Multiaddr { return advertised(own, s.announce) }),
 		libp2p.Transport(tcp.NewTCPTransport, tcp.DisableReuseport(), tcp.WithConnectionTimeout(addrTimeout)),
 		libp2p.Transport(quic.NewTransport),
 		libp2p.Transport(websocket.New, websocket.WithHandshakeTimeout(addrTimeout)),
 		libp2p.Transport(webtransport.New, webtransport.WithHandshakeTimeout(addrTimeout)),
 		libp2p.WithFxOption(fx.Decorate(sharedPorts)),
-		libp2p.WithFxOption(fx.NopLogger), // how libp2p is put together; what goes wrong there New returns
+		libp2p.WithFxOption(fx.NopLogger), // silence the setup log; New returns any error
 		libp2p.Security(libp2ptls.ID, newCoalescingTLS),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Muxer(yamux.ID, pathMuxer{}),
-		// A machine nearby may be busy, too: it has as long as one far away.
+		// A local machine may be busy, so it gets the same timeout as a remote one.
 		libp2p.SwarmOpts(swarm.WithDialRanker(s.good.rankDials), swarm.WithDialTimeoutLocal(addrTimeout)),
 		libp2p.WithDialTimeout(addrTimeout),
 		libp2p.ResourceManager(resources),
 		libp2p.ConnectionManager(conns),
-		// Addresses that fail are the caller's affair; the guess that "UDP never works here" isn't wanted.
+		// The caller handles failing addresses. libp2p must not conclude that UDP or IPv6 never works here.
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
 		libp2p.DisableIdentifyAddressDiscovery(),
-		libp2p.EnableRelay(), // browsers are reached through relays; startRelaying makes it one
+		libp2p.EnableRelay(), // needed to reach browsers; startRelaying makes this host a relay too
 		libp2p.DisableMetrics(),
 	)
 	if err != nil {
@@ -63,8 +63,8 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 	return h, nil
 }
 
-// sharedPorts lets TCP and WebSocket listen on one port. Without SO_REUSEPORT, with which a second program could listen
-// there too and nobody would notice.
+// sharedPorts lets TCP and WebSocket listen on one port. It avoids SO_REUSEPORT, which would let a second program
+// listen on the same port unnoticed.
 func sharedPorts(_ *tcpreuse.ConnMgr, u transport.Upgrader) *tcpreuse.ConnMgr {
 	return tcpreuse.NewConnMgr(false, u)
 }
@@ -92,8 +92,8 @@ func listen(h host.Host, s settings) error {
 	return nil
 }
 
-// besideQUIC is an address of WebTransport that may have any port, port 0, with that of QUIC on the same host, if that is
-// listened on: they can share it.
+// besideQUIC replaces port 0 in a WebTransport address with the port of the QUIC listener on the same IP address, if
+// there is one. The two can share a port.
 func besideQUIC(a ma.Multiaddr, listening []ma.Multiaddr) ma.Multiaddr {
 	if a[1].Value() != "0" {
 		return a

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unsentBytes is how much may wait in a socket for the network to take it.
+// unsentBytes limits the unsent data in a socket's buffer.
 const unsentBytes = 128 << 10
 
-// socket calls f with the file descriptor of c's socket. A connection without one is left alone.
+// socket calls f with the file descriptor of c's socket. It does nothing if c has no socket.
 func socket(c net.Conn, f func(fd int) error) error {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -26,8 +26,7 @@ func socket(c net.Conn, f func(fd int) error) error {
 	return err
 }
 
-// deliveryRate is how many bytes a second the network has lately brought to the other end, as the kernel knows from
-// acknowledgements; 0 if it doesn't.
+// deliveryRate returns the kernel's estimate of the recent delivery rate in bytes per second, or 0 if there is none.
 func deliveryRate(c net.Conn) (rate float64) {
 	_ = socket(c, func(fd int) error {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
@@ -39,8 +38,8 @@ func deliveryRate(c net.Conn) (rate float64) {
 	return rate
 }
 
-// shortQueue has a socket take no more than what it can send soon: whatever is written next, as an acknowledgement or a
-// heartbeat, waits for all that the socket has taken, which by itself becomes megabytes.
+// shortQueue limits a socket's buffer to the data that it can send soon. Otherwise the buffer grows to megabytes, and
+// acknowledgements and heartbeats have to wait behind them.
 func shortQueue(c net.Conn) error {
 	return socket(c, func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes)

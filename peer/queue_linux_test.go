@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A socket has been told how many bytes may wait in it; a connection that has none is left alone.
+// shortQueue limits a socket's unsent bytes, and ignores a connection without a socket.
 func TestShortQueue(t *testing.T) {
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -28,18 +28,19 @@ func TestShortQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	var limit int
-	if failed := raw.Control(func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) }); failed != nil || err != nil {
+	get := func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) }
+	if failed := raw.Control(get); failed != nil || err != nil {
 		t.Fatal(failed, err)
 	}
 	if limit != unsentBytes {
 		t.Errorf("%d bytes may wait, want %d", limit, unsentBytes)
 	}
 	if err := shortQueue(nil); err != nil {
-		t.Errorf("of a connection without a socket: %v", err)
+		t.Errorf("a connection without a socket: %v", err)
 	}
 }
 
-// What the kernel measures is known once bytes were acknowledged, and of a socket only.
+// A socket has a delivery rate once data has been acknowledged. Other connections have none.
 func TestDeliveryRate(t *testing.T) {
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {

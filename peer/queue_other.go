@@ -4,8 +4,8 @@ package peer
 
 import "net"
 
-// shortQueue does something on Linux only.
+// shortQueue is only implemented on Linux.
 func shortQueue(net.Conn) error { return nil }
 
-// deliveryRate is known on Linux only.
+// deliveryRate is only implemented on Linux.
 func deliveryRate(net.Conn) float64 { return 0 }

@@ -8,15 +8,17 @@ import (
 )
 
 const (
-	dialStep      = 100 * time.Millisecond // between two addresses of one transport, at most
-	dialSpread    = time.Second            // all steps together, at most
-	transportStep = 250 * time.Millisecond // before the next transport is tried, and before all that never answered
+	dialStep      = 100 * time.Millisecond // maximum delay between two addresses of one transport
+	dialSpread    = time.Second            // maximum sum of these delays
+	transportStep = 250 * time.Millisecond // delay after the known good addresses, and between transports
 )
 
-// rankDials says when each address is dialled: first those that answered before, then TCP (it is faster here, and a killed
-// peer's connection resets at once), QUIC, which is there for networks that block TCP, WebTransport and WebSocket, the ones
-// that a browser has, and circuits; loopback last of each. An address that doesn't answer stays in flight while the next ones are tried, so all of them are within about 2 s.
-// The dialler skips the waiting when nothing is in flight any more, so a refused address costs no time.
+// rankDials schedules the dials to a peer. Addresses that have answered before come first. Next is TCP, which is
+// fastest and resets at once when a peer is killed. Then come QUIC (for networks that block TCP), WebTransport and
+// WebSocket (for browsers), and circuits. Loopback addresses are last in each group.
+//
+// A silent address does not delay the next ones, so all dials start within about 2 s. The dialler skips the delay when
+// no dial is in flight, so a refused address costs no time.
 func (g *goodAddrs) rankDials(addrs []ma.Multiaddr) []network.AddrDelay {
 	good, others := g.split(dialable(addrs))
 	out := make([]network.AddrDelay, 0, len(good)+len(others))

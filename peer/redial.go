@@ -19,40 +19,40 @@ import (
 
 // [Note: a refused redial]
 //
-// When a process ends, however it ends, its machine resets its connections and refuses new ones at its ports. A machine that
-// is asleep, stopped or cut off refuses nothing: it is silent. So a peer that was connected, and whose machine now refuses a
-// connection where it was, has ended; nobody has to wait for heartbeats that don't come.
+// When a process ends for any reason, its machine resets its connections and refuses new ones on its ports. A machine
+// that is asleep, stopped or cut off is silent instead. So if a peer was connected and its machine now refuses
+// connections, the peer has ended. There is no need to wait for missed heartbeats.
 //
-// libp2p's own dial can't say so in time: it fails when the last address has failed, and of most machines some never
-// answer. So the place of the last connection is tried beside it. Where the peer had been dialled, its port is known. Where it
-// had dialled, only its machine is known, and the ports are those at which it says that it listens. In both cases all its
-// ports there must refuse, since it may have come back at another one.
+// libp2p's dial reports this too late. It fails only when all addresses have failed, and most machines have some that
+// never answer. So we probe the endpoint of the last connection in parallel. If we dialled that connection, we know the
+// port. If the peer dialled, we know only its IP address, and use the ports that it advertises. Either way, all its
+// ports at that address must refuse, because it may have restarted on a different one.
 
 const (
-	maxEnds        = mostPeers             // peers whose last connection is remembered
-	probeTimeout   = 3 * time.Second       // Windows knows of a refusal only after 2 s
-	refusalGrace   = 20 * time.Millisecond // for the other addresses of a peer after a refusal, at least,
-	handshakeTrips = 4                     // and as long as a handshake takes at the same distance
+	maxEndpoints   = maxPeersLimit         // peers whose last connection is remembered
+	probeTimeout   = 3 * time.Second       // Windows takes 2 s to report a refusal
+	refusalGrace   = 20 * time.Millisecond // minimum wait for a peer's other addresses after a refusal
+	handshakeTrips = 4                     // round trips per handshake; the wait is also at least this long
 )
 
-// end is where a peer's connection came from or went to.
-type end struct {
+// endpoint is the remote end of a connection.
+type endpoint struct {
 	ip   netip.Addr
-	port uint16 // TCP; 0 if the peer dialled, since then it says nothing
+	port uint16 // TCP port; 0 if the peer dialled, because its source port is of no use
 }
 
-// lastEnds remembers the end of each peer's newest connection over TCP.
-type lastEnds struct {
+// lastEndpoints remembers the endpoint of each peer's latest TCP connection.
+type lastEndpoints struct {
 	mu    sync.Mutex
 	order []peer.ID // oldest first
-	at    map[peer.ID]end
+	at    map[peer.ID]endpoint
 }
 
-func newLastEnds() *lastEnds { return &lastEnds{at: map[peer.ID]end{}} }
+func newLastEndpoints() *lastEndpoints { return &lastEndpoints{at: map[peer.ID]endpoint{}} }
 
-// connected is for a network's notifications.
-func (l *lastEnds) connected(_ network.Network, c network.Conn) {
-	at, ok := tcpEnd(c.RemoteMultiaddr())
+// connected is called by libp2p for each new connection.
+func (l *lastEndpoints) connected(_ network.Network, c network.Conn) {
+	at, ok := tcpEndpoint(c.RemoteMultiaddr())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	id := c.RemotePeer()
@@ -60,28 +60,28 @@ func (l *lastEnds) connected(_ network.Network, c network.Conn) {
 		if !ok {
 			return
 		}
-		if len(l.order) == maxEnds {
+		if len(l.order) == maxEndpoints {
 			delete(l.at, l.order[0])
 			l.order = l.order[1:]
 		}
 		l.order = append(l.order, id)
 	}
-	e := end{at.Addr(), at.Port()}
+	e := endpoint{at.Addr(), at.Port()}
 	if c.Stat().Direction != network.DirOutbound {
 		e.port = 0
 	}
-	l.at[id] = e // of QUIC it is zero: nothing refuses there
+	l.at[id] = e // zero for QUIC, which has no refusals
 }
 
-func (l *lastEnds) forget(id peer.ID) {
+func (l *lastEndpoints) forget(id peer.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.at, id)
 	l.order = slices.DeleteFunc(l.order, func(known peer.ID) bool { return known == id })
 }
 
-// ports are the TCP ports of a peer on the machine where it was connected last. addrs are its known addresses.
-func (l *lastEnds) ports(id peer.ID, addrs []ma.Multiaddr) (ports []netip.AddrPort) {
+// ports returns a peer's TCP ports at the IP address of its last connection. addrs are its known addresses.
+func (l *lastEndpoints) ports(id peer.ID, addrs []ma.Multiaddr) (ports []netip.AddrPort) {
 	l.mu.Lock()
 	last := l.at[id]
 	l.mu.Unlock()
@@ -92,16 +92,16 @@ func (l *lastEnds) ports(id peer.ID, addrs []ma.Multiaddr) (ports []netip.AddrPo
 		ports = append(ports, netip.AddrPortFrom(last.ip, last.port))
 	}
 	for _, a := range addrs {
-		if at, ok := tcpEnd(a); ok && at.Addr() == last.ip && !slices.Contains(ports, at) {
+		if at, ok := tcpEndpoint(a); ok && at.Addr() == last.ip && !slices.Contains(ports, at) {
 			ports = append(ports, at)
 		}
 	}
 	return ports
 }
 
-// tcpEnd is the IP address and TCP port that a begins with, as those of TCP and WebSocket do. A circuit begins with its
-// relay's.
-func tcpEnd(a ma.Multiaddr) (netip.AddrPort, bool) {
+// tcpEndpoint returns the IP address and port of a TCP or WebSocket address. It rejects circuit addresses, which start
+// with the relay's endpoint.
+func tcpEndpoint(a ma.Multiaddr) (netip.AddrPort, bool) {
 	if kindOf(a) == kindCircuit || !startsWithIP(a) || len(a) < 2 || a[1].Protocol().Code != ma.P_TCP {
 		return netip.AddrPort{}, false
 	}
@@ -110,7 +110,7 @@ func tcpEnd(a ma.Multiaddr) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(ip.Unmap(), uint16(port)), err == nil && err2 == nil && port != 0
 }
 
-// dial is the connection to a peer, a new one if there is none. One through a relay is the last resort, see [Note: circuits].
+// dial returns a connection to a peer, dialling one if necessary. A relay is the last resort; see [Note: circuits].
 func (h *Host) dial(ctx context.Context, id peer.ID) (network.Conn, error) {
 	conn, err := h.dialDirect(ctx, id)
 	if err == nil || ctx.Err() != nil || errors.Is(err, ErrRefused) {
@@ -122,12 +122,12 @@ func (h *Host) dial(ctx context.Context, id peer.ID) (network.Conn, error) {
 	if conn, err = h.dialCircuit(ctx, id); err != nil {
 		return nil, err
 	}
-	return h.straighten(ctx, conn), nil
+	return h.upgradeToDirect(ctx, conn), nil
 }
 
-// dialDirect is the connection to a peer without a relay, a new one if there is none. See [Note: a refused redial].
+// dialDirect is dial without relays. See [Note: a refused redial].
 func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error) {
-	// Direct: don't hold an earlier failure against an address. How often to try is the caller's affair.
+	// Forcing a direct dial also skips libp2p's backoff. The caller decides how often to retry.
 	direct := network.WithForceDirectDial(ctx, "shoal")
 	ports := h.ends.ports(id, h.host.Peerstore().Addrs(id))
 	if len(ports) == 0 || h.alive(id) {
@@ -156,12 +156,12 @@ func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error)
 	return conn, err
 }
 
-// alive says whether there is a connection to a peer that is not broken.
+// alive reports whether there is an open connection to a peer.
 func (h *Host) alive(id peer.ID) bool {
 	return slices.ContainsFunc(h.host.Network().ConnsToPeer(id), func(c network.Conn) bool { return !c.IsClosed() })
 }
 
-// refusedByAll says whether a connection to each port is refused.
+// refusedByAll reports whether all the ports refuse connections.
 func refusedByAll(ctx context.Context, ports []netip.AddrPort) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -200,5 +200,6 @@ func refusedError(id peer.ID, ports []netip.AddrPort) error {
 	for _, p := range ports {
 		where = append(where, p.String())
 	}
-	return fmt.Errorf("dial peer %s: %w: %w (connection refused at %s)", short(id), ErrUnreachable, ErrRefused, strings.Join(where, ", "))
+	return fmt.Errorf("dial peer %s: %w: %w (connection refused at %s)",
+		short(id), ErrUnreachable, ErrRefused, strings.Join(where, ", "))
 }

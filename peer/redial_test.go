@@ -19,8 +19,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// child starts a helper process and reads its link. says is its first line of input.
-func child(t *testing.T, role, says string) (*exec.Cmd, Link) {
+// child starts a helper process, sends it one line of input, and reads its link.
+func child(t *testing.T, role, input string) (*exec.Cmd, Link) {
 	t.Helper()
 	c := exec.CommandContext(testContext(t), os.Args[0])
 	c.Env = append(os.Environ(), roleEnv+"="+role)
@@ -37,7 +37,7 @@ func child(t *testing.T, role, says string) (*exec.Cmd, Link) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	io.WriteString(in, says+"\n")
+	io.WriteString(in, input+"\n")
 	line, _ := bufio.NewReader(out).ReadString('\n')
 	link, err := ParseLink(line)
 	if err != nil {
@@ -46,12 +46,12 @@ func child(t *testing.T, role, says string) (*exec.Cmd, Link) {
 	return c, link
 }
 
-// A killed process is known to have ended by one redial, and again by each further one, though another of its addresses
-// never answers. Both when it was dialled and when it had dialled.
+// Every redial detects a killed process, even though one of its addresses never answers. This holds whichever side
+// dialled first.
 func TestRefusedRedial(t *testing.T) {
 	dead, err := deaf("127.0.0.2")
 	if err != nil {
-		t.Skip("this system has no second loopback address for one that never answers: ", err)
+		t.Skip("this system has no second loopback address for the silent listener: ", err)
 	}
 	defer dead.Close()
 	silent := fmt.Sprintf("/ip4/127.0.0.2/tcp/%d", dead.Addr().(*net.TCPAddr).Port)
@@ -102,10 +102,10 @@ func TestRefusedRedial(t *testing.T) {
 	}
 }
 
-// deaf listens at ip, and what connects there is never answered.
+// deaf listens at ip and never answers.
 func deaf(ip string) (net.Listener, error) { return net.Listen("tcp", ip+":0") }
 
-// A refusal is a proof for none but those who were connected: one may have the wrong address of others.
+// A refusal only proves that a peer has ended if it was connected before. Otherwise the address may just be wrong.
 func TestRefusedAtFirst(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	addrs := b.Addrs()
@@ -117,7 +117,7 @@ func TestRefusedAtFirst(t *testing.T) {
 	}
 }
 
-// A machine that is silent at the old place is not one that refuses.
+// Silence at a peer's last endpoint does not count as a refusal.
 func TestSilentRedialIsNoRefusal(t *testing.T) {
 	a, b := newTestHost(t, Config{}), newTestHost(t, Config{})
 	serve(b, echo)
@@ -131,7 +131,7 @@ func TestSilentRedialIsNoRefusal(t *testing.T) {
 		t.Fatalf("the last connection ended at %v", known)
 	}
 	if refusedByAll(testContext(t), known) {
-		t.Error("a peer that listens refuses")
+		t.Error("a listening peer counts as refusing")
 	}
 	l, err := deaf("127.0.0.1")
 	if err != nil {
@@ -141,24 +141,25 @@ func TestSilentRedialIsNoRefusal(t *testing.T) {
 	b.Close()
 	also := l.Addr().(*net.TCPAddr).AddrPort()
 	if !refusedByAll(testContext(t), known) || refusedByAll(testContext(t), append(known, also)) {
-		t.Error("one port that doesn't refuse is not enough, or a closed one is")
+		t.Error("refusedByAll must be true exactly when all ports refuse")
 	}
 }
 
 func TestLastEnds(t *testing.T) {
-	l := newLastEnds()
+	l := newLastEndpoints()
 	addrs := []ma.Multiaddr{ma.StringCast("/ip4/192.0.2.7/tcp/4001/ws"), ma.StringCast("/ip4/192.0.2.7/udp/4001/quic-v1"),
-		ma.StringCast("/ip4/192.0.2.8/tcp/4001"), ma.StringCast("/dns/example.org/tcp/4001"), ma.StringCast("/ip4/192.0.2.7/tcp/4002")}
+		ma.StringCast("/ip4/192.0.2.8/tcp/4001"), ma.StringCast("/dns/example.org/tcp/4001"),
+		ma.StringCast("/ip4/192.0.2.7/tcp/4002")}
 	two := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.7:4001"), netip.MustParseAddrPort("192.0.2.7:4002")}
 	for _, c := range []struct {
-		last end
+		last endpoint
 		want []netip.AddrPort
 	}{
-		{end{}, nil},
-		{end{ip: two[0].Addr()}, two},
-		{end{ip: two[0].Addr(), port: 4001}, two},
-		{end{ip: two[0].Addr(), port: 9}, append([]netip.AddrPort{netip.MustParseAddrPort("192.0.2.7:9")}, two...)},
-		{end{ip: netip.MustParseAddr("192.0.2.9")}, nil},
+		{endpoint{}, nil},
+		{endpoint{ip: two[0].Addr()}, two},
+		{endpoint{ip: two[0].Addr(), port: 4001}, two},
+		{endpoint{ip: two[0].Addr(), port: 9}, append([]netip.AddrPort{netip.MustParseAddrPort("192.0.2.7:9")}, two...)},
+		{endpoint{ip: netip.MustParseAddr("192.0.2.9")}, nil},
 	} {
 		id := peer.ID(fmt.Sprint(c.last))
 		l.at[id] = c.last

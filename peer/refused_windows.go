@@ -6,5 +6,5 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// refused says whether a dial failed because nobody listens there, which the other machine has said.
+// refused reports whether the remote machine refused the connection.
 func refused(err error) bool { return errors.Is(err, windows.WSAECONNREFUSED) }

@@ -24,42 +24,42 @@ const (
 	dialMeTimeout  = 5 * time.Second
 )
 
-// relaying is what a browser has of circuits: a place at each daemon that it has dialled. See [Note: circuits].
+// relaying holds a browser's reservations, one at each daemon that it has dialled. See [Note: circuits].
 type relaying struct {
-	mu     sync.Mutex
-	places map[peer.ID]*place
+	mu           sync.Mutex
+	reservations map[peer.ID]*reservation
 }
 
-// place is one at a daemon. It is lost with the connection over which it was asked for.
-type place struct {
+// A reservation lets others reach this browser through a daemon. It ends with the connection that requested it.
+type reservation struct {
 	conn   network.Conn
-	asked  chan struct{} // closed when the daemon has answered, or has not for reserveTimeout
-	held   bool          // under mu of relaying
+	asked  chan struct{} // closed when the daemon answers, or after reserveTimeout
+	held   bool          // under relaying.mu
 	cancel context.CancelFunc
 }
 
 // RelayFor has no effect in a browser.
 func (h *Host) RelayFor(func(peer string) bool) {}
 
-// Relaying is nothing: a browser carries nothing for others.
+// Relaying returns the zero value, because a browser is never a relay.
 func (h *Host) Relaying() Relaying { return Relaying{} }
 
 func (h *Host) startRelaying() error {
-	h.relaying.places = map[peer.ID]*place{}
+	h.relaying.reservations = map[peer.ID]*reservation{}
 	h.host.Network().Notify(&network.NotifyBundle{DisconnectedF: h.relaying.disconnected})
 	h.Handle(dialMeProtocol, h.dialAsAsked)
 	return nil
 }
 
-// reserve waits until the daemon at the other end of conn has given this peer a place or has refused to. It keeps the place
-// until the connection is gone.
+// reserve asks the daemon at the other end of conn for a reservation and waits for the answer. The reservation is
+// renewed until the connection closes.
 func (h *Host) reserve(ctx context.Context, conn network.Conn) {
 	if throughCircuit(conn) {
 		return
 	}
 	r, id := &h.relaying, conn.RemotePeer()
 	r.mu.Lock()
-	p := r.places[id]
+	p := r.reservations[id]
 	if p == nil || p.conn.IsClosed() {
 		if !h.begin(&h.handlers) {
 			r.mu.Unlock()
@@ -68,10 +68,10 @@ func (h *Host) reserve(ctx context.Context, conn network.Conn) {
 		if p != nil {
 			p.cancel()
 		}
-		p = &place{conn: conn, asked: make(chan struct{})}
+		p = &reservation{conn: conn, asked: make(chan struct{})}
 		var keeping context.Context
 		keeping, p.cancel = context.WithCancel(h.ctx)
-		r.places[id] = p
+		r.reservations[id] = p
 		go func() {
 			defer h.handlers.Done()
 			h.keep(keeping, id, p)
@@ -84,8 +84,8 @@ func (h *Host) reserve(ctx context.Context, conn network.Conn) {
 	}
 }
 
-// keep asks a daemon for a place, again before it is lost, until ctx ends.
-func (h *Host) keep(ctx context.Context, id peer.ID, p *place) {
+// keep requests a reservation and renews it until ctx ends.
+func (h *Host) keep(ctx context.Context, id peer.ID, p *reservation) {
 	for {
 		asking, cancel := context.WithTimeout(ctx, reserveTimeout)
 		got, err := client.Reserve(asking, h.host, peer.AddrInfo{ID: id})
@@ -93,14 +93,14 @@ func (h *Host) keep(ctx context.Context, id peer.ID, p *place) {
 		h.relaying.mu.Lock()
 		p.held = err == nil
 		h.relaying.mu.Unlock()
-		if !over(p.asked) {
+		if !isClosed(p.asked) {
 			close(p.asked)
 		}
 		wait := reserveAgain
 		if err == nil {
 			wait = renewAfter(time.Until(got.Expiration))
 		} else {
-			h.log.Debug("no place at a relay", "peer", short(id), "err", oneLine(err.Error()))
+			h.log.Debug("no reservation at a relay", "peer", short(id), "err", oneLine(err.Error()))
 		}
 		if pause(ctx, wait); ctx.Err() != nil {
 			return
@@ -108,27 +108,27 @@ func (h *Host) keep(ctx context.Context, id peer.ID, p *place) {
 	}
 }
 
-// renewAfter is when to ask again for a place that is lost after a time: that is by this device's clock, which may be
-// hours slow, or fast. A relay gives an hour.
+// renewAfter returns how long to wait before renewing a reservation that expires after left. It clamps the result,
+// because this device's clock may be hours off. Relays grant one hour.
 func renewAfter(left time.Duration) time.Duration {
 	return min(max(left/2, reserveAgain), 30*time.Minute)
 }
 
-// disconnected is for a network's notifications.
+// disconnected is called by libp2p when a connection closes.
 func (r *relaying) disconnected(_ network.Network, c network.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p := r.places[c.RemotePeer()]; p != nil && p.conn.ID() == c.ID() {
+	if p := r.reservations[c.RemotePeer()]; p != nil && p.conn.ID() == c.ID() {
 		p.cancel()
-		delete(r.places, c.RemotePeer())
+		delete(r.reservations, c.RemotePeer())
 	}
 }
 
-// addrs lead through the daemons that have a place for this peer.
+// addrs returns a circuit address for each reservation.
 func (h *Host) addrs() []ma.Multiaddr {
 	h.relaying.mu.Lock()
 	var relays []peer.ID
-	for id, p := range h.relaying.places {
+	for id, p := range h.relaying.reservations {
 		if p.held {
 			relays = append(relays, id)
 		}
@@ -142,15 +142,15 @@ func (h *Host) addrs() []ma.Multiaddr {
 	return out
 }
 
-// dialableByAll is the address of a daemon that serves most of those who are not connected to it: over WebSocket, not
-// loopback, and on the machine where this peer has reached it; nil if there is none.
+// dialableByAll returns the daemon's WebSocket address that other peers are most likely to reach, or nil. It prefers
+// addresses that are not loopback, and then the host at which this peer reached the daemon.
 func (h *Host) dialableByAll(id peer.ID) ma.Multiaddr {
 	var at []ma.Multiaddr
 	for _, c := range h.host.Network().ConnsToPeer(id) {
 		at = append(at, c.RemoteMultiaddr())
 	}
 	var best ma.Multiaddr
-	most := -1
+	bestScore := -1
 	for _, a := range dialable(h.host.Peerstore().Addrs(id)) {
 		if kindOf(a) != kindWS {
 			continue
@@ -162,17 +162,17 @@ func (h *Host) dialableByAll(id peer.ID) ma.Multiaddr {
 		if slices.ContainsFunc(at, func(c ma.Multiaddr) bool { return c[0].Equal(&a[0]) }) {
 			score++
 		}
-		if score > most {
-			best, most = a, score
+		if score > bestScore {
+			best, bestScore = a, score
 		}
 	}
 	return best
 }
 
-// straighten has nothing to do: a browser can't be dialled.
-func (h *Host) straighten(_ context.Context, circuit network.Conn) network.Conn { return circuit }
+// upgradeToDirect returns the circuit unchanged, because a browser cannot be dialled.
+func (h *Host) upgradeToDirect(_ context.Context, circuit network.Conn) network.Conn { return circuit }
 
-// dialAsAsked dials a peer that has asked for it.
+// dialAsAsked handles dialMeProtocol.
 func (h *Host) dialAsAsked(from string, c net.Conn) {
 	defer c.Close()
 	if c.SetDeadline(time.Now().Add(dialMeTimeout)) != nil {

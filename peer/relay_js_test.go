@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A place at a relay lasts an hour. Where this device's clock is hours slow or fast, it is asked for again in time all
-// the same.
+// A reservation lasts an hour. It is renewed in time even if this device's clock is hours slow or fast.
 func TestRenewAfter(t *testing.T) {
 	for _, c := range []struct{ left, want time.Duration }{
 		{time.Hour, 30 * time.Minute},
@@ -15,7 +14,7 @@ func TestRenewAfter(t *testing.T) {
 		{10 * time.Minute, 5 * time.Minute},
 	} {
 		if got := renewAfter(c.left); got != c.want {
-			t.Errorf("%v before it ends by the own clock: again after %v, want %v", c.left, got, c.want)
+			t.Errorf("%v left by the local clock: renewed after %v, want %v", c.left, got, c.want)
 		}
 	}
 }

@@ -23,29 +23,29 @@ import (
 
 const (
 	relayBuffer     = 64 << 10 // bytes that a circuit copies at a time, in each direction
-	circuitsPerPeer = 64       // with 32 members there is one for each other one, and room for those that are redialled
+	circuitsPerPeer = 64       // one for each of 32 members, plus room for redials
 
-	straightTimeout = 5 * time.Second
+	upgradeTimeout = 5 * time.Second
 )
 
-// relaying is what a daemon has of circuits: it is a relay. See [Note: circuits].
+// relaying is a daemon's state as a relay. See [Note: circuits].
 type relaying struct {
 	member       atomic.Pointer[func(peer string) bool]
 	circuits     atomic.Int64
 	reservations atomic.Int64
 	bytes        atomic.Int64
 
-	mu      sync.Mutex
-	direct  map[peer.ID]chan struct{} // closed when the first direct connection is there
-	asking  map[peer.ID]chan struct{} // closed when the one who asks to be dialled has an answer
-	crooked map[string]bool           // circuits, by the connection's id, whose peer can't dial this one
+	mu        sync.Mutex
+	direct    map[peer.ID]chan struct{} // closed when the first direct connection arrives
+	asking    map[peer.ID]chan struct{} // closed when the dial-back request has been answered
+	relayOnly map[string]bool           // connection ids of circuits whose peer cannot dial back
 }
 
-// startRelaying begins to carry circuits. A daemon gives whoever is connected a place, which costs it a few bytes, but
-// connects only those for whom the function of RelayFor says yes. Those may send as much as they like.
+// startRelaying starts the relay service. Any connected peer may make a reservation, which costs a few bytes. But the
+// relay only connects peers that the RelayFor callback accepts. Their traffic is not limited.
 func (h *Host) startRelaying() error {
 	r := &h.relaying
-	r.direct, r.asking, r.crooked = map[peer.ID]chan struct{}{}, map[peer.ID]chan struct{}{}, map[string]bool{}
+	r.direct, r.asking, r.relayOnly = map[peer.ID]chan struct{}{}, map[peer.ID]chan struct{}{}, map[string]bool{}
 	h.host.Network().Notify(&network.NotifyBundle{ConnectedF: r.connected, DisconnectedF: r.disconnected})
 	limits := relay.DefaultResources()
 	limits.Limit = nil
@@ -54,7 +54,8 @@ func (h *Host) startRelaying() error {
 	limits.MaxReservations = h.maxPeers
 	limits.MaxReservationsPerIP, limits.MaxReservationsPerASN = h.maxPeers, h.maxPeers
 	service, err := relay.New(h.host, relay.WithResources(limits), relay.WithACL(r), relay.WithMetricsTracer(r),
-		relay.WithReservationAddressFilter(func(ma.Multiaddr) bool { return false })) // they are known, and too long for the answer
+		// The browser already knows our addresses, and they would not fit in the answer.
+		relay.WithReservationAddressFilter(func(ma.Multiaddr) bool { return false }))
 	if err != nil {
 		return fmt.Errorf("peer: relay: %w", singleLine{err})
 	}
@@ -65,27 +66,27 @@ func (h *Host) startRelaying() error {
 	return nil
 }
 
-// RelayFor has this daemon carry circuits between peers for whom member says yes, which has to be quick. At first it does
-// so for nobody. In a browser it has no effect.
+// RelayFor makes this daemon relay between peers for which member returns true. member must be fast. Until RelayFor is
+// called, the daemon relays for no one. In a browser it has no effect.
 func (h *Host) RelayFor(member func(peer string) bool) { h.relaying.member.Store(&member) }
 
-// Relaying is what this daemon carries now.
+// Relaying returns this daemon's relay statistics.
 func (h *Host) Relaying() Relaying {
 	r := &h.relaying
 	return Relaying{Circuits: int(r.circuits.Load()), Peers: int(r.reservations.Load()), Bytes: r.bytes.Load(),
 		MostPeers: h.maxPeers, MostCircuits: circuitsPerPeer}
 }
 
-// AllowReserve is for libp2p's relay.
+// AllowReserve implements relay.ACLFilter.
 func (r *relaying) AllowReserve(peer.ID, ma.Multiaddr) bool { return true }
 
-// AllowConnect is for libp2p's relay.
+// AllowConnect implements relay.ACLFilter.
 func (r *relaying) AllowConnect(from peer.ID, _ ma.Multiaddr, to peer.ID) bool {
 	member := r.member.Load()
 	return member != nil && (*member)(from.String()) && (*member)(to.String())
 }
 
-// The following are for libp2p's relay, too, which calls that metrics.
+// The following methods implement relay.MetricsTracer.
 
 func (r *relaying) ConnectionOpened()              { r.circuits.Add(1) }
 func (r *relaying) ConnectionClosed(time.Duration) { r.circuits.Add(-1) }
@@ -100,17 +101,17 @@ func (r *relaying) RelayStatus(bool)                      {}
 func (r *relaying) ConnectionRequestHandled(pbv2.Status)  {}
 func (r *relaying) ReservationRequestHandled(pbv2.Status) {}
 
-// addrs are the listeners' addresses and those announced.
+// addrs returns the announced and the listening addresses.
 func (h *Host) addrs() []ma.Multiaddr {
 	own, err := h.host.Network().InterfaceListenAddresses()
-	if err != nil { // the interfaces can't be listed: what is listened on by name is still known
+	if err != nil { // the interfaces can't be listed, but explicit listen addresses still work
 		own = h.host.Network().ListenAddresses()
 	}
 	return advertised(own, h.announce)
 }
 
-// advertised is what others are told: the listeners' addresses own and those announced. Of each host all transports stand
-// together, so that whoever takes only the first ones has all of these.
+// advertised returns the addresses to give to other peers: announce, then the listening addresses in own. They are
+// grouped by host, so that a truncated list still has every transport.
 func advertised(own, announce []ma.Multiaddr) []ma.Multiaddr {
 	own = dialable(own)
 	announce = certified(announce, own)
@@ -128,8 +129,8 @@ func advertised(own, announce []ma.Multiaddr) []ma.Multiaddr {
 	return all[:min(len(all), maxLinkAddrs)]
 }
 
-// certified adds the hashes of the own certificates to addresses of WebTransport without any, and drops these where it
-// isn't listened on: nobody could dial them.
+// certified adds this peer's certificate hashes to the WebTransport addresses that lack them. If this peer doesn't
+// listen on WebTransport, it drops those addresses, because no one could dial them.
 func certified(announce, own []ma.Multiaddr) (out []ma.Multiaddr) {
 	var hashes ma.Multiaddr
 	for _, a := range own {
@@ -149,10 +150,10 @@ func certified(announce, own []ma.Multiaddr) (out []ma.Multiaddr) {
 	return out
 }
 
-// reserve is for browsers: a daemon needs no relay.
+// reserve does nothing, because a daemon needs no relay.
 func (h *Host) reserve(context.Context, network.Conn) {}
 
-// connected and disconnected are for a network's notifications.
+// connected is called by libp2p for each new connection.
 func (r *relaying) connected(_ network.Network, c network.Conn) {
 	if throughCircuit(c) {
 		return
@@ -168,20 +169,20 @@ func (r *relaying) connected(_ network.Network, c network.Conn) {
 func (r *relaying) disconnected(_ network.Network, c network.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.crooked, c.ID())
+	delete(r.relayOnly, c.ID())
 }
 
-// straighten has the peer behind a circuit dial this one, and is the direct connection then; or the circuit, if that fails.
-// One asks, all others wait.
-func (h *Host) straighten(ctx context.Context, circuit network.Conn) network.Conn {
+// upgradeToDirect asks the peer behind a circuit to dial back. It returns the direct connection, or the circuit if that
+// fails. Concurrent callers share one request.
+func (h *Host) upgradeToDirect(ctx context.Context, circuit network.Conn) network.Conn {
 	if !throughCircuit(circuit) {
 		return circuit
 	}
 	r, id := &h.relaying, circuit.RemotePeer()
-	ctx, cancel := context.WithTimeout(ctx, straightTimeout)
+	ctx, cancel := context.WithTimeout(ctx, upgradeTimeout)
 	defer cancel()
 	r.mu.Lock()
-	if r.crooked[circuit.ID()] {
+	if r.relayOnly[circuit.ID()] {
 		r.mu.Unlock()
 		return circuit
 	}
@@ -198,11 +199,11 @@ func (h *Host) straighten(ctx context.Context, circuit network.Conn) network.Con
 		delete(r.asking, id)
 		delete(r.direct, id)
 		if err != nil && !circuit.IsClosed() {
-			r.crooked[circuit.ID()] = true
+			r.relayOnly[circuit.ID()] = true
 		}
 		r.mu.Unlock()
 		close(answered)
-		if err == nil { // nobody uses it: all who have it wait here
+		if err == nil { // the circuit is unused, because all its users are waiting in this function
 			circuit.Close()
 		}
 		h.log.Debug("asked a peer to dial", "peer", short(id), "err", err)
@@ -219,7 +220,7 @@ func (h *Host) straighten(ctx context.Context, circuit network.Conn) network.Con
 	return circuit
 }
 
-// askToDial tells the own addresses through a circuit, and waits until direct is closed.
+// askToDial sends this peer's addresses through a circuit, and waits until direct is closed.
 func (h *Host) askToDial(ctx context.Context, circuit network.Conn, direct <-chan struct{}) error {
 	s, err := circuit.NewStream(ctx)
 	if err != nil {

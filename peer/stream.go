@@ -15,12 +15,14 @@ import (
 
 // [Note: closing a stream]
 //
-// A libp2p stream can be reset, which also throws away what was written but not yet read at the other end; or closed,
-// which leaves the other end writing into the void for ever. Close wants neither: the reader over there shall get all
-// that was written before and then EOF, and the writer over there shall fail. So Close says EOF, lets go of the caller
-// at once, and hands the stream to the Host, which throws away what still comes and resets the stream when the other
-// end has closed as well, or after closeLinger. Close of the Host waits for these (else the last words of a run would be
-// lost: libp2p's TCP connections are reset when they close, without sending what the kernel still holds).
+// libp2p has two ways to end a stream. Resetting it discards data that the other end has not read yet. Closing it lets
+// the other end keep writing forever. We want neither: the remote reader should get all the data and then EOF, and the
+// remote writer should fail.
+//
+// So Close returns at once and hands the stream to the Host. The Host sends EOF and discards incoming data until the
+// other end closes too. If that takes longer than closeLinger, it resets the stream. Host.Close waits for these
+// streams. Otherwise a run's last messages would be lost, because libp2p resets a TCP connection when it closes it,
+// which drops any data still in the kernel.
 
 // closeLinger is how long the other end of a closed stream has to read what is left and close its side.
 const closeLinger = 2 * time.Second
@@ -30,7 +32,7 @@ type streamConn struct {
 	s      network.Stream
 	host   *Host
 	closed atomic.Bool
-	use    sync.RWMutex // read-locked by Read and Write; linger waits for them to leave
+	use    sync.RWMutex // read-locked by Read and Write; linger waits for them to return
 }
 
 var _ net.Conn = (*streamConn)(nil)
@@ -60,12 +62,12 @@ func (c *streamConn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed
 	}
-	c.s.SetDeadline(time.Unix(1, 0)) // wakes those who are reading or writing
+	c.s.SetDeadline(time.Unix(1, 0)) // unblocks Read and Write
 	c.host.linger(c)
 	return nil
 }
 
-// CloseWrite tells the other end that nothing more will come; reading goes on.
+// CloseWrite sends EOF to the other end. The stream can still be read.
 func (c *streamConn) CloseWrite() error {
 	if c.closed.Load() {
 		return net.ErrClosed
@@ -92,9 +94,9 @@ func (c *streamConn) RemoteAddr() net.Addr {
 	return streamAddr(c.s.Conn().RemoteMultiaddr().String() + "/p2p/" + c.s.Conn().RemotePeer().String())
 }
 
-// Carried is how many bytes the connection below has given to its socket, for all its streams, and how long the network takes for
-// them, as far as that can be known: a Write returns as soon as the muxer has room. Both are 0 where there is no socket, as in browsers
-// and over QUIC.
+// Carried returns the bytes that the underlying connection has written to its socket, for all its streams, and an
+// estimate of the time needed to deliver them. Timing a Write would not show this, because it returns as soon as the
+// muxer has room. Both results are 0 without a TCP socket, as in browsers and over QUIC.
 func (c *streamConn) Carried() (bytes int64, busy time.Duration) {
 	var raw *batchConn
 	if !c.s.Conn().As(&raw) {
@@ -103,7 +105,7 @@ func (c *streamConn) Carried() (bytes int64, busy time.Duration) {
 	return raw.bytes.Load(), time.Duration(raw.busy.Load())
 }
 
-// explain turns libp2p's errors into those that callers of a net.Conn know.
+// explain converts libp2p's errors to the ones that users of a net.Conn expect.
 func (c *streamConn) explain(what string, err error) error {
 	if err == nil || err == io.EOF {
 		return err

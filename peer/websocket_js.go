@@ -22,16 +22,16 @@ import (
 const (
 	wsMessage = 64 << 10 // bytes that are sent at a time
 
-	// wsAhead is how many bytes may wait in the browser until the network takes them. More delay a heartbeat, fewer leave
-	// the network idle until wsPoll is over.
+	// wsAhead limits the bytes in the browser's send buffer. More would delay heartbeats; fewer would leave the network
+	// idle between polls.
 	wsAhead = 1 << 20
-	wsPoll  = 2 * time.Millisecond // between two looks at it: a WebSocket doesn't say when there is room again
+	wsPoll  = 2 * time.Millisecond // a WebSocket doesn't signal when its buffer has room, so we poll
 
-	// wsUnread is how many bytes may have come that nobody has read: a WebSocket doesn't know how to wait. The muxer reads
-	// at once, and what it keeps is bounded by its windows; so only a peer that breaks the rules gets there.
+	// wsUnread limits the bytes received but not yet read, because a WebSocket has no backpressure. The muxer reads at
+	// once and has its own flow control, so only a misbehaving peer reaches this limit.
 	wsUnread = 64 << 20
 
-	wsNormal = 1000 // the code of a WebSocket that is closed for no special reason
+	wsNormal = 1000 // the WebSocket status code for a normal close
 )
 
 // webSocket is libp2p's WebSocket transport over the browser's WebSockets. It can't listen.
@@ -45,7 +45,7 @@ var (
 	_ transport.SkipResolver = (*webSocket)(nil)
 )
 
-// CanDial says no where the browser would: a page that came by https may not use ws://, except to its own machine.
+// CanDial follows the browser's rule that an https page may use ws:// only for loopback addresses.
 func (t *webSocket) CanDial(a ma.Multiaddr) bool {
 	if kindOf(a) != kindWS {
 		return false
@@ -57,7 +57,7 @@ func (t *webSocket) CanDial(a ma.Multiaddr) bool {
 func (t *webSocket) Protocols() []int { return []int{ma.P_WS, ma.P_WSS} }
 func (t *webSocket) Proxy() bool      { return false }
 
-// SkipResolve is true: the browser resolves names, and must see them for TLS.
+// SkipResolve returns true: the browser resolves names, and must see them for TLS.
 func (t *webSocket) SkipResolve(context.Context, ma.Multiaddr) bool { return true }
 
 func (t *webSocket) Listen(a ma.Multiaddr) (transport.Listener, error) {
@@ -74,16 +74,16 @@ func (t *webSocket) Dial(ctx context.Context, a ma.Multiaddr, id peer.ID) (trans
 		scope.Done()
 		return nil, err
 	}
-	return t.upgrader.Upgrade(ctx, t, c, network.DirOutbound, id, scope) // which ends c and scope if it fails
+	return t.upgrader.Upgrade(ctx, t, c, network.DirOutbound, id, scope) // on failure, this closes c and scope
 }
 
-// securePage says whether the page, whose worker this is, came by https.
+// securePage reports whether this worker's page was loaded over https.
 func securePage() bool {
 	location := js.Global().Get("location")
 	return location.Truthy() && strings.HasPrefix(location.Get("origin").String(), "https:")
 }
 
-// wsURL is where a WebSocket to an address of kindWS is opened.
+// wsURL returns the URL for a WebSocket address.
 func wsURL(a ma.Multiaddr) (string, error) {
 	host, port, scheme := a[0].Value(), "", "ws"
 	for _, c := range a[1:] {
@@ -103,11 +103,11 @@ func wsURL(a ma.Multiaddr) (string, error) {
 	return "", fmt.Errorf("no WebSocket to %s", a)
 }
 
-// wsConn is a WebSocket as a connection, on which libp2p's upgrader builds. Its messages are one stream of bytes.
+// wsConn presents a WebSocket's messages as a byte stream, for libp2p's upgrader.
 type wsConn struct {
 	addr      ma.Multiaddr
 	ws        js.Value
-	listeners []int // in calls
+	listeners []int // callback numbers in calls
 
 	reading sync.Mutex
 	deadlines
@@ -115,10 +115,10 @@ type wsConn struct {
 	out     js.Value // Uint8Array of wsMessage bytes; under writing
 
 	mu      sync.Mutex
-	unread  []js.Value    // Uint8Arrays; the first one may be read in part
-	taken   int           // bytes of the first one that were read
-	bytes   int           // in unread, altogether
-	arrived chan struct{} // holds one element when there is something new
+	unread  []js.Value    // Uint8Arrays; the first may be partly read
+	taken   int           // bytes already read from unread[0]
+	bytes   int           // total unread bytes
+	arrived chan struct{} // signals new data
 	opened  chan struct{}
 	ended   chan struct{}
 	why     error // valid once ended is closed; io.EOF if the other end has closed
@@ -142,11 +142,11 @@ func dialWebSocket(ctx context.Context, a ma.Multiaddr) (*wsConn, error) {
 	c.ws.Set("binaryType", "arraybuffer")
 	c.on("open", func(js.Value) { close(c.opened) })
 	c.on("message", c.receive)
-	c.on("error", func(js.Value) {}) // which says nothing; "close" follows
+	c.on("error", func(js.Value) {}) // the event has no details, and "close" follows
 	c.on("close", func(event js.Value) {
 		switch code := event.Get("code").Int(); {
-		case !over(c.opened):
-			c.end(errors.New("the browser can't connect")) // it doesn't tell why, on purpose
+		case !isClosed(c.opened):
+			c.end(errors.New("the browser can't connect")) // browsers deliberately hide the reason
 		case code == wsNormal:
 			c.end(io.EOF)
 		default:
@@ -164,7 +164,7 @@ func dialWebSocket(ctx context.Context, a ma.Multiaddr) (*wsConn, error) {
 	}
 }
 
-// on has f, which must not block, called for events until the connection has ended.
+// on registers f for an event until the connection ends. f must not block.
 func (c *wsConn) on(event string, f func(js.Value)) {
 	n := calls.add(f)
 	c.listeners = append(c.listeners, n)
@@ -174,7 +174,7 @@ func (c *wsConn) on(event string, f func(js.Value)) {
 func (c *wsConn) receive(event js.Value) {
 	data := event.Get("data")
 	if data.Type() != js.TypeObject {
-		c.fail(errors.New("the other end sends text, which nobody does who speaks libp2p"))
+		c.fail(errors.New("the other end sent a text message, so it is not a libp2p peer"))
 		return
 	}
 	message := uint8Array().New(data)
@@ -188,17 +188,17 @@ func (c *wsConn) receive(event js.Value) {
 	tooMuch := c.bytes > wsUnread
 	c.mu.Unlock()
 	if tooMuch {
-		c.fail(fmt.Errorf("the other end has sent over %d bytes that nobody has asked for", wsUnread))
+		c.fail(fmt.Errorf("the other end has sent over %d unrequested bytes", wsUnread))
 		return
 	}
 	notify(c.arrived)
 }
 
-// end takes note that nothing more comes and nothing can be sent. What has come can still be read.
+// end marks the connection as ended. Data already received can still be read.
 func (c *wsConn) end(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if over(c.ended) {
+	if isClosed(c.ended) {
 		return
 	}
 	c.why = why
@@ -209,7 +209,7 @@ func (c *wsConn) end(why error) {
 	}
 }
 
-// fail ends the connection from here, and throws away what has come.
+// fail closes the connection and discards unread data.
 func (c *wsConn) fail(why error) {
 	c.end(why)
 	c.mu.Lock()
@@ -218,7 +218,7 @@ func (c *wsConn) fail(why error) {
 	try(func() { c.ws.Call("close", wsNormal) })
 }
 
-// Close lets what was written leave, and ends the connection without waiting for that.
+// Close closes the connection without blocking. Data already written is still sent.
 func (c *wsConn) Close() error {
 	c.fail(net.ErrClosed)
 	c.deadlines.stop()
@@ -232,7 +232,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	for {
-		if over(c.readDeadline.done()) {
+		if isClosed(c.readDeadline.done()) {
 			return 0, os.ErrDeadlineExceeded
 		}
 		if n := c.take(p); n > 0 {
@@ -250,7 +250,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 	}
 }
 
-// take copies what has come, as much as there is room for.
+// take moves as much unread data into p as fits.
 func (c *wsConn) take(p []byte) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,7 +275,7 @@ func (c *wsConn) Write(p []byte) (n int, err error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	for n < len(p) {
-		if err := c.room(); err != nil {
+		if err := c.waitForRoom(); err != nil {
 			return n, err
 		}
 		sent := js.CopyBytesToJS(c.out, p[n:min(len(p), n+wsMessage)])
@@ -287,16 +287,16 @@ func (c *wsConn) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// room waits until the browser has few enough bytes to send.
-func (c *wsConn) room() error {
+// waitForRoom waits until the browser's send buffer is below wsAhead.
+func (c *wsConn) waitForRoom() error {
 	for {
 		switch {
-		case over(c.ended):
+		case isClosed(c.ended):
 			if c.why == io.EOF {
 				return errors.New("the other end has closed the connection")
 			}
 			return c.why
-		case over(c.writeDeadline.done()):
+		case isClosed(c.writeDeadline.done()):
 			return os.ErrDeadlineExceeded
 		case c.ws.Get("bufferedAmount").Int() < wsAhead:
 			return nil
@@ -311,7 +311,7 @@ func (c *wsConn) room() error {
 	}
 }
 
-// anyWS stands for the own end, which the browser doesn't tell.
+// anyWS stands in for the local address, which the browser doesn't reveal.
 var anyWS = ma.StringCast("/ip4/0.0.0.0/tcp/0/ws")
 
 func (c *wsConn) LocalMultiaddr() ma.Multiaddr  { return anyWS }
@@ -319,7 +319,7 @@ func (c *wsConn) RemoteMultiaddr() ma.Multiaddr { return c.addr }
 func (c *wsConn) LocalAddr() net.Addr           { return streamAddr(anyWS.String()) }
 func (c *wsConn) RemoteAddr() net.Addr          { return streamAddr(c.addr.String()) }
 
-// notify puts an element into c, which has room for one, if there is none.
+// notify signals c without blocking. c must have a buffer of one.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

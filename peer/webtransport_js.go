@@ -25,17 +25,19 @@ import (
 )
 
 const (
-	// wtChunk is how many bytes a stream hands to the browser at a time. The browser takes the next ones when it has sent them.
+	// wtChunk is how many bytes a stream hands to the browser at a time. The browser accepts more once it has sent
+	// them.
 	wtChunk = 128 << 10
 
-	wtOpenWait     = 5 * time.Millisecond // until a stream is asked for again, at first
-	wtOpenMostWait = 20 * time.Millisecond
+	wtOpenWait    = 5 * time.Millisecond // initial wait before trying again to open a stream
+	wtOpenMaxWait = 20 * time.Millisecond
 )
 
-// webTransport is libp2p's WebTransport over the browser's. It can't listen.
+// webTransport implements libp2p's WebTransport on top of the browser's API. It can't listen.
 //
 // The browser checks the certificate against the hashes in the address. A Noise handshake on the session's first stream
-// proves who the other end is, and that the hashes are its own. From then on only QUIC encrypts, which is not done here.
+// then proves the remote peer's identity, and that the hashes belong to it. After that, the browser's QUIC does all the
+// encryption.
 type webTransport struct {
 	self      peer.ID
 	security  *noise.Transport
@@ -47,9 +49,9 @@ var (
 	_ transport.SkipResolver = (*webTransport)(nil)
 )
 
-// hasWebTransport says whether it is there, which it is in secure contexts only, and works. Firefox (153) throws away what it
-// has received of a stream when the other end says that it won't read on, with which many of libp2p's streams end. Only
-// Chromium is known to be right.
+// hasWebTransport reports whether WebTransport is available and works. It is only available in secure contexts, and
+// only known to work in Chromium. Firefox 153 discards a stream's received data when the other end stops reading, which
+// is how many libp2p streams end.
 func hasWebTransport() bool {
 	return !js.Global().Get("WebTransport").IsUndefined() && strings.Contains(userAgent(), "Chrome/")
 }
@@ -68,7 +70,7 @@ func (t *webTransport) CanDial(a ma.Multiaddr) bool {
 func (t *webTransport) Protocols() []int { return []int{ma.P_WEBTRANSPORT} }
 func (t *webTransport) Proxy() bool      { return false }
 
-// SkipResolve is true: the browser resolves names.
+// SkipResolve returns true: the browser resolves names.
 func (t *webTransport) SkipResolve(context.Context, ma.Multiaddr) bool { return true }
 
 func (t *webTransport) Listen(a ma.Multiaddr) (transport.Listener, error) {
@@ -92,7 +94,8 @@ func (t *webTransport) Dial(ctx context.Context, a ma.Multiaddr, id peer.ID) (tr
 	return c, nil
 }
 
-func (t *webTransport) dial(ctx context.Context, a ma.Multiaddr, id peer.ID, scope network.ConnManagementScope) (*wtConn, error) {
+func (t *webTransport) dial(ctx context.Context, a ma.Multiaddr, id peer.ID,
+	scope network.ConnManagementScope) (*wtConn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -107,7 +110,7 @@ func (t *webTransport) dial(ctx context.Context, a ma.Multiaddr, id peer.ID, sco
 	if err := try(func() { c.session = js.Global().Get("WebTransport").New(url, options) }); err != nil {
 		return nil, err
 	}
-	then(c.session.Get("closed"), func(s settled) { // however the session ends, also when it never begins
+	then(c.session.Get("closed"), func(s settled) { // also settles if the session never opens
 		if s.err == nil {
 			s.err = io.EOF
 		}
@@ -125,13 +128,13 @@ func (t *webTransport) dial(ctx context.Context, a ma.Multiaddr, id peer.ID, sco
 	return c, nil
 }
 
-// wtOptions are those of a session whose server's certificate has one of the hashes.
+// wtOptions returns session options that accept a server certificate with one of the hashes.
 func wtOptions(hashes [][]byte) (js.Value, error) {
 	list := js.Global().Get("Array").New()
 	for _, h := range hashes {
 		decoded, err := multihash.Decode(h)
 		if err != nil || decoded.Code != multihash.SHA2_256 {
-			return js.Value{}, errors.New("the address has a certificate's hash that is not SHA-256")
+			return js.Value{}, errors.New("the address has a certificate hash that is not SHA-256")
 		}
 		value := uint8Array().New(len(decoded.Digest))
 		js.CopyBytesToJS(value, decoded.Digest)
@@ -142,14 +145,14 @@ func wtOptions(hashes [][]byte) (js.Value, error) {
 	return options, nil
 }
 
-// handshake proves who is at the other end, and that the certificates which the browser takes are its own.
+// handshake verifies the remote peer's identity, and that the certificate hashes in used belong to it.
 func (c *wtConn) handshake(ctx context.Context, used [][]byte) error {
 	s, err := c.OpenStream(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	var own ownHashes
+	var own remoteHashes
 	n, err := c.transport.security.WithSessionOptions(noise.EarlyData(&own, nil))
 	if err != nil {
 		return err
@@ -168,12 +171,12 @@ func (c *wtConn) handshake(ctx context.Context, used [][]byte) error {
 	return nil
 }
 
-// ownHashes gets what the other end says in its handshake: the multihashes of its certificates.
-type ownHashes struct{ list [][]byte }
+// remoteHashes collects the certificate multihashes that the remote peer sends in its handshake.
+type remoteHashes struct{ list [][]byte }
 
-func (o *ownHashes) Send(context.Context, net.Conn, peer.ID) *pb.NoiseExtensions { return nil }
+func (o *remoteHashes) Send(context.Context, net.Conn, peer.ID) *pb.NoiseExtensions { return nil }
 
-func (o *ownHashes) Received(_ context.Context, _ net.Conn, said *pb.NoiseExtensions) error {
+func (o *remoteHashes) Received(_ context.Context, _ net.Conn, said *pb.NoiseExtensions) error {
 	o.list = said.GetWebtransportCerthashes()
 	return nil
 }
@@ -206,12 +209,12 @@ func (c *wtConn) CloseWithError(code network.ConnErrorCode) error {
 
 func (c *wtConn) close(code network.ConnErrorCode) {
 	c.cancel(net.ErrClosed)
-	try(func() { c.session.Call("close", map[string]any{"closeCode": uint32(code)}) }) // it throws if it never began
+	try(func() { c.session.Call("close", map[string]any{"closeCode": uint32(code)}) }) // throws if it never opened
 }
 
 func (c *wtConn) IsClosed() bool { return c.ctx.Err() != nil }
 
-// failed is the error of whoever uses the session after its end.
+// failed returns the error for operations on a session that has ended.
 func (c *wtConn) failed() error {
 	why := context.Cause(c.ctx)
 	if why == io.EOF {
@@ -220,17 +223,17 @@ func (c *wtConn) failed() error {
 	return fmt.Errorf("connection has ended: %w", why)
 }
 
-// OpenStream waits while the other end allows no more streams.
+// OpenStream opens a stream. It blocks while the remote stream limit is reached.
 func (c *wtConn) OpenStream(ctx context.Context) (network.MuxedStream, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(c.ctx, func() { cancel(c.failed()) })()
-	for wait := wtOpenWait; ctx.Err() == nil; wait = min(2*wait, wtOpenMostWait) {
+	for wait := wtOpenWait; ctx.Err() == nil; wait = min(2*wait, wtOpenMaxWait) {
 		s, err := c.open(ctx)
 		if err == nil {
 			return s, nil
 		}
-		pause(ctx, wait) // Chromium doesn't wait itself, and doesn't say that this is why it fails
+		pause(ctx, wait) // at the limit, Chromium fails with a generic error instead of waiting
 	}
 	return nil, context.Cause(ctx)
 }
@@ -250,7 +253,8 @@ func (c *wtConn) open(ctx context.Context) (*wtStream, error) {
 		return newWTStream(c, s.value), nil
 	case <-ctx.Done():
 	}
-	go func() { // ends with the session at the latest: the stream may come yet, and the other end shouldn't wait for more
+	// The stream may still open. If it does, reset it so that the other end doesn't wait for data.
+	go func() {
 		defer forget()
 		select {
 		case s := <-opened:
@@ -294,7 +298,7 @@ func (c *wtConn) ConnState() network.ConnectionState {
 	return network.ConnectionState{Transport: "webtransport"}
 }
 
-// anyWebTransport stands for the own end, which the browser doesn't tell.
+// anyWebTransport stands in for the local address, which the browser doesn't reveal.
 var anyWebTransport = ma.StringCast("/ip4/0.0.0.0/udp/0/quic-v1/webtransport")
 
 // wtStream is a stream of a session.
@@ -303,11 +307,11 @@ type wtStream struct {
 	reader, writer js.Value
 
 	reading sync.Mutex
-	chunk   js.Value     // Uint8Array, read in part; under reading
-	left    int          // bytes of it that were not read
-	next    chan settled // of a read that is under way, or nil
+	chunk   js.Value     // a partly read Uint8Array; under reading
+	left    int          // unread bytes in chunk
+	next    chan settled // result of the read in progress, or nil
 	deadlines
-	noRead ending // ends with what Read is to return from now on
+	noRead ending // once ended, holds the error that Read returns
 
 	writing sync.Mutex
 	noWrite ending
@@ -315,18 +319,18 @@ type wtStream struct {
 
 var _ network.MuxedStream = (*wtStream)(nil)
 
-// ending is closed once, for a reason.
+// An ending records that one direction of a stream has ended, and why.
 type ending struct {
 	mu   sync.Mutex
 	done chan struct{}
 	why  error // valid once done is closed
 }
 
-// end is true for the one who ends it.
+// end records why and returns true, unless e has already ended.
 func (e *ending) end(why error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if over(e.done) {
+	if isClosed(e.done) {
 		return false
 	}
 	e.why = why
@@ -337,7 +341,7 @@ func (e *ending) end(why error) bool {
 func newWTStream(c *wtConn, s js.Value) *wtStream {
 	out := &wtStream{conn: c, reader: s.Get("readable").Call("getReader"), writer: s.Get("writable").Call("getWriter")}
 	out.noRead.done, out.noWrite.done = make(chan struct{}), make(chan struct{})
-	then(out.writer.Get("closed"), func(s settled) { // settles at the latest with the session
+	then(out.writer.Get("closed"), func(s settled) { // settles no later than the session's end
 		if s.err != nil {
 			out.noWrite.end(c.streamError(s))
 		}
@@ -345,7 +349,7 @@ func newWTStream(c *wtConn, s js.Value) *wtStream {
 	return out
 }
 
-// streamError is what a read or a write fails with, if the browser says s.
+// streamError converts a rejected read or write to a Go error.
 func (c *wtConn) streamError(s settled) error {
 	if c.ctx.Err() != nil {
 		return c.failed()
@@ -371,9 +375,9 @@ func (s *wtStream) Read(p []byte) (int, error) {
 	}
 	for s.left == 0 {
 		switch {
-		case over(s.noRead.done):
+		case isClosed(s.noRead.done):
 			return 0, s.noRead.why
-		case over(s.readDeadline.done()):
+		case isClosed(s.readDeadline.done()):
 			return 0, os.ErrDeadlineExceeded
 		}
 		if s.next == nil {
@@ -399,7 +403,7 @@ func (s *wtStream) Read(p []byte) (int, error) {
 			s.noRead.end(s.conn.failed())
 		}
 	}
-	if over(s.noRead.done) && s.noRead.why != io.EOF {
+	if isClosed(s.noRead.done) && s.noRead.why != io.EOF {
 		return 0, s.noRead.why
 	}
 	length := s.chunk.Get("length").Int()
@@ -414,24 +418,24 @@ func (s *wtStream) Write(p []byte) (n int, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for n < len(p) {
-		if err := s.room(); err != nil {
+		if err := s.waitForRoom(); err != nil {
 			return n, err
 		}
 		chunk := uint8Array().New(min(len(p)-n, wtChunk)) // the browser keeps it
 		js.CopyBytesToJS(chunk, p[n:])
-		ignore(s.writer.Call("write", chunk)) // the writer's closed promise says when it fails
+		ignore(s.writer.Call("write", chunk)) // failures arrive through the writer's closed promise
 		n += chunk.Length()
 	}
 	return n, nil
 }
 
-// room waits until the browser takes another chunk.
-func (s *wtStream) room() error {
+// waitForRoom waits until the browser accepts another chunk.
+func (s *wtStream) waitForRoom() error {
 	for {
 		switch {
-		case over(s.noWrite.done):
+		case isClosed(s.noWrite.done):
 			return s.noWrite.why
-		case over(s.writeDeadline.done()):
+		case isClosed(s.writeDeadline.done()):
 			return os.ErrDeadlineExceeded
 		}
 		if size := s.writer.Get("desiredSize"); size.Type() == js.TypeNumber && size.Float() > 0 {
@@ -470,30 +474,30 @@ func (s *wtStream) CloseRead() error {
 }
 
 func (s *wtStream) Close() error {
-	defer s.stopClocks()
+	defer s.stopTimers()
 	return errors.Join(s.CloseWrite(), s.CloseRead())
 }
 
-// stopClocks is for the end: no timer goes on for a stream that nobody uses any more.
-func (s *wtStream) stopClocks() {
+// stopTimers stops the deadline timers of a finished stream.
+func (s *wtStream) stopTimers() {
 	s.deadlines.stop()
 }
 
 func (s *wtStream) Reset() error { return s.ResetWithError(0) }
 
 func (s *wtStream) ResetWithError(code network.StreamErrorCode) error {
-	defer s.stopClocks()
+	defer s.stopTimers()
 	why := &network.StreamError{ErrorCode: code}
 	said := wtError(code)
 	s.noWrite.end(why)
 	s.noRead.end(why)
-	s.abort(said) // also after CloseWrite, when not all has left
+	s.abort(said) // even after CloseWrite, in case some data is unsent
 	s.call(s.reader, "cancel", said)
 	return nil
 }
 
-// abort gives up what was written, a moment later: between the end of a session and the failure of the writes that wait in it,
-// which are noticed one after the other, Chromium (156) doesn't survive it.
+// abort discards unsent data, in a later task. Chromium 156 crashes if a writer is aborted after its session has ended
+// but before the pending writes have failed.
 func (s *wtStream) abort(why js.Value) {
 	soon(func() {
 		if s.conn.ctx.Err() == nil {
@@ -502,22 +506,22 @@ func (s *wtStream) abort(why js.Value) {
 	})
 }
 
-// wtError is what a stream is aborted with, so that the other end gets the code.
+// wtError returns the abort reason that carries code to the other end.
 func wtError(code network.StreamErrorCode) (out js.Value) {
 	constructor := js.Global().Get("WebTransportError")
 	init := map[string]any{"source": "stream", "streamErrorCode": uint32(code)}
 	if try(func() { out = constructor.New(init) }) != nil { // Chromium
-		try(func() { out = constructor.New("", init) }) // as the standard has it; without one the code is 0
+		try(func() { out = constructor.New("", init) }) // the standard signature; if this fails too, the code is 0
 	}
 	return out
 }
 
-// call calls a method that gives a promise; how that ends doesn't matter any more.
+// call calls a method that returns a promise, and ignores the outcome.
 func (s *wtStream) call(on js.Value, method string, args ...any) {
 	try(func() { ignore(on.Call(method, args...)) })
 }
 
-// wtNetConn is a stream for the handshake.
+// wtNetConn adapts a stream to net.Conn for the handshake.
 type wtNetConn struct{ *wtStream }
 
 func (c wtNetConn) LocalAddr() net.Addr  { return streamAddr(anyWebTransport.String()) }
