@@ -1,6 +1,6 @@
-// Package source reads what people have, texts, tokens and images in many forms, and makes of it the files that a run
-// learns from (data.Local): they are hashed and served to others, and are the same on every machine.
+// Package source reads users' text, tokens and images in many formats, and converts them to the files that a run trains
+// on (data.Local). Those files are the same on every machine, so they can be hashed and served to other peers.
 //
-// look says what a file is, by its first bytes and not by its name. What can't be read rightly is refused, and the
-// error says what to do.
+// Formats are detected by content, not by file name; see format.go. A file that cannot be read correctly is rejected
+// with an error that says what to do.
 package source

@@ -11,20 +11,20 @@ import (
 	"unicode"
 )
 
-// litter says whether a file belongs to a system or an editor, and not to the data.
-func litter(name string) bool {
+// isJunk reports whether a file belongs to the operating system or an editor rather than to the data.
+func isJunk(name string) bool {
 	return strings.HasPrefix(name, ".") || strings.HasSuffix(name, "~") ||
 		slices.Contains([]string{"thumbs.db", "desktop.ini", "__macosx"}, strings.ToLower(name))
 }
 
-// entries are the names in a folder that belong to the data, in the order of their bytes.
+// entries returns the sorted names in a folder, without junk files.
 func entries(folder string) (names []string, err error) {
 	list, err := os.ReadDir(folder)
 	if err != nil {
 		return nil, fmt.Errorf("data: %w", err)
 	}
 	for _, e := range list {
-		if !litter(e.Name()) {
+		if !isJunk(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}
@@ -36,7 +36,7 @@ func isFolder(path string) bool {
 	return err == nil && st.IsDir()
 }
 
-// files are all files below a path, or it itself, in the order of their paths' bytes.
+// files returns all files under path, sorted. If path is a file, it returns just that.
 func files(path string) ([]string, error) {
 	st, err := os.Stat(path)
 	if err != nil {
@@ -54,9 +54,10 @@ func files(path string) ([]string, error) {
 		case err != nil:
 			return err
 		case at == path:
-		case litter(e.Name()) && e.IsDir():
+		case isJunk(e.Name()) && e.IsDir():
 			return filepath.SkipDir
-		case litter(e.Name()), e.IsDir(), e.Type()&fs.ModeSymlink != 0 && isFolder(at): // a link to a folder may lead back here
+		case isJunk(e.Name()), e.IsDir():
+		case e.Type()&fs.ModeSymlink != 0 && isFolder(at): // a link to a folder could form a cycle
 		default:
 			list = append(list, at)
 		}
@@ -65,44 +66,46 @@ func files(path string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data: %w", err)
 	}
-	inOrder(list)
+	sortPaths(list)
 	return list, nil
 }
 
-// inOrder sorts paths by their bytes, with / between folders on every system.
-func inOrder(paths []string) {
+// sortPaths sorts paths bytewise, with / as the separator so that the order is the same on every system.
+func sortPaths(paths []string) {
 	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(filepath.ToSlash(a), filepath.ToSlash(b)) })
 }
 
-// Parts of a data set, as people name files and folders.
+// The parts of a data set, as they appear in file and folder names.
 const (
-	taught  = "train"
-	heldOut = "val"
-	tested  = "test"
+	partTrain = "train"
+	partVal   = "val"
+	partTest  = "test"
 )
 
 var partNames = map[string]string{
-	"train": taught, "training": taught,
-	"val": heldOut, "valid": heldOut, "validation": heldOut, "dev": heldOut, "eval": heldOut,
-	"test": tested, "testing": tested,
+	"train": partTrain, "training": partTrain,
+	"val": partVal, "valid": partVal, "validation": partVal, "dev": partVal, "eval": partVal,
+	"test": partTest, "testing": partTest,
 }
 
-// partOf is the part that a file or folder is named after, "" if it is none, and the rest of its name: wiki.train.txt,
-// val.bin, test.
+// partOf returns the part that a name such as wiki.train.txt, val.bin or test refers to, or "" if there is none. rest
+// is the remainder of the name.
 func partOf(path string) (part, rest string) {
-	for _, word := range strings.FieldsFunc(strings.ToLower(filepath.Base(path)), func(r rune) bool { return !unicode.IsLetter(r) }) {
+	notLetter := func(r rune) bool { return !unicode.IsLetter(r) }
+	for _, word := range strings.FieldsFunc(strings.ToLower(filepath.Base(path)), notLetter) {
 		switch p := partNames[word]; {
 		case p != "" && part == "":
 			part = p
-		case !slices.Contains([]string{"gz", "bz", "zst", "zip"}, word): // one part may be packed
+		case !slices.Contains([]string{"gz", "bz", "zst", "zip"}, word): // only some parts may be compressed
 			rest += word + " "
 		}
 	}
 	return part, rest
 }
 
-// split tells what is for training and what is held out, if there are names that differ by that alone; otherwise all is
-// for training. Of two parts to hold out the test is left out, as is what belongs to no part.
+// split separates training from held-out paths by finding names that differ only in their part. If there are none, all
+// paths are for training. Otherwise rest holds the unpaired paths, and the test part if there is also a validation
+// part.
 func split(paths []string) (train, held, rest []string) {
 	has := map[[2]string]bool{} // part and rest of the name
 	for _, p := range paths {
@@ -111,11 +114,11 @@ func split(paths []string) (train, held, rest []string) {
 	}
 	for _, p := range paths {
 		part, name := partOf(p)
-		val, test := has[[2]string{heldOut, name}], has[[2]string{tested, name}]
-		switch paired := has[[2]string{taught, name}] && (val || test); {
-		case paired && part == taught:
+		val, test := has[[2]string{partVal, name}], has[[2]string{partTest, name}]
+		switch paired := has[[2]string{partTrain, name}] && (val || test); {
+		case paired && part == partTrain:
 			train = append(train, p)
-		case paired && (part == heldOut || part == tested && !val):
+		case paired && (part == partVal || part == partTest && !val):
 			held = append(held, p)
 		default:
 			rest = append(rest, p)
@@ -127,8 +130,8 @@ func split(paths []string) (train, held, rest []string) {
 	return train, held, rest
 }
 
-// gather lists the files that paths name, files or folders, and which of them are held out. Folders are taken as a
-// whole.
+// gather expands paths to lists of training and held-out files. A single folder is split by the names of its entries.
+// Any other folder belongs to one part as a whole.
 func gather(paths []string) (train, held, rest []string, err error) {
 	whole := len(paths) == 1 && isFolder(paths[0])
 	if whole {
@@ -155,7 +158,7 @@ func gather(paths []string) (train, held, rest []string, err error) {
 			all = append(all, some...)
 		}
 		if whole {
-			inOrder(all)
+			sortPaths(all)
 		}
 		*list = all
 	}
@@ -165,14 +168,14 @@ func gather(paths []string) (train, held, rest []string, err error) {
 	return train, held, rest, nil
 }
 
-// drop takes out the files that are a picture, sound or film, which lie beside texts, and lists them.
-func drop(paths []string) (kept, dropped []string, err error) {
+// withoutMedia separates picture, sound and video files from the others.
+func withoutMedia(paths []string) (kept, dropped []string, err error) {
 	for _, path := range paths {
 		in, err := openInput(path)
 		if err != nil {
 			return nil, nil, err
 		}
-		is, err := look(in)
+		is, err := detect(in)
 		in.Close()
 		if err != nil {
 			return nil, nil, err
@@ -186,7 +189,7 @@ func drop(paths []string) (kept, dropped []string, err error) {
 	return kept, dropped, nil
 }
 
-// withoutTexts takes out the texts that lie beside files of token ids, such as a README, and lists them.
+// withoutTexts separates text files, such as a README, from files of token ids.
 func withoutTexts(paths []string) (ids, texts []string) {
 	for _, path := range paths {
 		if is, head, err := peek(path); err == nil && is.plain && len(head) > 0 {

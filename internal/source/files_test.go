@@ -14,61 +14,101 @@ func TestFoldersAndLines(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
 		files      map[string]string
-		paths      []string // below the folder; nil for the folder itself
-		want       string   // files of the data set, apart by |, or with "refused: " the error
+		paths      []string // relative to the folder; nil for the folder itself
+		want       string   // the data set's files separated by |, or "refused: " and the error
 		note       string
 	}{
-		{"texts of a folder", "texts", map[string]string{"b.txt": "two\n", "a.txt": "one", "c/d.md": "four\n", "c.txt": "three\r\n", ".hidden": "x", "Thumbs.db": "x"}, nil,
+		{"texts of a folder", "texts", map[string]string{"b.txt": "two\n", "a.txt": "one", "c/d.md": "four\n",
+			"c.txt": "three\r\n", ".hidden": "x", "Thumbs.db": "x"}, nil,
 			"one\n\ntwo\n\nthree\r\n\nfour\n", ""},
-		{"texts in their forms", "texts", map[string]string{"a.gz": gz(t, "one\n"), "b.txt": "\xff\xfe" + in16(le, "two\n")}, nil, "one\n\ntwo\n", ""},
-		{"several texts, in this order", "texts", map[string]string{"b.txt": "two\n", "a.txt": "one\n"}, []string{"b.txt", "a.txt"}, "two\n\none\n", ""},
-		{"a part of their own to hold out", "texts", map[string]string{"wiki.train.txt": "learn\n", "wiki.valid.txt": "judge\n", "wiki.test.txt": "x", "README.md": "x"}, nil,
+		{"texts in their forms", "texts", map[string]string{"a.gz": gz(t, "one\n"), "b.txt": "\xff\xfe" + in16(le, "two\n")},
+			nil, "one\n\ntwo\n", ""},
+		{"several texts, in this order", "texts", map[string]string{"b.txt": "two\n", "a.txt": "one\n"},
+			[]string{"b.txt", "a.txt"}, "two\n\none\n", ""},
+		{"a separate held-out part", "texts", map[string]string{"wiki.train.txt": "learn\n", "wiki.valid.txt": "judge\n",
+			"wiki.test.txt": "x", "README.md": "x"}, nil,
 			"learn\n|judge\n", "left out of "},
-		{"names that only sound like parts", "texts", map[string]string{"a train journey.txt": "one", "test results.txt": "two", "b.txt": "three"}, nil, "one\n\nthree\n\ntwo", ""},
-		{"folders for the parts", "texts", map[string]string{"train/a": "learn", "train/b": "more", "test/a": "judge"}, nil, "learn\n\nmore|judge", ""},
-		{"a picture beside texts", "texts", map[string]string{"a.txt": "one\n", "b.png": "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR"}, nil, "one\n", ": b.png"},
-		{"a PDF among texts", "texts", map[string]string{"a.txt": "one of many\n", "b.pdf": "%PDF-1.7\n"}, nil, "one of many\n", ": b.pdf: it is a PDF document: make a text of it with pdftotext"},
-		{"a Word document among texts", "texts", map[string]string{"b.docx": archive(t, "word/document.xml", ""), "c.txt": strings.Repeat("two\n", 200)}, nil, strings.Repeat("two\n", 200),
+		{"names that only sound like parts", "texts", map[string]string{"a train journey.txt": "one",
+			"test results.txt": "two", "b.txt": "three"}, nil, "one\n\nthree\n\ntwo", ""},
+		{"folders for the parts", "texts", map[string]string{"train/a": "learn", "train/b": "more", "test/a": "judge"}, nil,
+			"learn\n\nmore|judge", ""},
+		{"a picture beside texts", "texts",
+			map[string]string{"a.txt": "one\n", "b.png": "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR"}, nil, "one\n", ": b.png"},
+		{"a PDF among texts", "texts", map[string]string{"a.txt": "one of many\n", "b.pdf": "%PDF-1.7\n"}, nil,
+			"one of many\n", ": b.pdf: it is a PDF document: convert it with pdftotext"},
+		{"a Word document among texts", "texts", map[string]string{"b.docx": archive(t, "word/document.xml", ""),
+			"c.txt": strings.Repeat("two\n", 200)}, nil, strings.Repeat("two\n", 200),
 			": b.docx: it is a Word document: save it as plain text"},
-		{"a PDF that somebody named", "texts", map[string]string{"a.txt": "one of many\n", "b.pdf": "%PDF-1.7\n"}, []string{"a.txt", "b.pdf"}, "refused: b.pdf: it is a PDF document", ""},
-		{"documents with a word about them", "texts", map[string]string{"README": "one\n", "b.pdf": "%PDF-1.7\n"}, nil, "refused: b.pdf: it is a PDF document", ""},
+		{"a PDF named explicitly", "texts", map[string]string{"a.txt": "one of many\n", "b.pdf": "%PDF-1.7\n"},
+			[]string{"a.txt", "b.pdf"}, "refused: b.pdf: it is a PDF document", ""},
+		{"documents with a README", "texts", map[string]string{"README": "one\n", "b.pdf": "%PDF-1.7\n"}, nil,
+			"refused: b.pdf: it is a PDF document", ""},
 		{"nothing", "texts", map[string]string{".hidden": "x"}, nil, "refused: there is nothing in it", ""},
-		{"pictures alone", "texts", map[string]string{"b.png": "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR"}, nil, "refused: there are no texts in it", ""},
-		{"pictures as texts", "texts", map[string]string{"a/1.png": picturePNG(t, 4, 4), "b/1.png": picturePNG(t, 4, 4)}, nil, "refused: there are no texts in it (it looks like images:DIR)", ""},
-		{"texts as MNIST", "mnist", map[string]string{"a.txt": "one\n"}, nil, "refused: nor with .gz (it looks like texts:DIR)", ""},
-		{"a file that Git LFS has not fetched", "text", map[string]string{"a": "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n"}, []string{"a"},
-			"refused: it is a pointer of Git LFS, not the file itself: get that with git lfs pull", ""},
-		{"a web page", "text", map[string]string{"a": "\n<!DOCTYPE html>\n<p>Sign in\n"}, []string{"a"}, "\n<!DOCTYPE html>\n<p>Sign in\n", "is a web page"},
+		{"pictures alone", "texts", map[string]string{"b.png": "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR"}, nil,
+			"refused: there are no texts in it", ""},
+		{"pictures as texts", "texts", map[string]string{"a/1.png": picturePNG(t, 4, 4), "b/1.png": picturePNG(t, 4, 4)},
+			nil, "refused: there are no texts in it (it looks like images:DIR)", ""},
+		{"texts as MNIST", "mnist", map[string]string{"a.txt": "one\n"}, nil,
+			"refused: with or without .gz (it looks like texts:DIR)", ""},
+		{"a file that Git LFS has not fetched", "text",
+			map[string]string{"a": "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n"}, []string{"a"},
+			"refused: it is a Git LFS pointer, not the file itself: fetch it with git lfs pull", ""},
+		{"a web page", "text", map[string]string{"a": "\n<!DOCTYPE html>\n<p>Sign in\n"}, []string{"a"},
+			"\n<!DOCTYPE html>\n<p>Sign in\n", "is a web page"},
 		{"a folder as one text", "text", map[string]string{"a.txt": "one\n"}, nil, "refused: as texts", ""},
 
-		{"JSON Lines", "jsonl", map[string]string{"a.jsonl": "{\"id\": 1, \"text\": \"one\\n\"}\n{\"text\": \"größer\"}\r\n\n{\"text\": \"three\"}"}, []string{"a.jsonl"}, "one\n\ngrößer\n\nthree", ""},
-		{"a list in JSON", "jsonl", map[string]string{"a.json": "\ufeff [{\"text\": \"one\"},\n{\"text\": \"two\"}]\n"}, []string{"a.json"}, "one\n\ntwo", ""},
-		{"JSON Lines, packed, in a folder", "jsonl", map[string]string{"train-0.jsonl.gz": gz(t, `{"text": "one"}`), "val.jsonl": `{"text": "two"}`}, nil, "one|two", ""},
-		{"another key", "jsonl", map[string]string{"a": "{\"text\": \"one\"}\n{\"content\": \"two\", \"id\": 1}"}, []string{"a"},
+		{"JSON Lines", "jsonl",
+			map[string]string{"a.jsonl": "{\"id\": 1, \"text\": \"one\\n\"}\n{\"text\": \"größer\"}\r\n\n" +
+				"{\"text\": \"three\"}"},
+			[]string{"a.jsonl"}, "one\n\ngrößer\n\nthree", ""},
+		{"a list in JSON", "jsonl", map[string]string{"a.json": "\ufeff [{\"text\": \"one\"},\n{\"text\": \"two\"}]\n"},
+			[]string{"a.json"}, "one\n\ntwo", ""},
+		{"JSON Lines, packed, in a folder", "jsonl",
+			map[string]string{"train-0.jsonl.gz": gz(t, `{"text": "one"}`), "val.jsonl": `{"text": "two"}`}, nil, "one|two", ""},
+		{"another key", "jsonl", map[string]string{"a": "{\"text\": \"one\"}\n{\"content\": \"two\", \"id\": 1}"},
+			[]string{"a"},
 			`refused: value 2 has no text under the key "text", its keys are "content", "id"`, ""},
-		{"text that is none", "jsonl", map[string]string{"a": `{"text": 5}`}, []string{"a"}, `refused: value 1 has no text under the key "text"`, ""},
-		{"some without a text", "jsonl", map[string]string{"a": "{\"text\": null}\n{\"text\": \"one\"}\n{\"text\": null}\n{\"text\": 5}\n{\"text\": \"two\"}\n"}, []string{"a"}, "one\n\ntwo",
+		{"text that is not a string", "jsonl", map[string]string{"a": `{"text": 5}`}, []string{"a"},
+			`refused: value 1 has no text under the key "text"`, ""},
+		{"some without a text", "jsonl",
+			map[string]string{"a": "{\"text\": null}\n{\"text\": \"one\"}\n{\"text\": null}\n" +
+				"{\"text\": 5}\n{\"text\": \"two\"}\n"},
+			[]string{"a"}, "one\n\ntwo",
 			"a: 3 of 5 values have no text under the key \"text\" and are left out, the first is value 1"},
-		{"null alone", "jsonl", map[string]string{"a": `{"text": null}`}, []string{"a"}, `refused: value 1 has no text under the key "text", but null`, ""},
+		{"null alone", "jsonl", map[string]string{"a": `{"text": null}`}, []string{"a"},
+			`refused: value 1 has no text under the key "text", but null`, ""},
 		{"a list of texts", "jsonl", map[string]string{"a": `["one", "two"]`}, []string{"a"}, "one\n\ntwo", ""},
-		{"JSON Lines as they are shared", "jsonl", map[string]string{"README.md": "x", "LICENSE.txt": "x", "info.json": `{"size": 1}`, "load.py": "x", "a.jsonl": `{"text": "one"}`}, nil, "one",
+		{"JSON Lines with companion files", "jsonl", map[string]string{"README.md": "x", "LICENSE.txt": "x",
+			"info.json": `{"size": 1}`, "load.py": "x", "a.jsonl": `{"text": "one"}`}, nil, "one",
 			": LICENSE.txt, README.md, info.json: value 1 has no text"},
-		{"JSON Lines and a text", "jsonl", map[string]string{"a.txt": "one\n", "b.jsonl": `{"text": "two"}`}, nil, "one\n\ntwo", ""},
-		{"JSON Lines and a text, named", "jsonl", map[string]string{"notes": "one\n", "b.jsonl": `{"text": "two"}`}, []string{"notes", "b.jsonl"}, "one\n\ntwo", ""},
-		{"JSON Lines as texts", "texts", map[string]string{"a.txt": "one", "b.jsonl": `{"text": "two"}`}, nil, "one\n\n{\"text\": \"two\"}", "jsonl:FILE learns from its texts alone"},
-		{"prose for JSON", "jsonl", map[string]string{"a": prose}, []string{"a"}, "refused: value 1 is no JSON object", ""},
-		{"JSON that is cut", "jsonl", map[string]string{"a": "{\"text\": \"one\"}\n{\"text\": \"tw"}, []string{"a"}, "refused: value 2 is no JSON object", ""},
+		{"JSON Lines and a text", "jsonl", map[string]string{"a.txt": "one\n", "b.jsonl": `{"text": "two"}`}, nil,
+			"one\n\ntwo", ""},
+		{"JSON Lines and a text, named", "jsonl", map[string]string{"notes": "one\n", "b.jsonl": `{"text": "two"}`},
+			[]string{"notes", "b.jsonl"}, "one\n\ntwo", ""},
+		{"JSON Lines as texts", "texts", map[string]string{"a.txt": "one", "b.jsonl": `{"text": "two"}`}, nil,
+			"one\n\n{\"text\": \"two\"}", "jsonl:FILE trains on the text only"},
+		{"prose for JSON", "jsonl", map[string]string{"a": prose}, []string{"a"},
+			"refused: value 1 is not a JSON object", ""},
+		{"JSON that is cut", "jsonl", map[string]string{"a": "{\"text\": \"one\"}\n{\"text\": \"tw"}, []string{"a"},
+			"refused: value 2 is not a JSON object", ""},
 		{"nothing for JSON", "jsonl", map[string]string{"a": ""}, []string{"a"}, "refused: it has no JSON", ""},
 
-		{"nanoGPT's files", "tokens", map[string]string{"train.bin": shard(5), "val.bin": shard(300), "meta.pkl": "x", "prepare.py": "x"}, nil, shard(5) + "|" + shard(300), "meta.pkl, prepare.py"},
-		{"shards", "tokens", map[string]string{"fineweb_val_000000.bin": llmc(200, shard(7)), "fineweb_train_000001.bin": llmc(200, shard(8)), "fineweb_train_000002.bin": llmc(200, shard(9))}, nil,
+		{"nanoGPT's files", "tokens", map[string]string{"train.bin": shard(5), "val.bin": shard(300), "meta.pkl": "x",
+			"prepare.py": "x"}, nil, shard(5) + "|" + shard(300), "meta.pkl, prepare.py"},
+		{"shards", "tokens", map[string]string{"fineweb_val_000000.bin": llmc(200, shard(7)),
+			"fineweb_train_000001.bin": llmc(200, shard(8)), "fineweb_train_000002.bin": llmc(200, shard(9))}, nil,
 			shard(8) + shard(9) + "|" + shard(7), ""},
-		{"shards and a word about them", "tokens", map[string]string{"README.md": prose, "0.bin": shard(300), "1.bin": shard(301)}, nil, shard(300) + shard(301), ": README.md"},
+		{"shards and a README", "tokens", map[string]string{"README.md": prose, "0.bin": shard(300), "1.bin": shard(301)},
+			nil, shard(300) + shard(301), ": README.md"},
 
-		{"a drawing", "text", map[string]string{"a": "<?xml version=\"1.0\"?>\n<svg xmlns=\"x\"></svg>\n"}, []string{"a"}, "<?xml version=\"1.0\"?>\n<svg xmlns=\"x\"></svg>\n", "is an SVG picture"},
-		{"JSON as a text", "text", map[string]string{"a": "{\"text\": \"one\"}\n"}, []string{"a"}, "{\"text\": \"one\"}\n", "jsonl:FILE learns from its texts alone"},
-		{"a table as a text", "text", map[string]string{"a": "id,text\n1,one\n2,\"two, or more\"\n3,three\n"}, []string{"a"}, "id,text\n1,one\n2,\"two, or more\"\n3,three\n", "looks like a table"},
-		{"prose with commas", "text", map[string]string{"a": strings.Repeat("First, there was nothing.\n", 9)}, []string{"a"}, strings.Repeat("First, there was nothing.\n", 9), ""},
+		{"a drawing", "text", map[string]string{"a": "<?xml version=\"1.0\"?>\n<svg xmlns=\"x\"></svg>\n"}, []string{"a"},
+			"<?xml version=\"1.0\"?>\n<svg xmlns=\"x\"></svg>\n", "is an SVG picture"},
+		{"JSON as a text", "text", map[string]string{"a": "{\"text\": \"one\"}\n"}, []string{"a"}, "{\"text\": \"one\"}\n",
+			"jsonl:FILE trains on the text only"},
+		{"a table as a text", "text", map[string]string{"a": "id,text\n1,one\n2,\"two, or more\"\n3,three\n"}, []string{"a"},
+			"id,text\n1,one\n2,\"two, or more\"\n3,three\n", "looks like a table"},
+		{"prose with commas", "text", map[string]string{"a": strings.Repeat("First, there was nothing.\n", 9)},
+			[]string{"a"}, strings.Repeat("First, there was nothing.\n", 9), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			folder := put(t, c.files)
@@ -104,21 +144,28 @@ func TestGuess(t *testing.T) {
 		{"texts", map[string]string{"a.txt": prose, "b.txt": prose}, []string{"a.txt", "b.txt"}},
 		{"texts", map[string]string{"a.txt": prose, "b/c.txt": prose}, nil},
 		{"jsonl", map[string]string{"a": "{\"id\": 1, \"text\": \"one\"}\n"}, []string{"a"}},
-		{"jsonl", map[string]string{"a": gz(t, "\xff\xfe"+in16(binary.LittleEndian, "{\"text\": \"one\"}\r\n"))}, []string{"a"}},
-		{"tokens", map[string]string{"a.gz": gz(t, llmc(9, "\x01\x00\x02\x00\x03\x00\x04\x00\x05\x00\x06\x00\x07\x00\x08\x00\x09\x00"))}, []string{"a.gz"}},
+		{"jsonl", map[string]string{"a": gz(t, "\xff\xfe"+in16(binary.LittleEndian, "{\"text\": \"one\"}\r\n"))},
+			[]string{"a"}},
+		{"tokens",
+			map[string]string{"a.gz": gz(t,
+				llmc(9, "\x01\x00\x02\x00\x03\x00\x04\x00\x05\x00\x06\x00\x07\x00\x08\x00\x09\x00"))}, []string{"a.gz"}},
 		{"jsonl", map[string]string{"a": "// from the archive\n{\"id\": 1}\n{\"text\": \"one\"}\n"}, []string{"a"}},
 		{"jsonl", map[string]string{"a": "[\n  {\n    \"text\": \"one\"\n  }\n]\n"}, []string{"a"}},
 		{"text", map[string]string{"a": "Write it so:\n\n{\"text\": \"one\"}\n\nThat is all.\n"}, []string{"a"}},
 		{"jsonl", map[string]string{"a": `["one", "two"]`}, []string{"a"}},
 		{"text", map[string]string{"a": `["Come," she said, "and look."]`}, []string{"a"}},
-		{"jsonl", map[string]string{"README.md": prose, "LICENSE": prose, "train.jsonl": strings.Repeat("{\"text\": \"one\"}\n", 9)}, nil},
-		{"jsonl", map[string]string{"a.txt": strings.Repeat(prose, 99), "b.jsonl": "{\"text\": \"one\"}\n"}, []string{"a.txt", "b.jsonl"}},
+		{"jsonl", map[string]string{"README.md": prose, "LICENSE": prose,
+			"train.jsonl": strings.Repeat("{\"text\": \"one\"}\n", 9)}, nil},
+		{"jsonl", map[string]string{"a.txt": strings.Repeat(prose, 99), "b.jsonl": "{\"text\": \"one\"}\n"},
+			[]string{"a.txt", "b.jsonl"}},
 		{"texts", map[string]string{"a.txt": strings.Repeat(prose, 99), "b.json": "{\"text\": \"one\"}\n"}, nil},
 		{"texts", map[string]string{"a.docx": archive(t, "word/document.xml", ""), "b.txt": strings.Repeat(prose, 9)}, nil},
 		{"text", map[string]string{"a": "{\"id\": 1, \"name\": \"one\"}\n"}, []string{"a"}},
 		{"jsonl", map[string]string{"a.jsonl": "{\"text\": \"one\"}\n", "b.jsonl": "{\"text\": \"one\"}\n"}, nil},
-		{"tokens", map[string]string{"train.bin": numbers[uint16](t, binary.LittleEndian, 600), "val.bin": numbers[uint16](t, binary.LittleEndian, 200)}, nil},
-		{"tokens", map[string]string{"a.npy": npy("<u2", "(600,)", numbers[uint16](t, binary.LittleEndian, 600))}, []string{"a.npy"}},
+		{"tokens", map[string]string{"train.bin": numbers[uint16](t, binary.LittleEndian, 600),
+			"val.bin": numbers[uint16](t, binary.LittleEndian, 200)}, nil},
+		{"tokens", map[string]string{"a.npy": npy("<u2", "(600,)", numbers[uint16](t, binary.LittleEndian, 600))},
+			[]string{"a.npy"}},
 		{"images", map[string]string{"cat/1.png": picturePNG(t, 4, 4), "dog/1.png": picturePNG(t, 4, 4)}, nil},
 	} {
 		folder := put(t, c.files)
@@ -127,15 +174,16 @@ func TestGuess(t *testing.T) {
 			paths = append(paths[:i], filepath.Join(folder, name))
 		}
 		if got, err := Guess(paths); got != c.want {
-			t.Errorf("%v is taken for %q, %v, want %s", c.paths, got, err, c.want)
+			t.Errorf("%v is detected as %q, %v, want %s", c.paths, got, err, c.want)
 		}
 	}
-	if _, err := Guess([]string{filepath.Join(t.TempDir(), "none")}); err == nil || !strings.Contains(err.Error(), "none") {
+	if _, err := Guess([]string{filepath.Join(t.TempDir(), "none")}); err == nil ||
+		!strings.Contains(err.Error(), "none") {
 		t.Errorf("a missing file: %v", err)
 	}
 }
 
-// A vocabulary has room for all ids, and the run reads them by a width that does.
+// Fit picks a vocabulary size and a token width that hold all ids.
 func TestFitTokens(t *testing.T) {
 	large := ""
 	for i := range 600 {
@@ -146,8 +194,10 @@ func TestFitTokens(t *testing.T) {
 		files map[string]string
 		want  map[string]int
 	}{
-		"16 bits":     {map[string]string{"train.bin": few, "val.bin": numbers[uint16](t, binary.LittleEndian, 600)}, map[string]int{"model.vocab": 29759}},
-		"64 bits":     {map[string]string{"a": numbers[int64](t, binary.LittleEndian, 600)}, map[string]int{"model.vocab": 29759}},
+		"16 bits": {map[string]string{"train.bin": few, "val.bin": numbers[uint16](t, binary.LittleEndian, 600)},
+			map[string]int{"model.vocab": 29759}},
+		"64 bits": {map[string]string{"a": numbers[int64](t, binary.LittleEndian, 600)},
+			map[string]int{"model.vocab": 29759}},
 		"large ids":   {map[string]string{"a": large}, map[string]int{"model.vocab": 119033, "data.width": 32}},
 		"few letters": {map[string]string{"a": few}, map[string]int{"model.vocab": 256}},
 	} {
@@ -156,8 +206,9 @@ func TestFitTokens(t *testing.T) {
 			t.Errorf("%s: %v, %v, want %v", name, got, err, c.want)
 		}
 	}
-	if _, _, err := contents(t, Files{Kind: "tokens", Paths: []string{filepath.Join(put(t, map[string]string{"a": large}), "a")}, Width: 16}); err == nil ||
-		!strings.Contains(err.Error(), "which has no room in 16 bits: set data.width to 32") {
+	path := filepath.Join(put(t, map[string]string{"a": large}), "a")
+	if _, _, err := contents(t, Files{Kind: "tokens", Paths: []string{path}, Width: 16}); err == nil ||
+		!strings.Contains(err.Error(), "which does not fit in 16 bits: set data.width to 32") {
 		t.Errorf("large ids read as 16 bits: %v", err)
 	}
 }

@@ -16,16 +16,16 @@ import (
 	"shoal/internal/data"
 )
 
-// Guess says which data.source reads what is at some paths, where nobody said so.
+// Guess returns the data.source that suits the files at paths.
 func Guess(paths []string) (kind string, err error) {
 	if len(paths) == 0 {
 		return "", fmt.Errorf("data: no files were named")
 	}
 	if st, err := os.Stat(paths[0]); len(paths) == 1 && (err != nil || st.IsDir()) {
-		if _, err := findIdx(paths[0]); err == nil { // the path may be the beginning of its files' names
+		if _, err := findIdx(paths[0]); err == nil { // the path may be a file name prefix
 			return "mnist", nil
 		}
-		if a, err := openAlbum(paths[0]); err == nil && a.pictures() {
+		if a, err := openImageFolder(paths[0]); err == nil && a.pictures() {
 			return "images", nil
 		}
 	}
@@ -38,7 +38,7 @@ func Guess(paths []string) (kind string, err error) {
 		return "", err
 	}
 	switch {
-	case kind == "" && len(paths) == 1 && !folder: // whoever opens it says what it is
+	case kind == "" && len(paths) == 1 && !folder: // Open will report what the file really is
 		return "text", nil
 	case kind == "":
 		return "", fmt.Errorf("data: %s has no texts, and no folders with pictures, one for each class", paths[0])
@@ -48,8 +48,8 @@ func Guess(paths []string) (kind string, err error) {
 	return kind, nil
 }
 
-// guessTexts says what files are by what most of them are, "" if they are pictures, sound and films. In a folder some
-// JSON between other texts is no reason to take it apart.
+// guessTexts returns the kind that most of the data has, or "" if there are only media files. A little JSON in a folder
+// of other text does not make it "jsonl".
 func guessTexts(paths []string, folder bool) (kind string, err error) {
 	const enough = 1000
 	var tokens, lines, texts int64 // bytes
@@ -60,7 +60,7 @@ func guessTexts(paths []string, folder bool) (kind string, err error) {
 			return "", fmt.Errorf("data: %w", err)
 		}
 		is, head, err := peek(paths[i])
-		size := st.Size() + 1 // an empty one counts, too
+		size := st.Size() + 1 // so that empty files count
 		json, withTexts := isJSON(string(head))
 		switch {
 		case err != nil:
@@ -85,8 +85,8 @@ func guessTexts(paths []string, folder bool) (kind string, err error) {
 	return "text", nil
 }
 
-// peek says what a file is once it is unpacked, of which it reads no more than the beginning.
-func peek(path string) (is form, head []byte, err error) {
+// peek returns a file's format and first bytes after decompression. It reads only the start of the file.
+func peek(path string) (is format, head []byte, err error) {
 	in, err := openInput(path)
 	if err != nil {
 		return is, nil, err
@@ -97,14 +97,14 @@ func peek(path string) (is form, head []byte, err error) {
 		if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 			return is, nil, in.errorf("%w", err)
 		}
-		if is = formOf(head, in.size); is.unpack == nil {
+		if is = formatOf(head, in.size); is.unpack == nil {
 			break
 		}
 		r, err := is.unpack(in)
 		if err != nil {
 			return is, nil, in.errorf("%w", err)
 		}
-		b, _ := io.ReadAll(io.LimitReader(r, headSize)) // where it is damaged is told when all of it is read
+		b, _ := io.ReadAll(io.LimitReader(r, headSize)) // corruption is reported when the whole file is read
 		in = &input{data.Part{Path: path, Bytes: b}, int64(len(b))}
 	}
 	if is.text != nil {
@@ -113,13 +113,13 @@ func peek(path string) (is form, head []byte, err error) {
 	return is, head, nil
 }
 
-// pictures says whether the files in the classes' folders are pictures, by the first ones.
-func (a *album) pictures() bool {
+// pictures reports whether most of the first few training files are media files.
+func (a *imageFolder) pictures() bool {
 	const enough = 20
 	n, all := 0, a.train[:min(enough, len(a.train))]
 	for _, p := range all {
 		if in, err := openInput(p.path); err == nil {
-			if is, err := look(in); err == nil && is.media {
+			if is, err := detect(in); err == nil && is.media {
 				n++
 			}
 			in.Close()
@@ -128,7 +128,7 @@ func (a *album) pictures() bool {
 	return 2*n > len(all)
 }
 
-// Fit is what a run file must say of the model, by its keys, to suit the data at some paths.
+// Fit returns the run file settings, by key, that a model needs for the data at paths.
 func Fit(ctx context.Context, kind string, paths []string) (map[string]int, error) {
 	switch {
 	case kind == "tokens":
@@ -136,25 +136,25 @@ func Fit(ctx context.Context, kind string, paths []string) (map[string]int, erro
 	case kind == "mnist" && len(paths) == 1:
 		return fitIdx(ctx, paths[0])
 	case kind == "images" && len(paths) == 1:
-		return fitAlbum(paths[0])
+		return fitImageFolder(paths[0])
 	}
 	return nil, nil
 }
 
-// fitTokens finds the largest id, and whether all have room in 16 bits.
+// fitTokens derives the vocabulary size and the token width from the largest id.
 func fitTokens(ctx context.Context, paths []string) (map[string]int, error) {
 	train, held, _, err := gather(paths)
 	if err != nil {
 		return nil, err
 	}
-	most := uint64(0)
+	largest := uint64(0)
 	for _, path := range append(train, held...) {
 		in, a, err := openArray(ctx, path, 16, 0)
 		if err != nil {
 			return nil, err
 		}
 		err = a.each(in, func(_ int64, id uint64) error {
-			most = max(most, id)
+			largest = max(largest, id)
 			return nil
 		})
 		in.Close()
@@ -162,8 +162,8 @@ func fitTokens(ctx context.Context, paths []string) (map[string]int, error) {
 			return nil, in.errorf("%w", err)
 		}
 	}
-	fit := map[string]int{"model.vocab": max(256, int(most)+1)} // what it is by default is enough for few
-	if most > math.MaxUint16 {
+	fit := map[string]int{"model.vocab": max(256, int(largest)+1)} // never below the default
+	if largest > math.MaxUint16 {
 		fit["data.width"] = 32
 	}
 	return fit, nil
@@ -199,13 +199,15 @@ func fitIdx(ctx context.Context, path string) (map[string]int, error) {
 			classes = max(classes, int(slices.Max(labels))+1)
 		}
 	}
-	return map[string]int{"model.image": size, "model.channels": 1, "model.classes": max(10, classes)}, nil // as by default
+	classes = max(10, classes) // never below the default
+	return map[string]int{"model.image": size, "model.channels": 1, "model.classes": classes}, nil
 }
 
-// fitAlbum looks at some pictures. Half of them keep their size or become smaller, to 64 pixels at most.
-func fitAlbum(path string) (map[string]int, error) {
+// fitImageFolder derives the settings from a sample of the pictures. The image size is their median size, at most 64
+// pixels.
+func fitImageFolder(path string) (map[string]int, error) {
 	const enough, largest = 1000, 64
-	a, err := openAlbum(path)
+	a, err := openImageFolder(path)
 	if err != nil {
 		return nil, err
 	}

@@ -14,12 +14,12 @@ import (
 	"shoal/internal/data"
 )
 
-// album is a folder of pictures with a folder for each class.
-type album struct {
+// An imageFolder is a folder with a subfolder of pictures for each class.
+type imageFolder struct {
 	path        string
 	classes     []string
 	train, held []picture
-	rest        []string // left out
+	rest        []string // skipped paths
 }
 
 type picture struct {
@@ -27,15 +27,15 @@ type picture struct {
 	class int
 }
 
-// openAlbum lists the pictures at a path: in a folder for each class, or in such folders for training and for what is
-// held out. Without the latter, every tenth picture of each class is held out.
-func openAlbum(path string) (*album, error) {
-	a := &album{path: path}
+// openImageFolder lists the pictures at path. The class folders are either directly in path, or in separate folders for
+// training and held-out data. If nothing is held out that way, every tenth picture of each class is.
+func openImageFolder(path string) (*imageFolder, error) {
+	a := &imageFolder{path: path}
 	folders, err := subfolders(path)
 	if err != nil {
 		return nil, err
 	}
-	for len(folders) == 1 { // the archive's own folder
+	for len(folders) == 1 { // descend into the top folder of an unpacked archive
 		inner, err := subfolders(folders[0])
 		if err != nil {
 			return nil, err
@@ -62,7 +62,7 @@ func openAlbum(path string) (*album, error) {
 	}
 	slices.Sort(a.classes)
 	if len(a.classes) == 0 {
-		return nil, fmt.Errorf("data: %s has no folders: put the pictures of each class in a folder that is named like it", path)
+		return nil, fmt.Errorf("data: %s has no folders: put the pictures of each class in a folder of their own", path)
 	}
 	if a.train, err = a.list(folders); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func openAlbum(path string) (*album, error) {
 		return nil, err
 	}
 	if len(a.held) == 0 {
-		a.hold()
+		a.holdOut()
 	}
 	if len(a.train) == 0 {
 		return nil, fmt.Errorf("data: %s: there is nothing in its folders", path)
@@ -79,7 +79,7 @@ func openAlbum(path string) (*album, error) {
 	return a, nil
 }
 
-// subfolders are the folders in some folders.
+// subfolders returns the direct subfolders of the given folders.
 func subfolders(folders ...string) (list []string, err error) {
 	for _, folder := range folders {
 		names, err := entries(folder)
@@ -95,12 +95,12 @@ func subfolders(folders ...string) (list []string, err error) {
 	return list, nil
 }
 
-// list lists the files in folders of classes, class by class.
-func (a *album) list(folders []string) (list []picture, err error) {
+// list returns the files in the class folders, sorted by class.
+func (a *imageFolder) list(folders []string) (list []picture, err error) {
 	for _, folder := range folders {
 		class := slices.Index(a.classes, filepath.Base(folder))
 		if class < 0 {
-			return nil, fmt.Errorf("data: %s: there is no such class among those for training", folder)
+			return nil, fmt.Errorf("data: %s: the training data has no such class", folder)
 		}
 		paths, err := files(folder)
 		if err != nil {
@@ -114,8 +114,8 @@ func (a *album) list(folders []string) (list []picture, err error) {
 	return list, nil
 }
 
-// hold holds out every tenth picture of each class.
-func (a *album) hold() {
+// holdOut holds out every tenth picture of each class.
+func (a *imageFolder) holdOut() {
 	all := a.train
 	a.train = nil
 	for i, n := 0, 0; i < len(all); i++ {
@@ -130,8 +130,8 @@ func (a *album) hold() {
 	}
 }
 
-// parts are the files of the data set: images and labels as idx has them, and the names of the classes.
-func (a *album) parts(ctx context.Context, size, channels int) (parts []data.Part, err error) {
+// parts builds the data set's files: images and labels in idx format, and the class names.
+func (a *imageFolder) parts(ctx context.Context, size, channels int) (parts []data.Part, err error) {
 	defer func() {
 		if err != nil {
 			for _, p := range parts {
@@ -141,7 +141,7 @@ func (a *album) parts(ctx context.Context, size, channels int) (parts []data.Par
 	}()
 	unread := 0
 	for i, list := range [][]picture{a.train, a.held} {
-		images, labels, bad, err := develop(ctx, list, size, channels)
+		images, labels, bad, err := decodeAll(ctx, list, size, channels)
 		if err != nil {
 			return parts, err
 		}
@@ -166,8 +166,10 @@ func (a *album) parts(ctx context.Context, size, channels int) (parts []data.Par
 	return parts, nil
 }
 
-// develop reads pictures, as many at a time as there are processors. bad are those that can't be read, with the reason.
-func develop(ctx context.Context, list []picture, size, channels int) (images, labels *input, bad []string, err error) {
+// decodeAll decodes pictures in parallel. bad lists the unreadable ones, each with the reason.
+func decodeAll(
+	ctx context.Context, list []picture, size, channels int,
+) (images, labels *input, bad []string, err error) {
 	pixels, classes := newSpool(ctx), newSpool(ctx)
 	defer func() {
 		if err != nil {
@@ -210,7 +212,8 @@ func develop(ctx context.Context, list []picture, size, channels int) (images, l
 		}
 	}
 	if err == nil {
-		err = errors.Join(pixels.begin(data.IdxHeader(count, channels, size, size)), classes.begin(data.IdxHeader(count)))
+		err = errors.Join(pixels.setHeader(data.IdxHeader(count, channels, size, size)),
+			classes.setHeader(data.IdxHeader(count)))
 	}
 	return pixels.input(""), classes.input(""), bad, err
 }

@@ -16,131 +16,138 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// A form is what a file is by its first bytes. The zero form is bytes that nothing is known of.
-type form struct {
-	what string // in words, if it is of a kind that is neither text nor numbers without a mark
-	cure string // what to do with it where a text is wanted
+// A format is a file's type, as detected from its first bytes. The zero value means unknown bytes.
+type format struct {
+	what   string // description for messages; empty for text and raw numbers
+	advice string // what the user should do if text was expected
 
-	unpack  func(in *input) (io.Reader, error) // it is packed
-	text    encoding.Encoding                  // it is a text in units of 2 or 4 bytes, or the numbers of its letters
-	marked  bool                               // the text says so itself
-	plain   bool                               // it has the bytes of a text, whatever the encoding
-	numbers bool                               // its bytes belong together in twos, fours or eights
+	unpack  func(in *input) (io.Reader, error) // set if the file is compressed
+	text    encoding.Encoding                  // set for UTF-16 or UTF-32, or token ids that look like them
+	hasBOM  bool                               // the text has a byte order mark
+	plain   bool                               // text in UTF-8 or another byte-based encoding
+	numbers bool                               // integers of 2, 4 or 8 bytes
 	array   bool                               // .npy
-	picture bool                               // it can be decoded
-	media   bool                               // a picture, sound or film, which nobody takes for a text
-	weak    bool                               // by a mark so short that token ids may begin with it, too
+	picture bool                               // a picture that we can decode
+	media   bool                               // a picture, sound or video
+	weak    bool                               // the signature is so short that token ids may match it
 }
 
-// headSize is how much of a file is looked at.
+// headSize is how many bytes are read to detect a format.
 const headSize = 64 << 10
 
-// A mark is bytes by which files of a kind are known.
-type mark struct {
-	at    int
-	bytes string
-	form  form
+// A signature is a byte sequence that identifies a format.
+type signature struct {
+	at     int
+	bytes  string
+	format format
 }
 
-// always are marks that no text has by chance.
-var always = []mark{
-	{0, "%PDF-", form{what: "a PDF document", cure: "make a text of it with pdftotext"}},
-	{0, "%!PS", form{what: "a PostScript document", cure: "make a text of it with ps2ascii"}},
-	{0, "{\\rtf", form{what: "an RTF document", cure: "save it as plain text"}},
-	{0, "version https://git-lfs.github.com/", form{what: "a pointer of Git LFS, not the file itself", cure: "get that with git lfs pull"}},
-	{257, "ustar\x00", form{what: "a tar archive", cure: "unpack it with tar -xf and give the folder"}},
-	{257, "ustar  \x00", form{what: "a tar archive", cure: "unpack it with tar -xf and give the folder"}},
+// strongSignatures never occur in text by chance.
+var strongSignatures = []signature{
+	{0, "%PDF-", format{what: "a PDF document", advice: "convert it with pdftotext"}},
+	{0, "%!PS", format{what: "a PostScript document", advice: "convert it with ps2ascii"}},
+	{0, "{\\rtf", format{what: "an RTF document", advice: "save it as plain text"}},
+	{0, "version https://git-lfs.github.com/",
+		format{what: "a Git LFS pointer, not the file itself", advice: "fetch it with git lfs pull"}},
+	{257, "ustar\x00", format{what: "a tar archive", advice: "unpack it with tar -xf and give the folder"}},
+	{257, "ustar  \x00", format{what: "a tar archive", advice: "unpack it with tar -xf and give the folder"}},
 
-	{0, "\xff\xfe\x00\x00", form{marked: true, text: utf32.UTF32(utf32.LittleEndian, utf32.ExpectBOM)}}, // before UTF-16, whose mark it begins with
-	{0, "\x00\x00\xfe\xff", form{marked: true, text: utf32.UTF32(utf32.BigEndian, utf32.ExpectBOM)}},
-	{0, "\xff\xfe", form{marked: true, text: utf.UTF16(utf.LittleEndian, utf.ExpectBOM)}},
-	{0, "\xfe\xff", form{marked: true, text: utf.UTF16(utf.BigEndian, utf.ExpectBOM)}},
+	// UTF-32 comes first, because its byte order mark starts with UTF-16's.
+	{0, "\xff\xfe\x00\x00", format{hasBOM: true, text: utf32.UTF32(utf32.LittleEndian, utf32.ExpectBOM)}},
+	{0, "\x00\x00\xfe\xff", format{hasBOM: true, text: utf32.UTF32(utf32.BigEndian, utf32.ExpectBOM)}},
+	{0, "\xff\xfe", format{hasBOM: true, text: utf.UTF16(utf.LittleEndian, utf.ExpectBOM)}},
+	{0, "\xfe\xff", format{hasBOM: true, text: utf.UTF16(utf.BigEndian, utf.ExpectBOM)}},
 }
 
-// marks are those of files that have other bytes than texts, too. A text may begin with the same letters.
-var marks = []mark{
-	{0, "\x1f\x8b\x08", form{unpack: gunzip}},
-	{4, "1AY&SY", form{unpack: bunzip}},
-	{4, "\x17\x72\x45\x38\x50\x90", form{unpack: bunzip}}, // of nothing
-	{0, "\x28\xb5\x2f\xfd", form{unpack: unzstd}},
-	{0, "PK\x03\x04", form{unpack: unzip}},
-	{0, "\xfd7zXZ\x00", form{what: "packed by xz", cure: "unpack it with xz -dk"}},
-	{0, "LZIP", form{what: "packed by lzip", cure: "unpack it with lzip -dk"}},
-	{0, "\x5d\x00\x00", form{weak: true, what: "packed by lzma", cure: "unpack it with xz -dk"}},
-	{0, "\x04\x22\x4d\x18", form{what: "packed by lz4", cure: "unpack it with lz4 -dk"}},
-	{0, "\x1f\x9d\x90", form{what: "packed by compress", cure: "unpack it with gzip -dk"}},
-	{0, "7z\xbc\xaf\x27\x1c", form{what: "a 7z archive", cure: "unpack it and give the folder"}},
-	{0, "Rar!\x1a\x07", form{what: "a RAR archive", cure: "unpack it and give the folder"}},
+// binarySignatures only count in files with binary content, because text may start with the same characters.
+var binarySignatures = []signature{
+	{0, "\x1f\x8b\x08", format{unpack: gunzip}},
+	{4, "1AY&SY", format{unpack: bunzip}},
+	{4, "\x17\x72\x45\x38\x50\x90", format{unpack: bunzip}}, // an empty stream
+	{0, "\x28\xb5\x2f\xfd", format{unpack: unzstd}},
+	{0, "PK\x03\x04", format{unpack: unzip}},
+	{0, "\xfd7zXZ\x00", format{what: "compressed with xz", advice: "unpack it with xz -dk"}},
+	{0, "LZIP", format{what: "compressed with lzip", advice: "unpack it with lzip -dk"}},
+	{0, "\x5d\x00\x00", format{weak: true, what: "compressed with lzma", advice: "unpack it with xz -dk"}},
+	{0, "\x04\x22\x4d\x18", format{what: "compressed with lz4", advice: "unpack it with lz4 -dk"}},
+	{0, "\x1f\x9d\x90", format{what: "compressed with compress", advice: "unpack it with gzip -dk"}},
+	{0, "7z\xbc\xaf\x27\x1c", format{what: "a 7z archive", advice: "unpack it and give the folder"}},
+	{0, "Rar!\x1a\x07", format{what: "a RAR archive", advice: "unpack it and give the folder"}},
 
-	{0, "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", form{what: "a document of Word or Excel", cure: "save it as plain text"}},
-	{60, "BOOKMOBI", form{what: "an e-book", cure: "save it as plain text"}},
-	{0, "PAR1", form{what: "a Parquet file", cure: `write its texts as JSON Lines, in pandas with to_json(FILE, orient="records", lines=True)`}},
-	{0, "ARROW1", form{what: "an Arrow file", cure: "write its texts as JSON Lines"}},
-	{0, "\xff\xff\xff\xff\x10\x00\x00\x00", form{what: "an Arrow file", cure: "write its texts as JSON Lines"}},
-	{0, "SQLite format 3\x00", form{what: "an SQLite data base", cure: "write what it has as a text"}},
-	{0, "\x89HDF\r\n\x1a\n", form{what: "an HDF5 file", cure: "write token ids with numpy.save, or texts as JSON Lines"}},
-	{0, "\x80\x04\x95", form{what: "a Python pickle", cure: "write token ids with numpy.save, or texts as JSON Lines"}},
-	{0, "\x80\x05\x95", form{what: "a Python pickle", cure: "write token ids with numpy.save, or texts as JSON Lines"}},
-	{0, "MMIDIDX\x00\x00", form{what: "the index of a Megatron data set", cure: "give the .bin file beside it, as tokens:FILE"}},
-	{0, "GGUF", form{what: "a model, not data", cure: "give the text or tokens to learn from"}},
-	{0, "\x7fELF", form{what: "a program, not data", cure: "give the text or tokens to learn from"}},
-	{0, "\x93NUMPY", form{array: true, what: "a NumPy array", cure: "if it has token ids, give it as tokens:FILE"}},
+	{0, "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", format{what: "a Word or Excel document", advice: "save it as plain text"}},
+	{60, "BOOKMOBI", format{what: "an e-book", advice: "save it as plain text"}},
+	{0, "PAR1", format{what: "a Parquet file",
+		advice: `write its texts as JSON Lines, in pandas with to_json(FILE, orient="records", lines=True)`}},
+	{0, "ARROW1", format{what: "an Arrow file", advice: "write its texts as JSON Lines"}},
+	{0, "\xff\xff\xff\xff\x10\x00\x00\x00", format{what: "an Arrow file", advice: "write its texts as JSON Lines"}},
+	{0, "SQLite format 3\x00", format{what: "an SQLite database", advice: "export it as text"}},
+	{0, "\x89HDF\r\n\x1a\n",
+		format{what: "an HDF5 file", advice: "write token ids with numpy.save, or texts as JSON Lines"}},
+	{0, "\x80\x04\x95",
+		format{what: "a Python pickle", advice: "write token ids with numpy.save, or texts as JSON Lines"}},
+	{0, "\x80\x05\x95",
+		format{what: "a Python pickle", advice: "write token ids with numpy.save, or texts as JSON Lines"}},
+	{0, "MMIDIDX\x00\x00",
+		format{what: "the index of a Megatron data set", advice: "give the .bin file beside it, as tokens:FILE"}},
+	{0, "GGUF", format{what: "a model, not data", advice: "give the text or tokens to learn from"}},
+	{0, "\x7fELF", format{what: "a program, not data", advice: "give the text or tokens to learn from"}},
+	{0, "\x93NUMPY", format{array: true, what: "a NumPy array", advice: "if it has token ids, give it as tokens:FILE"}},
 
-	{0, "\x89PNG\r\n\x1a\n", form{picture: true, media: true, what: "a PNG picture"}},
-	{0, "\xff\xd8\xff", form{picture: true, media: true, what: "a JPEG picture"}},
-	{0, "GIF87a", form{picture: true, media: true, what: "a GIF picture"}},
-	{0, "GIF89a", form{picture: true, media: true, what: "a GIF picture"}},
-	{0, "II*\x00", form{picture: true, media: true, what: "a TIFF picture"}},
-	{0, "MM\x00*", form{picture: true, media: true, what: "a TIFF picture"}},
-	{8, "WEBPVP8", form{picture: true, media: true, what: "a WebP picture"}},
-	{4, "jP  \r\n\x87\n", form{media: true, what: "a JPEG 2000 picture"}},
-	{0, "\xff\x4f\xff\x51", form{media: true, what: "a JPEG 2000 picture"}},
-	{4, "JXL \r\n\x87\n", form{media: true, what: "a JPEG XL picture"}},
-	{0, "\xff\x0a", form{weak: true, media: true, what: "a JPEG XL picture"}},
-	{0, "8BPS\x00", form{media: true, what: "a Photoshop picture"}},
-	{0, "gimp xcf ", form{media: true, what: "a GIMP picture"}},
-	{0, "DDS \x7c\x00\x00\x00", form{media: true, what: "a DDS picture"}},
-	{0, "qoif", form{media: true, what: "a QOI picture"}},
-	{0, "\x76\x2f\x31\x01", form{media: true, what: "an OpenEXR picture"}},
-	{0, "AT&TFORM", form{media: true, what: "a DjVu document"}},
-	{128, "DICM", form{media: true, what: "a DICOM picture"}},
-	{0, "RIFF", form{media: true, what: "sound or a film"}},
-	{0, "OggS", form{media: true, what: "sound"}},
-	{0, "fLaC", form{media: true, what: "sound"}},
-	{0, "ID3", form{media: true, what: "sound"}},
-	{0, "MThd\x00", form{media: true, what: "sound"}},
-	{0, "\xff\xfb", form{weak: true, media: true, what: "sound"}}, // MP3 without a title
-	{0, "\xff\xfa", form{weak: true, media: true, what: "sound"}},
-	{0, "\xff\xf3", form{weak: true, media: true, what: "sound"}},
-	{0, "\xff\xf2", form{weak: true, media: true, what: "sound"}},
-	{4, "ftyp", form{media: true, what: "a HEIC picture or a film"}},
-	{0, "\x1aE\xdf\xa3", form{media: true, what: "a film"}},
+	{0, "\x89PNG\r\n\x1a\n", format{picture: true, media: true, what: "a PNG picture"}},
+	{0, "\xff\xd8\xff", format{picture: true, media: true, what: "a JPEG picture"}},
+	{0, "GIF87a", format{picture: true, media: true, what: "a GIF picture"}},
+	{0, "GIF89a", format{picture: true, media: true, what: "a GIF picture"}},
+	{0, "II*\x00", format{picture: true, media: true, what: "a TIFF picture"}},
+	{0, "MM\x00*", format{picture: true, media: true, what: "a TIFF picture"}},
+	{8, "WEBPVP8", format{picture: true, media: true, what: "a WebP picture"}},
+	{4, "jP  \r\n\x87\n", format{media: true, what: "a JPEG 2000 picture"}},
+	{0, "\xff\x4f\xff\x51", format{media: true, what: "a JPEG 2000 picture"}},
+	{4, "JXL \r\n\x87\n", format{media: true, what: "a JPEG XL picture"}},
+	{0, "\xff\x0a", format{weak: true, media: true, what: "a JPEG XL picture"}},
+	{0, "8BPS\x00", format{media: true, what: "a Photoshop picture"}},
+	{0, "gimp xcf ", format{media: true, what: "a GIMP picture"}},
+	{0, "DDS \x7c\x00\x00\x00", format{media: true, what: "a DDS picture"}},
+	{0, "qoif", format{media: true, what: "a QOI picture"}},
+	{0, "\x76\x2f\x31\x01", format{media: true, what: "an OpenEXR picture"}},
+	{0, "AT&TFORM", format{media: true, what: "a DjVu document"}},
+	{128, "DICM", format{media: true, what: "a DICOM picture"}},
+	{0, "RIFF", format{media: true, what: "sound or a video"}},
+	{0, "OggS", format{media: true, what: "sound"}},
+	{0, "fLaC", format{media: true, what: "sound"}},
+	{0, "ID3", format{media: true, what: "sound"}},
+	{0, "MThd\x00", format{media: true, what: "sound"}},
+	{0, "\xff\xfb", format{weak: true, media: true, what: "sound"}}, // MP3 without an ID3 tag
+	{0, "\xff\xfa", format{weak: true, media: true, what: "sound"}},
+	{0, "\xff\xf3", format{weak: true, media: true, what: "sound"}},
+	{0, "\xff\xf2", format{weak: true, media: true, what: "sound"}},
+	{4, "ftyp", format{media: true, what: "a HEIC picture or a video"}},
+	{0, "\x1aE\xdf\xa3", format{media: true, what: "a video"}},
 }
 
-// units are the texts without a mark whose letters have more than a byte.
-var units = []struct {
-	order binary.ByteOrder
-	size  int
-	form  form
+// wideEncodings are the encodings to try for text without a byte order mark.
+var wideEncodings = []struct {
+	order  binary.ByteOrder
+	size   int
+	format format
 }{
-	{binary.LittleEndian, 4, form{text: utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)}},
-	{binary.BigEndian, 4, form{text: utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)}},
-	{binary.LittleEndian, 2, form{text: utf.UTF16(utf.LittleEndian, utf.IgnoreBOM)}},
-	{binary.BigEndian, 2, form{text: utf.UTF16(utf.BigEndian, utf.IgnoreBOM)}},
+	{binary.LittleEndian, 4, format{text: utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)}},
+	{binary.BigEndian, 4, format{text: utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)}},
+	{binary.LittleEndian, 2, format{text: utf.UTF16(utf.LittleEndian, utf.IgnoreBOM)}},
+	{binary.BigEndian, 2, format{text: utf.UTF16(utf.BigEndian, utf.IgnoreBOM)}},
 }
 
-// look says what a file is. Nothing is trained on before.
-func look(in *input) (form, error) {
+// detect returns a file's format.
+func detect(in *input) (format, error) {
 	head := make([]byte, min(in.size, headSize))
 	if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return form{}, in.errorf("%w", err)
+		return format{}, in.errorf("%w", err)
 	}
-	return formOf(head, in.size), nil
+	return formatOf(head, in.size), nil
 }
 
-// formOf is look for a file of size bytes that begins with head.
-func formOf(head []byte, size int64) form {
-	if f, ok := marked(head, always); ok {
+// formatOf returns the format of a file of size bytes that starts with head.
+func formatOf(head []byte, size int64) format {
+	if f, ok := matchSignature(head, strongSignatures); ok {
 		return f
 	}
 	if netpbm.Match(head) {
@@ -148,60 +155,60 @@ func formOf(head []byte, size int64) form {
 	}
 	plain := onlyText(head)
 	if !plain || !onlyText(head[:min(64, len(head))]) { // much of a Parquet file may be text
-		if f, ok := marked(head, marks); ok {
+		if f, ok := matchSignature(head, binarySignatures); ok {
 			return f
 		}
 	}
 	if plain {
-		return form{plain: true}
+		return format{plain: true}
 	}
 	if len(head) > 9 && string(head[8:10]) == `{"` && binary.LittleEndian.Uint64(head) < uint64(size) {
-		return form{what: "a safetensors model, not data", cure: "give the text or tokens to learn from"}
+		return format{what: "a safetensors model, not data", advice: "give the text or tokens to learn from"}
 	}
-	if f, ok := unmarked(head, size); ok {
+	if f, ok := pictureByHeader(head, size); ok {
 		f.weak = true
 		return f
 	}
 	if idxFile(head, size) {
-		return form{what: "an idx file, as MNIST has them", cure: "give the folder that it is in, as mnist:DIR"}
+		return format{what: "an idx file, the format of MNIST", advice: "give the folder that it is in, as mnist:DIR"}
 	}
 	if bytes.IndexByte(head, 0) >= 0 {
-		for _, u := range units {
-			if letters(head, u.order, u.size) {
-				return u.form
+		for _, u := range wideEncodings {
+			if isWideText(head, u.order, u.size) {
+				return u.format
 			}
 		}
 	}
-	return form{numbers: numeric(head)}
+	return format{numbers: numeric(head)}
 }
 
-func marked(head []byte, list []mark) (form, bool) {
+func matchSignature(head []byte, list []signature) (format, bool) {
 	for _, m := range list {
 		if len(head) >= m.at && bytes.HasPrefix(head[m.at:], []byte(m.bytes)) {
-			if m.form.media {
-				m.form.cure = wantsText
+			if m.format.media {
+				m.format.advice = wantsText
 			}
-			return m.form, true
+			return m.format, true
 		}
 	}
-	return form{}, false
+	return format{}, false
 }
 
 const wantsText = "give the text or tokens to learn from"
 
-// unreadable is a picture that can't be decoded.
-func unreadable(what string) form { return form{media: true, what: what, cure: wantsText} }
+// unreadable returns the format of a picture that we cannot decode.
+func unreadable(what string) format { return format{media: true, what: what, advice: wantsText} }
 
-// netpbm is how PBM, PGM and PPM begin, or with P1 to P3 all that they are: numbers in words.
+// netpbm matches the header of binary PBM, PGM and PPM files, and the whole of their ASCII variants (P1 to P3).
 var netpbm = regexp.MustCompile(`^P([4-6]\s(\s*#[^\n]*\n)*\s*[0-9]+\s+[0-9]+\s|[1-3]\s(#[^\n]*\n|[0-9\s])+$)`)
 
-// unmarked finds pictures whose first bytes are too short a mark: their headers must be right, too.
-func unmarked(head []byte, size int64) (f form, ok bool) {
-	const bmp, ico, tga = 18, 22, 18 // bytes of a header
+// pictureByHeader detects picture formats whose signature is too short to trust, by validating the whole header.
+func pictureByHeader(head []byte, size int64) (f format, ok bool) {
+	const bmp, ico, tga = 18, 22, 18 // header sizes in bytes
 	le := binary.LittleEndian
 	if len(head) >= bmp && string(head[:2]) == "BM" && le.Uint32(head[6:]) == 0 && int64(le.Uint32(head[10:])) < size &&
 		le.Uint32(head[14:]) <= 124 {
-		return form{picture: true, media: true, what: "a BMP picture", cure: wantsText}, true
+		return format{picture: true, media: true, what: "a BMP picture", advice: wantsText}, true
 	}
 	if len(head) >= ico && (string(head[:4]) == "\x00\x00\x01\x00" || string(head[:4]) == "\x00\x00\x02\x00") {
 		count, length, at := int64(le.Uint16(head[4:])), int64(le.Uint32(head[14:])), int64(le.Uint32(head[18:]))
@@ -213,7 +220,7 @@ func unmarked(head []byte, size int64) (f form, ok bool) {
 		colours, kind, depth := head[1], head[2], head[16]
 		pixels := int64(le.Uint16(head[12:])) * int64(le.Uint16(head[14:]))
 		least := tga + int64(head[0]) + pixels*int64(depth)/8
-		if kind > 8 { // packed: at most 128 equal pixels in a row
+		if kind > 8 { // run-length encoded, with at most 128 pixels per run
 			least = tga + pixels/128
 		}
 		plain := colours == 0 && (kind&^8 == 2 || kind&^8 == 3) && string(head[3:8]) == "\x00\x00\x00\x00\x00"
@@ -226,7 +233,7 @@ func unmarked(head []byte, size int64) (f form, ok bool) {
 	return f, false
 }
 
-// idxFile says whether it has the header of an idx file with bytes that is as long as that promises.
+// idxFile reports whether head is the header of an idx file of bytes, and agrees with the file's size.
 func idxFile(head []byte, size int64) bool {
 	if len(head) < 8 || string(head[:3]) != "\x00\x00\x08" || head[3] < 1 || head[3] > 4 || len(head) < 4+4*int(head[3]) {
 		return false
@@ -242,7 +249,7 @@ func idxFile(head []byte, size int64) bool {
 	return size == whole+4+4*int64(head[3])
 }
 
-// onlyText says whether head has control characters no more often than texts do.
+// onlyText reports whether head has few enough control characters to be text.
 func onlyText(head []byte) bool {
 	odd := 0
 	for _, b := range head {
@@ -253,8 +260,9 @@ func onlyText(head []byte) bool {
 	return odd*200 <= len(head)
 }
 
-// letters says whether head is a text in units of 2 or 4 bytes. Other numbers are too often no letter.
-func letters(head []byte, order binary.ByteOrder, size int) bool {
+// isWideText reports whether head is text in code units of size bytes, 2 or 4. Other data decodes to too many
+// unprintable characters.
+func isWideText(head []byte, order binary.ByteOrder, size int) bool {
 	var text []rune
 	if size == 4 {
 		for ; len(head) >= 4; head = head[4:] {
@@ -278,8 +286,8 @@ func letters(head []byte, order binary.ByteOrder, size int) bool {
 	return len(text) > 0 && odd*100 <= len(text)
 }
 
-// numeric says whether head is numbers of several bytes: small bytes are then frequent in some places of a number and
-// rare in others, while bytes that stand for themselves are alike everywhere.
+// numeric reports whether head consists of multi-byte numbers. In such data, small byte values are common at some
+// positions within a number and rare at others. In byte data, all positions look alike.
 func numeric(head []byte) bool {
 	const enough = 256
 	var small [4]int
@@ -289,13 +297,13 @@ func numeric(head []byte) bool {
 		}
 	}
 	least, most := min(small[0], small[1], small[2], small[3]), max(small[0], small[1], small[2], small[3])
-	return len(head) >= enough && most-least > len(head)/16 || // a quarter of those in one place
-		evenly(head)
+	return len(head) >= enough && most-least > len(head)/16 || // a quarter of the bytes at one position
+		uniformIDs(head)
 }
 
-// evenly says whether head is ids of 16 bits, in either order, that are spread evenly below a vocabulary: one half of
-// each then lacks the largest bytes, which are frequent in the other.
-func evenly(head []byte) bool {
+// uniformIDs reports whether head consists of 16-bit ids, in either byte order, spread evenly over a vocabulary. The
+// high bytes then lack the largest values, which are common in the low bytes.
+func uniformIDs(head []byte) bool {
 	const enough = 4096
 	var most [2]byte
 	for i, b := range head {
@@ -310,30 +318,30 @@ func evenly(head []byte) bool {
 	return len(head) >= enough && larger > len(head)/32
 }
 
-// strange says how much of a file isn't text, in 16 places or fewer, and where the first of these is. Whatever their
-// encoding, texts have few control characters, and more spaces and line ends than those.
-func (in *input) strange() (share float64, first int64, err error) {
+// binaryShare samples the file in about 16 places. It returns the share of samples that are not text, and the offset of
+// the first one. Text in any encoding has few control characters, and more white space than control characters.
+func (in *input) binaryShare() (share float64, first int64, err error) {
 	const places, length = 16, 16 << 10
 	step := max(length, in.size/places)
-	strange, looked := 0, 0
+	notText, looked := 0, 0
 	for at := int64(0); at < in.size; at += step {
 		b := make([]byte, min(length, in.size))
-		from := min(at, in.size-int64(len(b))) // the last bytes alone say little
+		from := min(at, in.size-int64(len(b))) // a short last sample would be unreliable
 		if _, err := in.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
 			return 0, 0, err
 		}
 		if looked++; !textual(b) {
-			if strange++; strange == 1 {
+			if notText++; notText == 1 {
 				first = from
 			}
 		}
 	}
-	return float64(strange) / float64(max(1, looked)), first, nil
+	return float64(notText) / float64(max(1, looked)), first, nil
 }
 
-// textual says whether b, from anywhere in a file, may be part of a text with letters of a byte or more.
+// textual reports whether b, taken from anywhere in a file, could be text in a byte-based encoding.
 func textual(b []byte) bool {
-	odd, blank := -1, 0 // one is no matter, such as an old end of file
+	odd, blank := -1, 0 // allow one control character, such as a DOS end-of-file mark
 	for _, c := range b {
 		switch {
 		case c == ' ' || c == '\t' || c == '\n' || c == '\r' || c == '\f':
@@ -342,7 +350,7 @@ func textual(b []byte) bool {
 			odd++
 		}
 	}
-	inner := b // without letters that are cut at its ends
+	inner := b // b without partial characters at either end
 	for range utf8.UTFMax - 1 {
 		if len(inner) > 0 && !utf8.RuneStart(inner[0]) {
 			inner = inner[1:]

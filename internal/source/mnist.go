@@ -12,27 +12,27 @@ import (
 	"strings"
 )
 
-// idxName matches the files of MNIST and of sets in its form, as people have them: with a dot before idx, packed or
-// not, with the name of a set before it (emnist-letters-train-images-idx3-ubyte.gz), and test for t10k.
+// idxName matches the common names of files in MNIST's format. A name may have a dot before idx, a .gz suffix, "test"
+// in place of "t10k", and a data set's name as a prefix (emnist-letters-train-images-idx3-ubyte.gz).
 var idxName = regexp.MustCompile(`^(?:(.+)-)?(train|t10k|test)-(images|labels)([-.])idx[13]-ubyte(\.gz)?$`)
 
 // idxRoles are the files of a set, in the order of data.Identity.
 var idxRoles = [...]string{"train-images", "train-labels", "t10k-images", "t10k-labels"}
 
-// idxSet is a set of idx files: of each role the best name that there is.
+// An idxSet is a set of idx files, with the best candidate for each role.
 type idxSet struct {
 	folder, name string
 	files        [len(idxRoles)]string
 }
 
-// String is what mnist: takes for this set.
+// String returns the path that selects this set in "mnist:PATH".
 func (s *idxSet) String() string { return filepath.Join(s.folder, s.name) }
 
-// maxDepth is how far below the folder that was named sets are looked for: torchvision has them in MNIST/raw.
+// maxDepth is how many folder levels are searched for sets. For example, torchvision keeps them in MNIST/raw.
 const maxDepth = 3
 
-// findIdx finds the set of idx files at a path: in the folder, below it, or where the last part of the path is the
-// beginning of the files' names.
+// findIdx finds the set of idx files in or below the folder at path. The last element of path may also be a prefix of
+// the file names.
 func findIdx(path string) (*idxSet, error) {
 	folder, name := path, ""
 	switch st, err := os.Stat(path); {
@@ -41,7 +41,8 @@ func findIdx(path string) (*idxSet, error) {
 	case err != nil:
 		return nil, fmt.Errorf("data: %w", err)
 	case !st.IsDir():
-		return nil, fmt.Errorf("data: %s is no folder, mnist:DIR is one with %s-idx3-ubyte and other files", path, idxRoles[0])
+		return nil, fmt.Errorf("data: %s is not a folder: mnist:DIR needs a folder with %s-idx3-ubyte and other files",
+			path, idxRoles[0])
 	}
 	level := []string{folder}
 	for range maxDepth {
@@ -55,7 +56,7 @@ func findIdx(path string) (*idxSet, error) {
 			sets, below = append(sets, some...), append(below, folders...)
 		}
 		if i := slices.IndexFunc(sets, func(s *idxSet) bool { return s.folder == folder && s.name == name }); i >= 0 {
-			return sets[i], sets[i].check() // others beside it play no part
+			return sets[i], sets[i].check() // an exact match wins over other sets
 		}
 		if name != "" {
 			break
@@ -71,10 +72,11 @@ func findIdx(path string) (*idxSet, error) {
 	if name != "" {
 		return nil, fmt.Errorf("data: there is no %s", path)
 	}
-	return nil, fmt.Errorf("data: %s: there is no %s-idx3-ubyte, neither %s.idx3-ubyte nor with .gz", path, idxRoles[0], idxRoles[0])
+	return nil, fmt.Errorf("data: %s: there is no %s-idx3-ubyte or %s.idx3-ubyte, with or without .gz",
+		path, idxRoles[0], idxRoles[0])
 }
 
-// check wants the files for training, and both or none of those held out.
+// check requires both training files, and either both held-out files or neither.
 func (s *idxSet) check() error {
 	for i, file := range s.files {
 		if file == "" && (i < 2 || s.files[i^1] != "") {
@@ -84,8 +86,8 @@ func (s *idxSet) check() error {
 	return nil
 }
 
-// idxSets are the sets whose files lie in a folder, and the folders in it. Some programs unpack each file into a folder
-// that is named like it.
+// idxSets returns the sets in a folder, and its subfolders. It allows for programs that unpack each file into a folder
+// of the same name.
 func idxSets(folder string) (sets []*idxSet, folders []string, err error) {
 	list, err := os.ReadDir(folder)
 	if err != nil {
@@ -116,7 +118,7 @@ func idxSets(folder string) (sets []*idxSet, folders []string, err error) {
 			sets = append(sets, s)
 		}
 		role := slices.Index(idxRoles[:], strings.Replace(m[2], "test", "t10k", 1)+"-"+m[3])
-		order := 1 // of names for one file: unpacked first, and without a dot
+		order := 1 // lower is better: prefer uncompressed files, then names without a dot
 		if m[4] == "." {
 			order++
 		}

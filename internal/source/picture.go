@@ -18,14 +18,13 @@ import (
 	_ "golang.org/x/image/webp"
 )
 
-// maxPixels is the largest picture that is decoded.
+// maxPixels limits the size of a picture to decode.
 const maxPixels = 1 << 28
 
-// readPicture gives a picture's largest square from its middle as size x size pixels, one channel after the other: red,
-// green and blue, or with one channel how bright it is. All of it is arithmetic of integers, which gives the same bytes
-// everywhere.
+// readPicture crops a picture to its central square and resizes it to (channels, size, size). The channels are red,
+// green and blue, or just brightness. It uses only integer arithmetic, so the result is the same on every machine.
 func readPicture(in *input, size, channels int) ([]byte, error) {
-	is, err := look(in)
+	is, err := detect(in)
 	switch {
 	case err != nil:
 		return nil, err
@@ -34,23 +33,23 @@ func readPicture(in *input, size, channels int) ([]byte, error) {
 	case is.media && !is.picture:
 		return nil, fmt.Errorf("it is %s: save it as PNG or JPEG", is.what)
 	case !is.picture:
-		return nil, errors.New("it is no picture")
+		return nil, errors.New("it is not a picture")
 	}
 	cfg, _, err := image.DecodeConfig(in.from(0))
 	if err != nil {
-		return nil, fmt.Errorf("it is damaged, or of a rare kind: save it as PNG or JPEG (%w)", err)
+		return nil, fmt.Errorf("it is damaged or an unsupported variant: save it as PNG or JPEG (%w)", err)
 	}
 	if cfg.Width < 1 || cfg.Height < 1 || cfg.Width > maxPixels/cfg.Height {
 		return nil, fmt.Errorf("it has %d x %d pixels: at most %d are allowed", cfg.Width, cfg.Height, maxPixels)
 	}
 	img, _, err := image.Decode(in.from(0))
 	if err != nil {
-		return nil, fmt.Errorf("it is damaged, or of a rare kind: save it as PNG or JPEG (%w)", err)
+		return nil, fmt.Errorf("it is damaged or an unsupported variant: save it as PNG or JPEG (%w)", err)
 	}
-	return turn(shrink(square(img), size, channels), size, channels, orientation(in.from(0))), nil
+	return orient(resize(square(img), size, channels), size, channels, orientation(in.from(0))), nil
 }
 
-// square is the largest square from the middle of img. What is transparent shows white, as paper does.
+// square crops img to its central square, on a white background.
 func square(img image.Image) *image.RGBA {
 	b := img.Bounds()
 	side := min(b.Dx(), b.Dy())
@@ -61,9 +60,9 @@ func square(img image.Image) *image.RGBA {
 	return out
 }
 
-// shrink gives img, a square, as size x size pixels (channels, size, size). Each is the mean of the part of img that it
-// covers, in which a pixel that lies in it partly counts in part.
-func shrink(img *image.RGBA, size, channels int) []byte {
+// resize resizes the square img to (channels, size, size). Each output pixel is the mean of the input pixels that it
+// covers, weighted by area.
+func resize(img *image.RGBA, size, channels int) []byte {
 	side := img.Rect.Dx()
 	all := uint64(side) * uint64(side)
 	out := make([]byte, channels*size*size)
@@ -71,7 +70,7 @@ func shrink(img *image.RGBA, size, channels int) []byte {
 	for y := range size {
 		clear(sums)
 		cover(y, side, size, func(from int, down uint64) {
-			across(img.Pix[from*img.Stride:], side, row)
+			sumRow(img.Pix[from*img.Stride:], side, row)
 			for x := range row {
 				for c := range 3 {
 					sums[x][c] += down * row[x][c]
@@ -79,7 +78,7 @@ func shrink(img *image.RGBA, size, channels int) []byte {
 			}
 		})
 		for x, sum := range sums {
-			if channels == 1 { // as color.GrayModel weighs them
+			if channels == 1 { // the same weights as color.GrayModel
 				sum[0] = (19595*sum[0] + 38470*sum[1] + 7471*sum[2] + 1<<15) >> 16
 			}
 			for c := range channels {
@@ -90,8 +89,8 @@ func shrink(img *image.RGBA, size, channels int) []byte {
 	return out
 }
 
-// cover calls f with each of side places that lie in place i of size, if both are as long in all, and with how much of
-// it does: a place of the former is size units long, one of the latter side.
+// cover calls f for each input pixel that overlaps output pixel i, when a row of side pixels is resized to size pixels.
+// units is the length of the overlap, where an input pixel is size units long and an output pixel is side units long.
 func cover(i, side, size int, f func(place int, units uint64)) {
 	lo, hi := i*side, (i+1)*side
 	for p := lo / size; p*size < hi; p++ {
@@ -99,8 +98,8 @@ func cover(i, side, size int, f func(place int, units uint64)) {
 	}
 }
 
-// across sums a row of side pixels up to len(out) places.
-func across(pixels []byte, side int, out [][3]uint64) {
+// sumRow reduces a row of side pixels to len(out) weighted sums.
+func sumRow(pixels []byte, side int, out [][3]uint64) {
 	for x := range out {
 		var sum [3]uint64
 		cover(x, side, len(out), func(from int, units uint64) {
@@ -112,8 +111,8 @@ func across(pixels []byte, side int, out [][3]uint64) {
 	}
 }
 
-// turn turns a square of (channels, size, size) as the camera says that it was held: Exif's orientation, from 1 to 8.
-func turn(pixels []byte, size, channels, how int) []byte {
+// orient applies an Exif orientation, from 1 to 8, to pixels of shape (channels, size, size).
+func orient(pixels []byte, size, channels, how int) []byte {
 	if how < 2 || how > 8 {
 		return pixels
 	}
@@ -138,7 +137,7 @@ func turn(pixels []byte, size, channels, how int) []byte {
 	return out
 }
 
-// orientation reads Exif's tag 0x0112 of a JPEG; 1, the usual one, if there is none.
+// orientation returns a JPEG's Exif orientation (tag 0x0112), or 1 for upright if it has none.
 func orientation(r io.Reader) int {
 	head := make([]byte, headSize)
 	n, _ := io.ReadFull(r, head)
@@ -152,15 +151,15 @@ func orientation(r io.Reader) int {
 			break
 		}
 		if exif, ok := bytes.CutPrefix(head[4:max(4, size)], []byte("Exif\x00\x00")); ok && head[1] == 0xe1 {
-			return tagged(exif)
+			return exifOrientation(exif)
 		}
 		head = head[size:]
 	}
 	return 1
 }
 
-// tagged finds the orientation in Exif's data, which are a TIFF file.
-func tagged(b []byte) int {
+// exifOrientation finds the orientation in Exif data, which has the layout of a TIFF file.
+func exifOrientation(b []byte) int {
 	if len(b) < 8 {
 		return 1
 	}

@@ -11,36 +11,36 @@ import (
 	"shoal/internal/data"
 )
 
-// Files says which files there are, and what a run wants of them.
+// Files names the files to open, and the run's requirements for them.
 type Files struct {
 	Kind  string   // data.source of the run file
-	Paths []string // files or folders; several for texts, JSON Lines and tokens alone
+	Paths []string // files or folders; only texts, jsonl and tokens allow several
 
-	Width           int // tokens: bits of an id, 8, 16 or 32
-	Vocab           int // tokens: ids are below it
-	Image, Channels int // images: width and height in pixels, and values of a pixel
-	Classes         int // images: how many the model tells apart
+	Width           int // tokens: bits per id, 8, 16 or 32
+	Vocab           int // tokens: vocabulary size
+	Image, Channels int // images: width and height in pixels, and values per pixel
+	Classes         int // images: the model's number of classes
 
-	// Notice gets a line before something that takes long. It may be nil.
+	// Notice, if not nil, is called with a message before a slow operation.
 	Notice func(text string)
-	// Began is the data set with which the run, or a model, began; nil if there is none. A file that has its bytes is
-	// taken as it is: earlier releases learned from files as they lay on disk.
+	// Began identifies the data set that the run or model started with, or is nil. A file whose raw bytes match it is
+	// not converted, because earlier releases trained on raw files.
 	Began *data.Identity
 }
 
-// Set is an opened data set, and what a person should know of it.
+// Set is an open data set, with information for the user.
 type Set struct {
 	*data.Local
-	Name  string   // of what was opened, in words
-	Notes []string // what was left out, or is read in an unexpected way
+	Name  string   // display name
+	Notes []string // remarks on files that were skipped or are read in an unexpected way
 }
 
-// Open reads the files, and refuses what can't be read rightly.
+// Open reads and converts the files. It returns an error if they cannot be read correctly.
 func Open(ctx context.Context, f Files) (*Set, error) {
 	if len(f.Paths) == 0 {
 		return nil, errors.New("data: no files were named")
 	}
-	if s, err := f.asItWas(ctx); s != nil || err != nil {
+	if s, err := f.openRaw(ctx); s != nil || err != nil {
 		return s, err
 	}
 	s := &Set{Name: f.name()}
@@ -59,8 +59,8 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	return s, nil
 }
 
-// asItWas is a single file whose bytes are those of Began; nil if they aren't.
-func (f *Files) asItWas(ctx context.Context) (*Set, error) {
+// openRaw opens a single file without conversion if its bytes match f.Began. Otherwise it returns nil.
+func (f *Files) openRaw(ctx context.Context) (*Set, error) {
 	if f.Began == nil || f.Began.Kind != f.Kind || len(f.Began.Files) != 1 || len(f.Paths) != 1 {
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func (f *Files) asItWas(ctx context.Context) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	is, err := look(in)
+	is, err := detect(in)
 	if err != nil {
 		in.Close()
 		return nil, err
@@ -85,13 +85,13 @@ func (f *Files) asItWas(ctx context.Context) (*Set, error) {
 		return nil, nil
 	}
 	s := &Set{Local: l, Name: f.name()}
-	if is.unpack != nil || is.what != "" || is.marked {
-		s.Notes = []string{f.Paths[0] + " is read as it lies on disk, since that is how the run began: a new run reads what is in it"}
+	if is.unpack != nil || is.what != "" || is.hasBOM {
+		s.Notes = []string{f.Paths[0] + " is read as raw bytes, because the run began that way: a new run would decode it"}
 	}
 	return s, nil
 }
 
-// manyPictures take more than a few seconds.
+// manyPictures is the number of pictures that takes more than a few seconds to read.
 const manyPictures = 1000
 
 func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error) {
@@ -100,34 +100,35 @@ func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error
 		return f.text(ctx, s)
 	case "mnist", "images":
 		if len(f.Paths) > 1 {
-			return nil, fmt.Errorf("data: %s is one folder, and %d were named", f.Kind, len(f.Paths))
+			return nil, fmt.Errorf("data: %s takes one folder, but %d were named", f.Kind, len(f.Paths))
 		}
 		if f.Kind == "mnist" {
 			return openIdx(ctx, f.Paths[0])
 		}
-		a, err := openAlbum(f.Paths[0])
+		a, err := openImageFolder(f.Paths[0])
 		if err != nil {
 			return nil, err
 		}
 		if len(a.classes) > f.Classes {
-			return nil, fmt.Errorf("data: %s has folders for %d classes, and model.classes is %d", a.path, len(a.classes), f.Classes)
+			return nil, fmt.Errorf("data: %s has folders for %d classes, but model.classes is %d",
+				a.path, len(a.classes), f.Classes)
 		}
 		if n := len(a.train) + len(a.held); n >= manyPictures && f.Notice != nil {
 			f.Notice(fmt.Sprintf("reading %d pictures, which takes a while", n))
 		}
 		parts, err := a.parts(ctx, f.Image, f.Channels)
-		s.leaves(a.path, a.rest)
+		s.noteSkipped(a.path, a.rest)
 		return parts, err
 	case "texts", "jsonl", "tokens":
-		return f.lists(ctx, s)
+		return f.concatenate(ctx, s)
 	}
-	return nil, fmt.Errorf("data: there is no kind %q of files", f.Kind)
+	return nil, fmt.Errorf("data: unknown kind %q", f.Kind)
 }
 
-// text is the one file of a text.
+// text opens a single text file.
 func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 	if len(f.Paths) > 1 || isFolder(f.Paths[0]) {
-		return nil, fmt.Errorf("data: text is one file: give several, or the folder %s, as texts", f.Paths[0])
+		return nil, fmt.Errorf("data: text takes one file: give several files, or the folder %s, as texts", f.Paths[0])
 	}
 	in, err := openText(ctx, f.Paths[0])
 	if err != nil {
@@ -139,8 +140,8 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 	return []data.Part{in.Part}, nil
 }
 
-// lists makes a file of all that is for training and, if there is something, one of what is held out.
-func (f *Files) lists(ctx context.Context, s *Set) (parts []data.Part, err error) {
+// concatenate joins the training files into one part and the held-out files, if any, into another.
+func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err error) {
 	train, held, rest, err := gather(f.Paths)
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (f *Files) lists(ctx context.Context, s *Set) (parts []data.Part, err error
 		}
 		if f.Kind != "tokens" {
 			var media []string
-			if list, media, err = drop(list); err != nil {
+			if list, media, err = withoutMedia(list); err != nil {
 				break
 			}
 			rest = append(rest, media...)
@@ -169,7 +170,7 @@ func (f *Files) lists(ctx context.Context, s *Set) (parts []data.Part, err error
 		if f.Kind == "tokens" {
 			in, err = openTokens(ctx, list, f.Width, f.Vocab)
 		} else {
-			texts := folio{paths: list, lines: f.Kind == "jsonl", folder: folder}
+			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder}
 			in, err = texts.join(ctx)
 			rest, s.Notes = append(rest, texts.rest...), append(s.Notes, texts.notes...)
 		}
@@ -184,7 +185,7 @@ func (f *Files) lists(ctx context.Context, s *Set) (parts []data.Part, err error
 		}
 		return nil, err
 	}
-	s.leaves(f.Paths[0], rest)
+	s.noteSkipped(f.Paths[0], rest)
 	return parts, nil
 }
 
@@ -198,7 +199,7 @@ func openIdx(ctx context.Context, path string) (parts []data.Part, err error) {
 		if file == "" {
 			break
 		}
-		in, _, err := open(ctx, file) // what it must be, its header says
+		in, _, err := open(ctx, file) // data.Open checks the header
 		if err != nil {
 			for _, p := range parts {
 				p.Close()
@@ -210,8 +211,8 @@ func openIdx(ctx context.Context, path string) (parts []data.Part, err error) {
 	return parts, nil
 }
 
-// leaves notes what was left out.
-func (s *Set) leaves(where string, rest []string) {
+// noteSkipped adds a note about skipped files.
+func (s *Set) noteSkipped(where string, rest []string) {
 	const shown = 3
 	if len(rest) == 0 {
 		return
@@ -227,7 +228,7 @@ func (s *Set) leaves(where string, rest []string) {
 	s.Notes = append(s.Notes, fmt.Sprintf("left out of %s: %s%s", where, strings.Join(names, ", "), more))
 }
 
-// name is what was opened, in words.
+// name returns a display name for the files.
 func (f *Files) name() string {
 	first := f.Paths[0]
 	if abs, err := filepath.Abs(first); err == nil {

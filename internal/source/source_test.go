@@ -28,7 +28,7 @@ import (
 
 const prose = "The harbour lay still. Größere Boote 🐟 kamen,\r\nand nobody said a word about it.\n"
 
-// put writes files into a new folder, by their names, and returns it.
+// put writes the named files into a new folder and returns its path.
 func put(t testing.TB, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,7 +44,7 @@ func put(t testing.TB, files map[string]string) string {
 	return dir
 }
 
-// contents opens files and gives what a run learns from.
+// contents opens f and returns the contents of the resulting data set's files.
 func contents(t testing.TB, f Files) ([]string, *Set, error) {
 	t.Helper()
 	s, err := Open(t.Context(), f)
@@ -107,7 +107,7 @@ func archive(t testing.TB, files ...string) string {
 	return b.String()
 }
 
-// in16 and in32 are a text in wider units.
+// in16 and in32 encode text as UTF-16 and UTF-32.
 func in16(order binary.AppendByteOrder, text string) string {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(text)) {
@@ -124,8 +124,10 @@ func in32(order binary.AppendByteOrder, text string) string {
 	return string(b)
 }
 
-// numbers are token ids as a file has them, and as 16 bits.
-func numbers[T uint16 | int16 | uint32 | int32 | uint64 | int64 | float32](t testing.TB, order binary.ByteOrder, n int) string {
+// numbers encodes n token ids as values of type T.
+func numbers[T uint16 | int16 | uint32 | int32 | uint64 | int64 | float32](
+	t testing.TB, order binary.ByteOrder, n int,
+) string {
 	t.Helper()
 	var b bytes.Buffer
 	for i := range n {
@@ -136,7 +138,7 @@ func numbers[T uint16 | int16 | uint32 | int32 | uint64 | int64 | float32](t tes
 	return b.String()
 }
 
-// id is a token like those of GPT-2: most ids are small.
+// id returns the i-th token id. As with GPT-2, most ids are small.
 func id(i int) int {
 	r := (i*7919 + i*i*31) % 50257
 	if i%3 > 0 {
@@ -168,25 +170,27 @@ func unbase64(t testing.TB, text string) string {
 	return string(b)
 }
 
-// bz2 is "some text\n" by bzip2, in base 64.
+// bz2 is "some text\n", compressed with bzip2 and encoded in base64.
 const bz2 = "QlpoOTFBWSZTWRBpYvUAAANRgAAQQAACAoxAIAAiAxqEMCJy1xgeLuSKcKEgINLF6g=="
 
 func TestTexts(t *testing.T) {
 	long := strings.Repeat(prose, 20)
 	for _, c := range []struct {
 		name, file string
-		want       string // with "refused: ", the end of the error
+		want       string // the text, or "refused: " and part of the error
 	}{
 		{"UTF-8", long, long},
 		{"empty", "", ""},
 		{"UTF-8 with a mark", "\ufeff" + long, "\ufeff" + long},
 		{"Latin-1", "gr\xf6\xdfer\r\n", "gr\xf6\xdfer\r\n"},
-		{"an old end of file", "some text" + strings.Repeat(" more", 100) + "\x1a", "some text" + strings.Repeat(" more", 100) + "\x1a"},
+		{"an old end of file", "some text" + strings.Repeat(" more", 100) + "\x1a",
+			"some text" + strings.Repeat(" more", 100) + "\x1a"},
 		{"UTF-16", "\xff\xfe" + in16(binary.LittleEndian, long), long},
 		{"UTF-16, big endian", "\xfe\xff" + in16(binary.BigEndian, long), long},
 		{"UTF-16 without a mark", in16(binary.LittleEndian, long), long},
 		{"UTF-16, big endian, without a mark", in16(binary.BigEndian, long), long},
-		{"Cyrillic in UTF-16 without a mark", in16(binary.LittleEndian, "Море было тихо, и никто не сказал ни слова.\n"), "Море было тихо, и никто не сказал ни слова.\n"},
+		{"Cyrillic in UTF-16 without a mark", in16(binary.LittleEndian, "Море было тихо, и никто не сказал ни слова.\n"),
+			"Море было тихо, и никто не сказал ни слова.\n"},
 		{"UTF-32", "\xff\xfe\x00\x00" + in32(binary.LittleEndian, long), long},
 		{"UTF-32, big endian", "\x00\x00\xfe\xff" + in32(binary.BigEndian, long), long},
 		{"UTF-32 without a mark", in32(binary.LittleEndian, long), long},
@@ -200,21 +204,31 @@ func TestTexts(t *testing.T) {
 		{"a text about Parquet", "PAR1 is how it begins.\n", "PAR1 is how it begins.\n"},
 
 		{"a cut gzip file", gz(t, long)[:60], "refused: gzip: damaged after"},
-		{"zip with two files", archive(t, "a", long, "b", long), "refused: it is a zip archive of 2 files: unpack it and give the folder"},
-		{"Word", archive(t, "[Content_Types].xml", "", "word/document.xml", ""), "refused: it is a Word document: save it as plain text"},
-		{"an e-book", archive(t, "mimetype", "application/epub+zip"), "refused: it is an e-book or a document of LibreOffice: save it as plain text"},
-		{"PyTorch", archive(t, "archive/data.pkl", ""), "refused: it is a file of PyTorch"},
-		{"old Word", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + strings.Repeat("\x00", 600), "refused: it is a document of Word or Excel: save it as plain text"},
-		{"xz", "\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46\x02\x00", "refused: it is packed by xz: unpack it with xz -dk"},
-		{"tar in gzip", gz(t, "a.txt"+strings.Repeat("\x00", 252)+"ustar\x0000"+strings.Repeat("\x00", 248)+long), "refused: it is a tar archive: unpack it with tar -xf and give the folder"},
-		{"PDF", "%PDF-1.7\n%\xe2\xe3\xcf\xd3\n", "refused: it is a PDF document: make a text of it with pdftotext"},
+		{"zip with two files", archive(t, "a", long, "b", long),
+			"refused: it is a zip archive of 2 files: unpack it and give the folder"},
+		{"Word", archive(t, "[Content_Types].xml", "", "word/document.xml", ""),
+			"refused: it is a Word document: save it as plain text"},
+		{"an e-book", archive(t, "mimetype", "application/epub+zip"),
+			"refused: it is an e-book or a LibreOffice document: save it as plain text"},
+		{"PyTorch", archive(t, "archive/data.pkl", ""), "refused: it is a PyTorch file"},
+		{"old Word", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + strings.Repeat("\x00", 600),
+			"refused: it is a Word or Excel document: save it as plain text"},
+		{"xz", "\xfd7zXZ\x00\x00\x04\xe6\xd6\xb4\x46\x02\x00", "refused: it is compressed with xz: unpack it with xz -dk"},
+		{"tar in gzip", gz(t, "a.txt"+strings.Repeat("\x00", 252)+"ustar\x0000"+strings.Repeat("\x00", 248)+long),
+			"refused: it is a tar archive: unpack it with tar -xf and give the folder"},
+		{"PDF", "%PDF-1.7\n%\xe2\xe3\xcf\xd3\n", "refused: it is a PDF document: convert it with pdftotext"},
 		{"RTF", "{\\rtf1\\ansi some text}", "refused: it is an RTF document: save it as plain text"},
 		{"Parquet", "PAR1\x15\x04\x15\x00" + long, "refused: it is a Parquet file: write its texts as JSON Lines"},
-		{"safetensors", "\x40\x00\x00\x00\x00\x00\x00\x00{\"a\":{\"dtype\":\"F32\"}}" + strings.Repeat("\x00", 64), "refused: it is a safetensors model, not data"},
-		{"a picture", "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR", "refused: it is a PNG picture: give the text or tokens to learn from"},
-		{"MNIST's labels", string(append([]byte{0, 0, 8, 1, 0, 0, 0, 9}, make([]byte, 9)...)), "refused: it is an idx file, as MNIST has them: give the folder that it is in, as mnist:DIR"},
-		{"a NumPy array", npy("<u2", "(600,)", numbers[uint16](t, binary.LittleEndian, 600)), "refused: it is a NumPy array: if it has token ids, give it as tokens:FILE"},
-		{"token ids", numbers[uint16](t, binary.LittleEndian, 600), "refused: it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
+		{"safetensors", "\x40\x00\x00\x00\x00\x00\x00\x00{\"a\":{\"dtype\":\"F32\"}}" + strings.Repeat("\x00", 64),
+			"refused: it is a safetensors model, not data"},
+		{"a picture", "\x89PNG\r\n\x1a\n\x00\x00\x00\x0dIHDR",
+			"refused: it is a PNG picture: give the text or tokens to learn from"},
+		{"MNIST's labels", string(append([]byte{0, 0, 8, 1, 0, 0, 0, 9}, make([]byte, 9)...)),
+			"refused: it is an idx file, the format of MNIST: give the folder that it is in, as mnist:DIR"},
+		{"a NumPy array", npy("<u2", "(600,)", numbers[uint16](t, binary.LittleEndian, 600)),
+			"refused: it is a NumPy array: if it has token ids, give it as tokens:FILE"},
+		{"token ids", numbers[uint16](t, binary.LittleEndian, 600),
+			"refused: it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
 		{"token ids of 32 bits", numbers[uint32](t, binary.LittleEndian, 600), "refused: it is numbers of several bytes"},
 		{"token ids of 64 bits", numbers[int64](t, binary.LittleEndian, 600), "refused: it is numbers of several bytes"},
 		{"token ids, big endian", numbers[uint16](t, binary.BigEndian, 600), "refused: it is numbers of several bytes"},
@@ -235,12 +249,11 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// Texts in the encodings that the world has had are learned as they are, and bytes that are no text are refused,
-// wherever in the file they are.
+// Text in legacy encodings is used unchanged. Binary data is rejected, wherever in the file it is.
 func TestBytesThatAreNoText(t *testing.T) {
 	random := make([]byte, 40000)
 	rand.NewChaCha8([32]byte{1}).Read(random)
-	quiet := make([]byte, 40000) // sound of 8 bits
+	quiet := make([]byte, 40000) // 8-bit audio
 	for i := range quiet {
 		quiet[i] = byte(128 + int(random[i])%20 - 10)
 	}
@@ -260,7 +273,8 @@ func TestBytesThatAreNoText(t *testing.T) {
 	}{
 		{"UTF-8", long, encoding.Nop},
 		{"UTF-8 without spaces", strings.Repeat("港口很安靜", 9000), encoding.Nop},
-		{"names with a zero between them", strings.Repeat("harbour.txt\x00größer.txt\x00a/long/name/of/a/file.txt\x00", 900) + " 🐟", encoding.Nop},
+		{"names with a zero between them",
+			strings.Repeat("harbour.txt\x00größer.txt\x00a/long/name/of/a/file.txt\x00", 900) + " 🐟", encoding.Nop},
 		{"an old end of file", strings.Repeat("some text\n", 1638) + "at all.\x1a", encoding.Nop},
 		{"one long line", strings.Repeat("QUJDRA", 9000), encoding.Nop},
 		{"Latin-1", western, charmap.ISO8859_1},
@@ -282,25 +296,29 @@ func TestBytesThatAreNoText(t *testing.T) {
 			t.Fatal(c.name, err)
 		}
 		path := filepath.Join(put(t, map[string]string{"file": text}), "file")
-		if got, s, err := contents(t, Files{Kind: "text", Paths: []string{path}}); err != nil || got[0] != text || len(s.Notes) > 0 {
+		if got, s, err := contents(t, Files{Kind: "text", Paths: []string{path}}); err != nil || got[0] != text ||
+			len(s.Notes) > 0 {
 			t.Errorf("%s is refused or changed: %v", c.name, err)
 		}
 		if kind, err := Guess([]string{path}); kind != "text" {
-			t.Errorf("%s is taken for %q, %v", c.name, kind, err)
+			t.Errorf("%s is detected as %q, %v", c.name, kind, err)
 		}
 	}
-	const none = "its bytes are not those of a text: if they are token ids, give it as tokens:FILE, and other data also, with data.width: 8"
+	const none = "its bytes don't look like text: " +
+		"if they are token ids, give it as tokens:FILE; for other data, also set data.width: 8"
 	for name, c := range map[string]struct{ file, want string }{
-		"random bytes":    {string(random), none},
-		"few of them":     {string(random[:300]), none},
-		"zeros":           {string(make([]byte, 20000)), none},
-		"quiet sound":     {string(quiet), none},
-		"behind a text":   {long[:20000] + string(random), none},
-		"packed":          {gz(t, string(random)), none},
-		"a Mobipocket":    {strings.Repeat("\x00", 60) + "BOOKMOBI" + string(random), "it is an e-book: save it as plain text"},
-		"lzma":            {"\x5d\x00\x00\x80\x00" + string(random), "it is packed by lzma: unpack it with xz -dk"},
-		"MP3":             {"\xff\xfb\x90\x64\x00" + string(random), "it is sound: give the text or tokens to learn from"},
-		"ids spread even": {spread, "it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
+		"random bytes":  {string(random), none},
+		"few of them":   {string(random[:300]), none},
+		"zeros":         {string(make([]byte, 20000)), none},
+		"quiet sound":   {string(quiet), none},
+		"behind a text": {long[:20000] + string(random), none},
+		"packed":        {gz(t, string(random)), none},
+		"a Mobipocket": {strings.Repeat("\x00", 60) + "BOOKMOBI" + string(random),
+			"it is an e-book: save it as plain text"},
+		"lzma": {"\x5d\x00\x00\x80\x00" + string(random), "it is compressed with lzma: unpack it with xz -dk"},
+		"MP3":  {"\xff\xfb\x90\x64\x00" + string(random), "it is sound: give the text or tokens to learn from"},
+		"ids spread even": {spread,
+			"it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
 	} {
 		path := filepath.Join(put(t, map[string]string{"file": c.file}), "file")
 		f := Files{Kind: "text", Paths: []string{path}}
@@ -313,17 +331,18 @@ func TestBytesThatAreNoText(t *testing.T) {
 		}
 		f.Began = &was.Manifest().Identity
 		if got, _, err := contents(t, f); err != nil || got[0] != c.file {
-			t.Errorf("%s: a run that began with them doesn't go on: %v", name, err)
+			t.Errorf("%s: a run that began with them cannot resume: %v", name, err)
 		}
 		was.Close()
 	}
 	some := filepath.Join(put(t, map[string]string{"file": long + string(random[:17000])}), "file")
-	if _, s, err := contents(t, Files{Kind: "text", Paths: []string{some}}); err != nil || !strings.Contains(strings.Join(s.Notes, ""), "has parts that are no text") {
-		t.Errorf("a text with something else behind it: %v", err)
+	if _, s, err := contents(t, Files{Kind: "text", Paths: []string{some}}); err != nil ||
+		!strings.Contains(strings.Join(s.Notes, ""), "has parts that are not text") {
+		t.Errorf("a text followed by binary data: %v", err)
 	}
 	ids := filepath.Join(put(t, map[string]string{"file": spread}), "file")
 	if kind, err := Guess([]string{ids}); kind != "tokens" {
-		t.Errorf("ids that are spread evenly are taken for %q, %v", kind, err)
+		t.Errorf("ids that are spread evenly are detected as %q, %v", kind, err)
 	}
 }
 
@@ -332,7 +351,7 @@ func TestTokens(t *testing.T) {
 	le, be := binary.LittleEndian, binary.BigEndian
 	long := strings.Repeat("Nobody said a word.\n", 20)
 	as16, as32 := numbers[uint16](t, le, n), numbers[uint32](t, le, n)
-	letters := func(size int, order binary.AppendByteOrder) string { // ids of letters: their upper bytes are 0
+	letters := func(size int, order binary.AppendByteOrder) string { // character ids, whose high bytes are 0
 		text := ""
 		for i := range n {
 			if size == 4 {
@@ -351,7 +370,7 @@ func TestTokens(t *testing.T) {
 	sparse := strings.Repeat("\x05\x01\x00\x00", 1<<18+8) + as16
 	for _, c := range []struct {
 		name, file     string
-		want16, want32 string // with "refused: ", the end of the error; "-" for anything
+		want16, want32 string // the ids, "refused: " and part of the error, or "-" for anything
 	}{
 		{"16 bits", as16, as16, as32},
 		{"32 bits", as32, as16, as32},
@@ -363,7 +382,7 @@ func TestTokens(t *testing.T) {
 		{"letters of 16 bits, big endian", letters(2, be), letters(2, le), letters(4, le)},
 		{"numbers of a text's letters", in16(le, long), in16(le, long), in32(le, long)},
 		{"letters of 32 bits", letters(4, le), letters(2, le), letters(4, le)},
-		{"wide ids", wide, "refused: the id of token 0 is 65541, which has no room in 16 bits: set data.width to 32", wide},
+		{"wide ids", wide, "refused: the id of token 0 is 65541, which does not fit in 16 bits: set data.width to 32", wide},
 		{"ids in pairs of a large and a small one", pairs, pairs, "-"},
 		{"zeros between ids at the beginning alone", sparse, sparse, "-"},
 		{"ids that lzma files begin with", "\x5d\x00\x00\x00" + as32, "\x5d\x00" + as16, "\x5d\x00\x00\x00" + as32},
@@ -382,14 +401,20 @@ func TestTokens(t *testing.T) {
 		{"llm.c, 32 bits", llmc(n, as32), as16, as32},
 
 		{".npy with fractions", npy("<f4", "(600,)", numbers[float32](t, le, n)),
-			"refused: it is a NumPy array of type f4, and token ids are whole numbers: save them with astype(numpy.uint16)", "refused: it is a NumPy array of type f4"},
-		{".npy of objects", npy("|O", "(600,)", ""), "refused: it is a NumPy array of something else than numbers", "refused: it is a NumPy array of"},
-		{".npy, cut", npy("<u2", "(600,)", as16[:99]), "refused: its header promises more than its 227 bytes", "refused: its header promises"},
-		{"a negative id", npy("<i8", "(2,)", "\x05\x00\x00\x00\x00\x00\x00\x00\x9c\xff\xff\xff\xff\xff\xff\xff"), "refused: token 1 is -100: ids begin at 0", "refused: token 1 is -100"},
-		{"a wide id", npy("<u4", "(1,)", "\x00\x00\x01\x00"), "refused: the id of token 0 is 65536, which has no room in 16 bits: set data.width to 32", "\x00\x00\x01\x00"},
+			"refused: it is a NumPy array of type f4, but token ids are whole numbers: save them with astype(numpy.uint16)",
+			"refused: it is a NumPy array of type f4"},
+		{".npy of objects", npy("|O", "(600,)", ""), "refused: it is a NumPy array of non-numeric values",
+			"refused: it is a NumPy array of"},
+		{".npy, cut", npy("<u2", "(600,)", as16[:99]), "refused: its header promises more than its 227 bytes",
+			"refused: its header promises"},
+		{"a negative id", npy("<i8", "(2,)", "\x05\x00\x00\x00\x00\x00\x00\x00\x9c\xff\xff\xff\xff\xff\xff\xff"),
+			"refused: token 1 is -100: ids begin at 0", "refused: token 1 is -100"},
+		{"a wide id", npy("<u4", "(1,)", "\x00\x00\x01\x00"),
+			"refused: the id of token 0 is 65536, which does not fit in 16 bits: set data.width to 32", "\x00\x00\x01\x00"},
 		{"a text", prose, "refused: it is a text, not token ids: give it as text:FILE", "refused: it is a text"},
 		{"a text in UTF-16", "\xff\xfe" + in16(le, prose), "refused: it is a text", "refused: it is a text"},
-		{"a pickle", "\x80\x04\x95\x10\x00\x00\x00\x00\x00\x00\x00]\x94(K\x01K\x02e.", "refused: it is a Python pickle: write token ids with numpy.save", "refused: it is a Python pickle"},
+		{"a pickle", "\x80\x04\x95\x10\x00\x00\x00\x00\x00\x00\x00]\x94(K\x01K\x02e.",
+			"refused: it is a Python pickle: write token ids with numpy.save", "refused: it is a Python pickle"},
 	} {
 		for width, want := range map[int]string{16: c.want16, 32: c.want32} {
 			if want == "-" {
@@ -404,13 +429,14 @@ func TestTokens(t *testing.T) {
 				continue
 			}
 			if err != nil || strings.Join(got, "|") != want {
-				t.Errorf("%s, width %d: %d bytes, %v, want %d: %.20q for %.20q", c.name, width, len(strings.Join(got, "|")), err, len(want), got, want)
+				t.Errorf("%s, width %d: %d bytes, %v, want %d: %.20q for %.20q",
+					c.name, width, len(strings.Join(got, "|")), err, len(want), got, want)
 			}
 		}
 	}
 }
 
-// A run that an earlier release began goes on with the bytes that it began with, whatever they are.
+// A run started by an earlier release resumes with the same raw bytes.
 func TestFilesAsTheyWere(t *testing.T) {
 	text := strings.Repeat(prose, 20)
 	for kind, file := range map[string]string{"text": gz(t, text), "tokens": numbers[int64](t, binary.LittleEndian, 600)} {
@@ -423,11 +449,11 @@ func TestFilesAsTheyWere(t *testing.T) {
 		f := Files{Kind: kind, Paths: []string{path}, Width: 32}
 		now, _, err := contents(t, f)
 		if err != nil || now[0] == file {
-			t.Errorf("%s: a new run learns from the bytes as they lie on disk, %v", kind, err)
+			t.Errorf("%s: a new run trains on the raw bytes, %v", kind, err)
 		}
 		f.Began = &was.Manifest().Identity
 		if got, _, err := contents(t, f); err != nil || got[0] != file {
-			t.Errorf("%s: the old run goes on with other bytes, %v", kind, err)
+			t.Errorf("%s: the old run resumes with different bytes, %v", kind, err)
 		}
 		other := *f.Began
 		other.Files = []data.File{{Name: kind, Size: int64(len(file))}}
@@ -438,22 +464,22 @@ func TestFilesAsTheyWere(t *testing.T) {
 	}
 }
 
-// What is large goes through a temporary file, which is gone afterwards.
+// Large output goes to a temporary file, which is removed afterwards.
 func TestSpool(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	t.Setenv("TMP", dir)
 	s := newSpool(t.Context())
-	s.most = 100
+	s.limit = 100
 	for range 30 {
 		if _, err := io.WriteString(s, "some text\n"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if s.f == nil || s.b != nil {
-		t.Fatal("300 bytes are kept in memory, at most 100 should be")
+		t.Fatal("300 bytes are kept in memory, want at most 100")
 	}
-	if err := s.begin([]byte("S")); err != nil {
+	if err := s.setHeader([]byte("S")); err != nil {
 		t.Fatal(err)
 	}
 	l, err := data.NewLocal(t.Context(), "text", s.input("file").Part)
@@ -473,7 +499,8 @@ func TestSpool(t *testing.T) {
 }
 
 func FuzzTexts(f *testing.F) {
-	for _, text := range []string{prose, gz(f, prose), in16(binary.LittleEndian, prose), archive(f, "a", prose), unbase64(f, bz2), npy("<u2", "(1,)", "ab"),
+	for _, text := range []string{prose, gz(f, prose), in16(binary.LittleEndian, prose), archive(f, "a", prose),
+		unbase64(f, bz2), npy("<u2", "(1,)", "ab"),
 		"{\"text\": \"a\"}\n{\"text\": \"b\"}"} {
 		f.Add([]byte(text))
 	}

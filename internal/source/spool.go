@@ -10,7 +10,7 @@ import (
 	"shoal/internal/data"
 )
 
-// An input is a file that is being read, as it lies on disk or as it was made from one.
+// An input is an open file: either the original on disk, or the result of converting it.
 type input struct {
 	data.Part
 	size int64
@@ -39,27 +39,27 @@ func (in *input) ReadAt(p []byte, offset int64) (int, error) {
 	return bytes.NewReader(in.Bytes).ReadAt(p, offset)
 }
 
-// from reads the input from a byte on.
+// from returns a reader that starts at offset.
 func (in *input) from(offset int64) io.Reader { return io.NewSectionReader(in, offset, in.size-offset) }
 
-// errorf names the file.
+// errorf returns an error that names the file.
 func (in *input) errorf(format string, args ...any) error {
 	return fmt.Errorf("data: %s: "+format, append([]any{in.Path}, args...)...)
 }
 
-// spoolMemory is how much of what is made from files is kept in memory. More goes to a temporary file, which is mapped.
+// spoolMemory is how many bytes a spool keeps in memory. Larger output goes to a temporary file, which is later mapped.
 const spoolMemory = 64 << 20
 
-// A spool takes what is made from a file.
+// A spool collects the output of a conversion.
 type spool struct {
-	ctx  context.Context // a large file takes long
-	most int             // bytes in memory
-	b    []byte
-	f    *os.File
-	n    int64
+	ctx   context.Context // cancels a long conversion
+	limit int             // maximum bytes in memory
+	b     []byte
+	f     *os.File
+	n     int64
 }
 
-func newSpool(ctx context.Context) *spool { return &spool{ctx: ctx, most: spoolMemory} }
+func newSpool(ctx context.Context) *spool { return &spool{ctx: ctx, limit: spoolMemory} }
 
 func (s *spool) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
@@ -68,7 +68,7 @@ func (s *spool) Write(p []byte) (int, error) {
 	if s.n += int64(len(p)); s.n > data.MaxFileSize {
 		return 0, fmt.Errorf("it is more than %d bytes", int64(data.MaxFileSize))
 	}
-	if s.f == nil && len(s.b)+len(p) <= s.most {
+	if s.f == nil && len(s.b)+len(p) <= s.limit {
 		s.b = append(s.b, p...)
 		return len(p), nil
 	}
@@ -78,30 +78,30 @@ func (s *spool) Write(p []byte) (int, error) {
 			return 0, fmt.Errorf("it needs a temporary file: %w", err)
 		}
 		s.f = f
-		os.Remove(f.Name()) // where an open file needs no name, it goes away with this process, whatever becomes of it
+		os.Remove(f.Name()) // on Unix the open file now disappears with the process, however that ends
 	}
 	for _, b := range [][]byte{s.b, p} {
 		if _, err := s.f.Write(b); err != nil {
-			return 0, fmt.Errorf("%w (it needs room for what is read: TMPDIR names another folder)", err)
+			return 0, fmt.Errorf("%w (the converted data needs disk space: set TMPDIR to another folder)", err)
 		}
 	}
 	s.b = nil
 	return len(p), nil
 }
 
-// input is what was written, made from the file at path.
+// input returns the spool's contents as an input. path names the original file.
 func (s *spool) input(path string) *input {
 	return &input{data.Part{Path: path, File: s.f, Bytes: s.b, Made: s.f != nil}, s.n}
 }
 
-// discard gives up what was written.
+// discard deletes the spool's contents.
 func (s *spool) discard() {
 	in := s.input("")
 	in.Close()
 }
 
-// remade is what write makes of in, which is closed.
-func (in *input) remade(ctx context.Context, write func(w io.Writer) error) (*input, error) {
+// convert returns the output of write as a new input, and closes in.
+func (in *input) convert(ctx context.Context, write func(w io.Writer) error) (*input, error) {
 	defer in.Close()
 	s := newSpool(ctx)
 	if err := write(s); err != nil {
@@ -114,8 +114,8 @@ func (in *input) remade(ctx context.Context, write func(w io.Writer) error) (*in
 	return s.input(in.Path), nil
 }
 
-// begin writes over the first bytes.
-func (s *spool) begin(b []byte) error {
+// setHeader overwrites the first bytes with b.
+func (s *spool) setHeader(b []byte) error {
 	if s.f != nil {
 		_, err := s.f.WriteAt(b, 0)
 		return err

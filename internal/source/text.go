@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// openText opens the text in a file: unpacked, and in UTF-8 if it has letters of 2 or 4 bytes. Other texts are the
-// bytes that they are.
+// openText opens a text file. It decompresses the file and converts UTF-16 and UTF-32 to UTF-8. Other encodings are
+// left unchanged.
 func openText(ctx context.Context, path string) (*input, error) {
 	in, is, err := open(ctx, path)
 	if err != nil {
@@ -25,42 +25,42 @@ func openText(ctx context.Context, path string) (*input, error) {
 	}
 	switch {
 	case is.text != nil:
-		return in.remade(ctx, func(w io.Writer) error {
+		return in.convert(ctx, func(w io.Writer) error {
 			_, err := io.Copy(w, is.text.NewDecoder().Reader(in.from(0)))
 			return err
 		})
 	case is.what != "":
-		err = misfit(fmt.Sprintf("it is %s: %s", is.what, is.cure))
+		err = notTextError(fmt.Sprintf("it is %s: %s", is.what, is.advice))
 	case is.numbers:
-		err = misfit("it is numbers of several bytes, not a text: " + forTokens)
+		err = notTextError("it is numbers of several bytes, not a text: " + forTokens)
 	default:
 		var share float64
-		if share, _, err = in.strange(); err == nil && share <= mostStrange {
+		if share, _, err = in.binaryShare(); err == nil && share <= maxBinaryShare {
 			return in, nil
 		}
 		if err == nil {
-			err = misfit("its bytes are not those of a text: " + forTokens)
+			err = notTextError("its bytes don't look like text: " + forTokens)
 		}
 	}
 	in.Close()
 	return nil, in.errorf("%w", err)
 }
 
-// A misfit says why a whole file is of no use as a text. In a folder of others it is left out.
-type misfit string
+// A notTextError says why a file cannot be used as text. In a folder, such files are skipped.
+type notTextError string
 
-func (m misfit) Error() string { return string(m) }
+func (m notTextError) Error() string { return string(m) }
 
-const forTokens = "if they are token ids, give it as tokens:FILE, and other data also, with data.width: 8"
+const forTokens = "if they are token ids, give it as tokens:FILE; for other data, also set data.width: 8"
 
-// mostStrange is how much of a text may be something else, of which a notice tells.
-const mostStrange = 0.25
+// maxBinaryShare is the largest share of binary data that a text may have. Smaller shares only cause a note.
+const maxBinaryShare = 0.25
 
 // A joiner writes documents one after the other, with an empty line between them.
 type joiner struct {
 	w    io.Writer
 	n    int  // documents
-	last byte // of what was written
+	last byte // the last byte written
 }
 
 func (j *joiner) Write(p []byte) (int, error) {
@@ -83,25 +83,25 @@ func (j *joiner) next() error {
 	return err
 }
 
-// A folio is several texts that become one.
-type folio struct {
+// A corpus is a list of text files to be joined.
+type corpus struct {
 	paths  []string
-	lines  bool // they are JSON Lines, of which each value's "text" is taken
-	folder bool // nobody named them one by one
+	lines  bool // the files are JSON Lines; use each value's "text"
+	folder bool // the user named a folder, not individual files
 
-	rest  []string // left out, with the reason if it isn't plain
+	rest  []string // skipped files, with the reason unless it is obvious
 	notes []string
 }
 
-// join makes one text of the files' texts, each a document.
-func (f *folio) join(ctx context.Context) (*input, error) {
+// join concatenates the files, treating each as a document.
+func (f *corpus) join(ctx context.Context) (*input, error) {
 	s := newSpool(ctx)
 	j := &joiner{w: s}
 	var read, left int64 // bytes on disk
 	var first error
 	for _, path := range f.paths {
 		err := f.add(ctx, j, path)
-		var bad misfit
+		var bad notTextError
 		size := int64(0)
 		if st, err := os.Stat(path); err == nil {
 			size = st.Size()
@@ -118,15 +118,15 @@ func (f *folio) join(ctx context.Context) (*input, error) {
 			return nil, err
 		}
 	}
-	if left > read { // it is what the folder is about
+	if left > read { // most of the folder is unusable
 		s.discard()
 		return nil, first
 	}
 	return s.input(f.paths[0]), nil
 }
 
-// add writes what a file has.
-func (f *folio) add(ctx context.Context, j *joiner, path string) error {
+// add appends a file's text.
+func (f *corpus) add(ctx context.Context, j *joiner, path string) error {
 	in, err := openText(ctx, path)
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (f *folio) add(ctx context.Context, j *joiner, path string) error {
 	case f.lines && f.folder && companion(path):
 		f.rest = append(f.rest, path)
 	default:
-		if len(f.notes) == 0 { // one is enough: others are like it
+		if len(f.notes) == 0 { // one note is enough; the other files are probably similar
 			if text := in.remark(); text != "" {
 				f.notes = append(f.notes, path+" "+text)
 			}
@@ -157,8 +157,7 @@ func (f *folio) add(ctx context.Context, j *joiner, path string) error {
 	return nil
 }
 
-// companion says whether a file that lies beside JSON Lines tells of them or handles them, and is no text to learn
-// from.
+// companion reports whether a file next to JSON Lines files is documentation or code rather than training text.
 func companion(path string) bool {
 	name := strings.ToLower(filepath.Base(path))
 	for _, packed := range []string{".gz", ".bz2", ".zst", ".zip"} {
@@ -172,11 +171,11 @@ func companion(path string) bool {
 	return !slices.Contains([]string{".txt", ".text", ".md"}, filepath.Ext(name))
 }
 
-// maxLine is the longest value of JSON in bytes: each is read into memory.
+// maxLine is the maximum size of a JSON value in bytes. Each value is read into memory.
 const maxLine = 1 << 30
 
-// joinLines writes the "text" of each value of JSON Lines or of a list in JSON, or the value itself if it is a text.
-// note says which have none.
+// joinLines reads JSON Lines or a JSON array. It writes each value's "text" field, or the value itself if it is a
+// string. note describes any values that have no text.
 func joinLines(r io.Reader, j *joiner) (note string, err error) {
 	b := bufio.NewReaderSize(r, 1<<16)
 	if mark, _ := b.Peek(3); string(mark) == "\xef\xbb\xbf" {
@@ -202,8 +201,8 @@ func joinLines(r io.Reader, j *joiner) (note string, err error) {
 			return "", err
 		}
 	}
-	values, without, other := 0, 0, 0 // other: without, and not null
-	first, lacks := 0, ""             // the first without, and what it has
+	values, without, other := 0, 0, 0 // other counts values without text, except nulls
+	first, lacks := 0, ""             // the first value without text, and what it has instead
 	for !list || d.More() {
 		limited.N = maxLine
 		var value json.RawMessage
@@ -220,7 +219,7 @@ func joinLines(r io.Reader, j *joiner) (note string, err error) {
 			text, lack, err = textOf(value)
 		}
 		if err != nil {
-			return "", fmt.Errorf("value %d is no JSON object, as in {\"text\": \"...\"}: %w", values, err)
+			return "", fmt.Errorf("value %d is not a JSON object, as in {\"text\": \"...\"}: %w", values, err)
 		}
 		if lack != "" {
 			if without++; without == 1 {
@@ -242,7 +241,7 @@ func joinLines(r io.Reader, j *joiner) (note string, err error) {
 	case without == 0:
 		return "", nil
 	case without == values:
-		return "", misfit(wrong)
+		return "", notTextError(wrong)
 	case 2*other >= values: // it looks like a mistake
 		return "", errors.New(wrong)
 	}
@@ -252,7 +251,7 @@ func joinLines(r io.Reader, j *joiner) (note string, err error) {
 
 const isNull = "but null"
 
-// textOf is the text of a value; lack says what is there instead.
+// textOf returns a value's text. If there is none, lack describes what the value has instead.
 func textOf(value json.RawMessage) (text, lack string, err error) {
 	if value[0] == '"' {
 		return text, "", json.Unmarshal(value, &text)
@@ -276,14 +275,14 @@ func textOf(value json.RawMessage) (text, lack string, err error) {
 	return "", fmt.Sprintf("its keys are %.200s: rename the one with the text", strings.Join(keys, ", ")), nil
 }
 
-// How a line of JSON begins that has an object, and one with a text.
+// object matches the start of a JSON object, and withText matches a "text" field.
 var (
 	object   = regexp.MustCompile(`^\s*(\[\s*)?\{\s*("[^"]*"\s*:|$)`)
 	withText = regexp.MustCompile(`[{,\s]"text"\s*:\s*"`)
 )
 
-// isJSON says whether a text is JSON, by most of its first lines or its very beginning, and whether its objects have
-// texts.
+// isJSON reports whether head looks like JSON, judging by its start or by most of its lines, and whether the values
+// contain text.
 func isJSON(head string) (json, texts bool) {
 	head = strings.TrimPrefix(head, "\ufeff")
 	lines, objects := 0, 0
@@ -295,14 +294,14 @@ func isJSON(head string) (json, texts bool) {
 			objects++
 		}
 	}
-	if ofTexts(head) {
+	if isStringArray(head) {
 		return true, true
 	}
 	return 2*objects > lines || object.MatchString(head), withText.MatchString(head)
 }
 
-// ofTexts says whether head begins a list of texts in JSON.
-func ofTexts(head string) bool {
+// isStringArray reports whether head starts with a JSON array of strings.
+func isStringArray(head string) bool {
 	d := json.NewDecoder(strings.NewReader(head))
 	if t, err := d.Token(); err != nil || t != json.Delim('[') {
 		return false
@@ -315,54 +314,54 @@ func ofTexts(head string) bool {
 	}
 }
 
-// webPage is how one begins. Sites often send one in place of a file.
+// webPage matches the start of an HTML page. Sites often send one in place of the requested file.
 var webPage = regexp.MustCompile(`(?i)^\x{feff}?\s*<(!doctype html|html)[\s>]`)
 
-// head is the beginning of the input; whoever reads all of it says what is wrong.
+// head returns the start of the input. It ignores errors, which show up again when the whole file is read.
 func (in *input) head() string {
 	head := make([]byte, min(in.size, headSize))
 	n, _ := in.ReadAt(head, 0)
 	return string(head[:n])
 }
 
-// remark says what a person may not expect of a text that is learned; "" if there is nothing.
+// remark returns a warning if the text may not be what the user meant to train on, or "" otherwise.
 func (in *input) remark() string {
-	if text := note(in.head()); text != "" {
+	if text := markupNote(in.head()); text != "" {
 		return text
 	}
-	if share, first, err := in.strange(); err == nil && share > 0 {
-		return fmt.Sprintf("has parts that are no text, the first at about byte %d, and they are learned, too", first)
+	if share, first, err := in.binaryShare(); err == nil && share > 0 {
+		return fmt.Sprintf("has parts that are not text, the first at about byte %d, and the model trains on them too", first)
 	}
 	return ""
 }
 
-// drawing is how an SVG picture begins.
+// drawing matches the start of an SVG picture.
 var drawing = regexp.MustCompile(
 	`(?is)^\x{feff}?\s*(<\?xml.{0,200}?>\s*)?(<!--.{0,500}?-->\s*)?(<!doctype svg.{0,500}?>\s*)?<svg[\s>]`)
 
-// note says that a text is a web page, JSON, a drawing or a table, whose marks the model learns to write; "" if it
-// isn't.
-func note(head string) string {
+// markupNote returns a warning if head is HTML, JSON, SVG or a table, because the model would learn the markup too.
+// Otherwise it returns "".
+func markupNote(head string) string {
 	switch json, texts := isJSON(head); {
 	case webPage.MatchString(head):
-		return "is a web page, and is learned with its marks: was another file meant to be downloaded?"
+		return "is a web page, so the model will learn its markup: did you mean to download another file?"
 	case json && texts:
-		return "is JSON, and is learned with its braces and quotes: jsonl:FILE learns from its texts alone"
+		return "is JSON, so the model will learn its braces and quotes: jsonl:FILE trains on the text only"
 	case json:
-		return `is JSON, and is learned with its braces and quotes: to learn from texts alone, put them under the key "text"`
+		return `is JSON, so the model will learn its braces and quotes: to avoid that, put the text under the key "text"`
 	case drawing.MatchString(head):
-		return "is an SVG picture, and is learned as the text that it is: save it as PNG or JPEG to learn what it shows"
+		return "is an SVG picture, so the model will learn its markup: save it as PNG or JPEG to train on the image"
 	}
 	for _, comma := range ",;\t" {
-		if table(head, comma) {
-			return "looks like a table, and is learned with its separators"
+		if isTable(head, comma) {
+			return "looks like a table, so the model will learn its separators"
 		}
 	}
 	return ""
 }
 
-// table says whether text begins with short names and some rows of as many fields.
-func table(text string, comma rune) bool {
+// isTable reports whether text starts with a row of short column names and a few rows of the same length.
+func isTable(text string, comma rune) bool {
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma = comma
 	names, err := r.Read()
@@ -371,7 +370,7 @@ func table(text string, comma rune) bool {
 	}) {
 		return false
 	}
-	for range 3 { // FieldsPerRecord is that of the first
+	for range 3 { // Read fails if a row's length differs from the first
 		if _, err := r.Read(); err != nil {
 			return false
 		}

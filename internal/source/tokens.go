@@ -11,22 +11,22 @@ import (
 	"strconv"
 )
 
-// An array is how numbers lie in a file.
+// An array describes the layout of the numbers in a file.
 type array struct {
-	first  int64 // byte
+	first  int64 // byte offset of the first number
 	count  int64
-	size   int // bytes of a number
+	size   int // bytes per number
 	order  binary.ByteOrder
 	signed bool
 }
 
-// plain says whether a file has ids of width bits just as a run reads them.
+// plain reports whether the array needs no conversion: little-endian ids of width bits, without a header.
 func (a array) plain(width int) bool {
 	return a.first == 0 && a.size*8 == width && a.order == binary.LittleEndian
 }
 
-// openTokens makes one file of the token ids in paths, of width bits each, little endian. A single file that is that
-// already is taken as it is.
+// openTokens joins the token files at paths into one file of little-endian ids of width bits. A single file that
+// already has this layout is used as it is.
 func openTokens(ctx context.Context, paths []string, width, vocab int) (*input, error) {
 	var s *spool
 	for _, path := range paths {
@@ -51,9 +51,10 @@ func openTokens(ctx context.Context, paths []string, width, vocab int) (*input, 
 	return s.input(paths[0]), nil
 }
 
-// openArray opens a file of token ids and says how they lie in it. Where it has no header, its zeros tell.
+// openArray opens a file of token ids and returns its layout. Without a header, it guesses the layout from the
+// positions of zero bytes.
 func openArray(ctx context.Context, path string, width, vocab int) (in *input, a array, err error) {
-	if width == 8 { // any bytes, of whatever file
+	if width == 8 { // any file can be read as bytes
 		if in, err = openInput(path); err == nil {
 			a = array{count: in.size, size: 1, order: binary.LittleEndian}
 		}
@@ -64,7 +65,7 @@ func openArray(ctx context.Context, path string, width, vocab int) (in *input, a
 		return nil, a, err
 	}
 	switch {
-	case is.plain && in.size > 0, is.marked:
+	case is.plain && in.size > 0, is.hasBOM:
 		err = errors.New("it is a text, not token ids: give it as text:FILE, or data.source: text in the run file")
 	case is.array:
 		a, err = npyHeader(in)
@@ -73,7 +74,7 @@ func openArray(ctx context.Context, path string, width, vocab int) (in *input, a
 	default:
 		var ok bool
 		if a, ok = llmcHeader(in); !ok {
-			a, err = bare(in, width, vocab)
+			a, err = guessLayout(in, width, vocab)
 		}
 	}
 	if err != nil {
@@ -89,9 +90,9 @@ func (a array) write(w io.Writer, in *input, width int) error {
 	return a.each(in, func(i int64, id uint64) error {
 		if id>>width != 0 {
 			if width == 16 && id>>32 == 0 {
-				return fmt.Errorf("the id of token %d is %d, which has no room in 16 bits: set data.width to 32", i, id)
+				return fmt.Errorf("the id of token %d is %d, which does not fit in 16 bits: set data.width to 32", i, id)
 			}
-			return fmt.Errorf("the id of token %d is %d, which has no room in %d bits", i, id, width)
+			return fmt.Errorf("the id of token %d is %d, which does not fit in %d bits", i, id, width)
 		}
 		switch width {
 		case 8:
@@ -153,14 +154,14 @@ var (
 	digits   = regexp.MustCompile(`[0-9]+`)
 )
 
-// npyHeader reads the header of NumPy's own format (numpy.lib.format): a mark, the version, the header's length, and
-// the header as a Python dictionary.
+// npyHeader parses the header of a .npy file (numpy.lib.format): a signature, the version, the header's length, and a
+// Python dictionary.
 func npyHeader(in *input) (a array, err error) {
 	head := make([]byte, min(in.size, 1<<16))
 	if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 		return a, err
 	}
-	bad := errors.New("its header as a NumPy array is damaged")
+	bad := errors.New("its NumPy header is damaged")
 	if len(head) < 12 {
 		return a, bad
 	}
@@ -175,11 +176,12 @@ func npyHeader(in *input) (a array, err error) {
 	text := head[begin:a.first]
 	kind, shape := npyType.FindSubmatch(text), npyShape.FindSubmatch(text)
 	if kind == nil || shape == nil {
-		return a, errors.New("it is a NumPy array of something else than numbers: save token ids as numpy.array(ids, numpy.uint16)")
+		return a, errors.New("it is a NumPy array of non-numeric values: save token ids as numpy.array(ids, numpy.uint16)")
 	}
 	a.size, _ = strconv.Atoi(string(kind[3]))
 	if t := kind[2][0]; t != 'u' && t != 'i' || a.size != 1 && a.size != 2 && a.size != 4 && a.size != 8 {
-		return a, fmt.Errorf("it is a NumPy array of type %s%s, and token ids are whole numbers: save them with astype(numpy.uint16)", kind[2], kind[3])
+		return a, fmt.Errorf("it is a NumPy array of type %s%s, but token ids are whole numbers: "+
+			"save them with astype(numpy.uint16)", kind[2], kind[3])
 	}
 	a.signed, a.order = kind[2][0] == 'i', binary.ByteOrder(binary.LittleEndian)
 	if kind[1][0] == '>' {
@@ -198,13 +200,13 @@ func npyHeader(in *input) (a array, err error) {
 		return a, errors.New("its rows are stored by columns: save it with numpy.ascontiguousarray")
 	}
 	if whole := a.first + a.count*int64(a.size); whole != in.size {
-		return a, fmt.Errorf("its header promises %d bytes in all, and it has %d", whole, in.size)
+		return a, fmt.Errorf("its header promises %d bytes in all, but it has %d", whole, in.size)
 	}
 	return a, nil
 }
 
-// llmcHeader reads the header of llm.c's files: 256 numbers of 32 bits, of which the first is a date and the third the
-// number of tokens.
+// llmcHeader parses the header of an llm.c token file: 256 32-bit numbers. The first is a date that serves as the
+// signature, and the third is the number of tokens.
 func llmcHeader(in *input) (a array, ok bool) {
 	const size = 1024
 	var head [size]byte
@@ -223,7 +225,7 @@ func llmcHeader(in *input) (a array, ok bool) {
 	return a, false
 }
 
-// llmcDate says whether a file begins with the date of one of llm.c's forms.
+// llmcDate reports whether head starts with one of llm.c's signatures.
 func llmcDate(head []byte) bool {
 	if len(head) < 4 {
 		return false
@@ -232,15 +234,15 @@ func llmcDate(head []byte) bool {
 	return date == 20240520 || date == 20240801
 }
 
-// bare says how ids without a header lie in a file, if that is another way than the run's width. A vocab of 0 isn't
-// known.
-func bare(in *input, width, vocab int) (a array, err error) {
-	const enough, most = 256, 1 << 20 // bytes
+// guessLayout returns the layout of a file of ids without a header. It assumes little-endian ids of width bits unless
+// the data shows otherwise. vocab is 0 if unknown.
+func guessLayout(in *input, width, vocab int) (a array, err error) {
+	const enough, sample = 256, 1 << 20 // bytes
 	usual := array{count: in.size / int64(width/8), size: width / 8, order: binary.LittleEndian}
 	if in.size < enough {
 		return usual, nil
 	}
-	for _, size := range []int64{min(most, in.size), in.size} { // what the beginning says must be true of all
+	for _, size := range []int64{min(sample, in.size), in.size} { // confirm an unusual layout on the whole file
 		var s survey
 		if err := s.read(io.NewSectionReader(in, 0, size)); err != nil {
 			return usual, err
@@ -252,16 +254,16 @@ func bare(in *input, width, vocab int) (a array, err error) {
 	return a, nil
 }
 
-// layout says how the ids of a file of size bytes lie in it: by which of eight bytes are zero throughout or, if the ids
-// are too large for the vocabulary, by the only way in which they aren't.
+// layout guesses the layout of a file of size bytes. It first checks which of eight byte positions are always zero. If
+// that is inconclusive, it looks for the only layout in which all ids fit the vocabulary.
 func (s *survey) layout(size int64, usual array, vocab int) array {
 	as := func(width int, order binary.ByteOrder) array {
 		return array{count: size / int64(width), size: width, order: order, signed: width == 8}
 	}
 	some := func(places ...int) bool {
-		return slices.ContainsFunc(places, func(p int) bool { return s.most[p] > 0 })
+		return slices.ContainsFunc(places, func(p int) bool { return s.largest[p] > 0 })
 	}
-	const tiny = 16 // the upper half of an id, if there are less than a million
+	const tiny = 16 // bounds the upper 16 bits of an id, for vocabularies up to a million
 	switch narrow, fours, eights := usual.size == 2, size%4 == 0, size%8 == 0; {
 	case !some(0, 1, 2, 3, 4, 5, 6, 7):
 		return usual
@@ -269,7 +271,7 @@ func (s *survey) layout(size int64, usual array, vocab int) array {
 		return as(8, binary.LittleEndian)
 	case eights && !some(0, 1, 2, 3):
 		return as(8, binary.BigEndian)
-	case fours && !some(3, 7) && s.most[2] < tiny && s.most[6] < tiny && (some(1, 5) || !some(2, 6)):
+	case fours && !some(3, 7) && s.largest[2] < tiny && s.largest[6] < tiny && (some(1, 5) || !some(2, 6)):
 		return as(4, binary.LittleEndian)
 	case fours && !some(0, 1, 4, 5), fours && !narrow && !some(0, 4) && some(2, 6):
 		return as(4, binary.BigEndian)
@@ -282,10 +284,13 @@ func (s *survey) layout(size int64, usual array, vocab int) array {
 	}
 	var fit []array
 	for _, way := range []struct {
-		most  uint32
-		array array
-	}{{s.most16[0], as(2, binary.LittleEndian)}, {s.most16[1], as(2, binary.BigEndian)}, {s.most32[0], as(4, binary.LittleEndian)}, {s.most32[1], as(4, binary.BigEndian)}} {
-		if int64(way.most) < int64(vocab) && size%int64(way.array.size) == 0 {
+		largest uint32
+		array   array
+	}{
+		{s.max16[0], as(2, binary.LittleEndian)}, {s.max16[1], as(2, binary.BigEndian)},
+		{s.max32[0], as(4, binary.LittleEndian)}, {s.max32[1], as(4, binary.BigEndian)},
+	} {
+		if int64(way.largest) < int64(vocab) && size%int64(way.array.size) == 0 {
 			if way.array == usual {
 				return usual
 			}
@@ -295,15 +300,15 @@ func (s *survey) layout(size int64, usual array, vocab int) array {
 	if len(fit) == 1 {
 		return fit[0]
 	}
-	return usual // whose ids are refused
+	return usual // ids that are too large are rejected later
 }
 
-// A survey is what the bytes of a file are like as numbers.
+// A survey holds the statistics from which a file's layout is guessed.
 type survey struct {
-	most           [8]byte   // the largest byte in each of eight places
-	most16, most32 [2]uint32 // the largest number of 16 and 32 bits, little and big endian
-	small          [2]int    // of the first bytes, those below 32 in even and odd places
-	looked         int       // at so many in each
+	largest      [8]byte   // the largest byte at each offset modulo 8
+	max16, max32 [2]uint32 // the largest 16-bit and 32-bit numbers, little and big endian
+	small        [2]int    // bytes below 32 at even and odd offsets, in the first block
+	looked       int       // bytes examined for each element of small
 }
 
 func (s *survey) read(r io.Reader) error {
@@ -319,16 +324,16 @@ func (s *survey) read(r io.Reader) error {
 			s.looked = n / 2
 		}
 		for b := buf[:n/8*8]; len(b) > 0; b = b[8:] {
-			for i := range s.most {
-				s.most[i] = max(s.most[i], b[i])
+			for i := range s.largest {
+				s.largest[i] = max(s.largest[i], b[i])
 			}
 			for i := 0; i < 8; i += 2 {
-				s.most16[0] = max(s.most16[0], uint32(binary.LittleEndian.Uint16(b[i:])))
-				s.most16[1] = max(s.most16[1], uint32(binary.BigEndian.Uint16(b[i:])))
+				s.max16[0] = max(s.max16[0], uint32(binary.LittleEndian.Uint16(b[i:])))
+				s.max16[1] = max(s.max16[1], uint32(binary.BigEndian.Uint16(b[i:])))
 			}
 			for i := 0; i < 8; i += 4 {
-				s.most32[0] = max(s.most32[0], binary.LittleEndian.Uint32(b[i:]))
-				s.most32[1] = max(s.most32[1], binary.BigEndian.Uint32(b[i:]))
+				s.max32[0] = max(s.max32[0], binary.LittleEndian.Uint32(b[i:]))
+				s.max32[1] = max(s.max32[1], binary.BigEndian.Uint32(b[i:]))
 			}
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

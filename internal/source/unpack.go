@@ -15,22 +15,22 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// maxLayers is how many times a file may be packed. A file can be made that unpacks to itself.
+// maxLayers limits nested compression, because a crafted file can decompress to itself.
 const maxLayers = 4
 
-// open opens a file and takes off what packs it, and says what it is then.
-func open(ctx context.Context, name string) (in *input, is form, err error) {
+// open opens and decompresses a file, and returns the format of its contents.
+func open(ctx context.Context, name string) (in *input, is format, err error) {
 	if in, err = openInput(name); err != nil {
 		return nil, is, err
 	}
 	for range maxLayers {
-		if is, err = look(in); err != nil {
+		if is, err = detect(in); err != nil {
 			break
 		}
 		if is.unpack == nil {
 			return in, is, nil
 		}
-		if in, err = in.remade(ctx, func(w io.Writer) error {
+		if in, err = in.convert(ctx, func(w io.Writer) error {
 			r, err := is.unpack(in)
 			if err == nil {
 				_, err = io.Copy(w, r)
@@ -47,14 +47,14 @@ func open(ctx context.Context, name string) (in *input, is form, err error) {
 	return nil, is, err
 }
 
-// damaged says where a packed file can't be read.
-type damaged struct {
+// offsetReader adds the position to a decompressor's errors.
+type offsetReader struct {
 	r    io.Reader
 	name string
 	n    int64
 }
 
-func (d *damaged) Read(p []byte) (int, error) {
+func (d *offsetReader) Read(p []byte) (int, error) {
 	n, err := d.r.Read(p)
 	d.n += int64(n)
 	if err != nil && !errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -68,11 +68,11 @@ func gunzip(in *input) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gzip: %w", err)
 	}
-	return &damaged{r: z, name: "gzip"}, nil
+	return &offsetReader{r: z, name: "gzip"}, nil
 }
 
 func bunzip(in *input) (io.Reader, error) {
-	return &damaged{r: bzip2.NewReader(in.from(0)), name: "bzip2"}, nil
+	return &offsetReader{r: bzip2.NewReader(in.from(0)), name: "bzip2"}, nil
 }
 
 func unzstd(in *input) (io.Reader, error) {
@@ -80,10 +80,10 @@ func unzstd(in *input) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("zstd: %w", err)
 	}
-	return &damaged{r: z, name: "zstd"}, nil
+	return &offsetReader{r: z, name: "zstd"}, nil
 }
 
-// unzip gives the only file of an archive. Documents of many kinds are archives, too.
+// unzip opens the only file in a zip archive. It recognises and rejects document formats that are based on zip.
 func unzip(in *input) (io.Reader, error) {
 	z, err := zip.NewReader(in, in.size)
 	if err != nil {
@@ -93,15 +93,15 @@ func unzip(in *input) (io.Reader, error) {
 	for _, f := range z.File {
 		switch base := path.Base(f.Name); {
 		case strings.HasPrefix(f.Name, "word/"):
-			return nil, misfit("it is a Word document: save it as plain text")
+			return nil, notTextError("it is a Word document: save it as plain text")
 		case strings.HasPrefix(f.Name, "xl/"):
-			return nil, misfit("it is an Excel sheet: save it as text or CSV")
+			return nil, notTextError("it is an Excel sheet: save it as text or CSV")
 		case strings.HasPrefix(f.Name, "ppt/"):
-			return nil, misfit("it is a PowerPoint presentation: save it as plain text")
+			return nil, notTextError("it is a PowerPoint presentation: save it as plain text")
 		case f.Name == "mimetype":
-			return nil, misfit("it is an e-book or a document of LibreOffice: save it as plain text")
+			return nil, notTextError("it is an e-book or a LibreOffice document: save it as plain text")
 		case base == "data.pkl":
-			return nil, misfit("it is a file of PyTorch: write what it has as a text, or token ids with numpy.save")
+			return nil, notTextError("it is a PyTorch file: export it as text, or save token ids with numpy.save")
 		case f.FileInfo().IsDir(), strings.HasPrefix(f.Name, "__MACOSX/"), strings.HasPrefix(base, "."):
 		default:
 			files = append(files, f)
@@ -117,5 +117,5 @@ func unzip(in *input) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("zip: %w", err)
 	}
-	return &damaged{r: r, name: "zip"}, nil
+	return &offsetReader{r: r, name: "zip"}, nil
 }
