@@ -7,7 +7,7 @@ type canvas struct {
 	width int
 	near  []int64 // (width, width)
 	pen   int64   // half the width of the strokes
-	noise draws
+	noise rng
 }
 
 const far = math.MaxInt64
@@ -16,18 +16,18 @@ func newCanvas(width int) *canvas {
 	return &canvas{width: width, near: make([]int64, width*width)}
 }
 
-// clear wipes the canvas and gives it the key of its noise.
+// clear erases the canvas and seeds its noise with key.
 func (c *canvas) clear(key uint64) {
 	for i := range c.near {
 		c.near[i] = far
 	}
-	c.noise = draws{key: key}
+	c.noise = rng{key: key}
 }
 
-// segment draws a straight piece from a to b, looking only at the pixels that it may touch.
+// segment draws a line from a to b, visiting only the pixels that it may touch.
 func (c *canvas) segment(a, b point, pen int64) {
 	d := point{b.x - a.x, b.y - a.y}
-	length := root(d.x*d.x + d.y*d.y)
+	length := isqrt(d.x*d.x + d.y*d.y)
 	var ux, uy int64 // unit vector in 1/65536
 	if length > 0 {
 		ux, uy = d.x<<16/length, d.y<<16/length
@@ -45,7 +45,8 @@ func (c *canvas) segment(a, b point, pen int64) {
 	}
 }
 
-// squared is the squared distance of (x, y) from the segment that runs from the origin along the unit vector u.
+// squared returns the squared distance from (x, y) to the segment that starts at the origin with unit direction (ux,
+// uy).
 func squared(x, y, ux, uy, length int64) int64 {
 	along := (x*ux + y*uy) >> 16
 	if along >= 0 && along <= length {
@@ -58,16 +59,16 @@ func squared(x, y, ux, uy, length int64) int64 {
 	return x*x + y*y
 }
 
-// clip turns an interval of the geometry into the range of pixels, on the canvas, whose middles lie in it.
+// clip returns the range of canvas pixels whose centres lie in a fixed-point interval.
 func (c *canvas) clip(lo, hi int64) (from, to int) {
 	from = int(max(0, (lo+one/2)/one))
 	to = int(min(int64(c.width), (hi+one/2)/one))
 	return from, to
 }
 
-// develop turns distances into the normalised picture: covered pixels are white, a stroke's edge is one pixel of ramp,
-// and noise lies over all.
-func (c *canvas) develop(out []float32) {
+// render converts the distances to a normalised image. Covered pixels are white, the edge of a stroke fades over one
+// pixel, and noise is added everywhere.
+func (c *canvas) render(out []float32) {
 	inner, outer := c.pen-one/2, c.pen+one/2
 	for i, near := range c.near {
 		var value int64
@@ -76,17 +77,16 @@ func (c *canvas) develop(out []float32) {
 		case inner > 0 && near <= inner*inner:
 			value = white
 		default:
-			value = min(white, (outer-root(near))*(white/one))
+			value = min(white, (outer-isqrt(near))*(white/one))
 		}
 		value += c.noise.bell() * noise >> 16
 		out[i] = normal(value)
 	}
 }
 
-// normal turns a pixel's value into what training likes. Both numbers are exact in float32, so the quotient is one
-// rounding.
+// normal normalises a pixel value. Both operands are exact in float32, so the result is rounded only once.
 func normal(value int64) float32 { return float32(value-mean) / spread }
 
-// root is the integer square root of x, for x below 2^52: float64 holds x, and IEEE square roots are exact enough to
-// round down to it.
-func root(x int64) int64 { return int64(math.Sqrt(float64(x))) }
+// isqrt returns the integer square root of x, for x below 2^52. In that range float64 holds x exactly, and truncating
+// the IEEE square root gives the right result.
+func isqrt(x int64) int64 { return int64(math.Sqrt(float64(x))) }

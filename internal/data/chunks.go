@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Chunks are those of an image and of its label; none if there is no such image.
+// Chunks returns the chunks that hold image i and its label, or nil if i is out of range.
 func (m *images) Chunks(i int) []int {
 	if i < 0 || i >= m.count {
 		return nil
@@ -16,7 +16,7 @@ func (m *images) Chunks(i int) []int {
 	return m.manifest.span(list, m.labels, at, size)
 }
 
-// Chunks are those of a sample's tokens and of the one after them; none if there is no such sample.
+// Chunks returns the chunks that hold sample i and the token after it, or nil if i is out of range.
 func (t *tokens) Chunks(i int) []int {
 	if i < 0 || i >= t.Len() {
 		return nil
@@ -26,7 +26,7 @@ func (t *tokens) Chunks(i int) []int {
 	return t.manifest.span(nil, t.file, (t.first+at)*int64(t.width), have*int64(t.width))
 }
 
-// span appends the numbers of the chunks that have the n bytes at offset of a file.
+// span appends the indices of the chunks that hold n bytes at offset in a file.
 func (m *Manifest) span(list []int, file int, offset, n int64) []int {
 	if n <= 0 {
 		return list
@@ -37,8 +37,8 @@ func (m *Manifest) span(list []int, file int, offset, n int64) []int {
 	return list
 }
 
-// CopyChunk copies chunk i, which src gives, to dst and returns its length. Unlike the bytes that a source gives, those in
-// dst outlive a file that another program cuts short.
+// CopyChunk copies chunk i from src to dst and returns its length. Unlike the source's own bytes, the copy stays valid
+// if another program truncates the file.
 func CopyChunk(ctx context.Context, src ChunkSource, i int, dst []byte) (n int, err error) {
 	b, err := src.Chunk(ctx, i)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"shoal/model"
 )
 
-// A sample's Chunks are exactly those that reading it asks for.
+// Chunks returns exactly the chunks that Read requests for a sample.
 func TestChunksOfSamples(t *testing.T) {
 	text := pixels(2*ChunkSize + 100)
 	big := [][]byte{
@@ -18,12 +18,14 @@ func TestChunksOfSamples(t *testing.T) {
 		kind    string
 		files   [][]byte
 		shape   Shape
-		parts   int // files in which a sample lies
+		parts   int // number of files that a sample is read from
 		indices []int
 	}{
 		{"text", [][]byte{text}, Shape{Context: 1000, Vocab: 256, Eval: 10}, 1, []int{0, 1047, 1048, 1049, 1886}},
-		{"tokens", [][]byte{make([]byte, 2*ChunkSize)}, Shape{Context: 1000, Vocab: 256, Width: 16, Eval: 10}, 1, []int{0, 523, 524, 525}},
-		{"images", [][]byte{append(IdxHeader(400, 3, 32, 32), pixels(400*3072)...), append(IdxHeader(400), make([]byte, 1600)...), nil},
+		{"tokens", [][]byte{make([]byte, 2*ChunkSize)}, Shape{Context: 1000, Vocab: 256, Width: 16, Eval: 10}, 1,
+			[]int{0, 523, 524, 525}},
+		{"images",
+			[][]byte{append(IdxHeader(400, 3, 32, 32), pixels(400*3072)...), append(IdxHeader(400), make([]byte, 1600)...), nil},
 			Shape{Image: 32, Classes: 10, Eval: 10}, 2, []int{0, 340, 341, 342, 399}},
 		{"mnist", big, Shape{Image: 32, Classes: 10, Eval: 10}, 2, []int{0, 1022, 1023, 1024, 1399}},
 	} {
@@ -63,7 +65,7 @@ func TestChunksOfSamples(t *testing.T) {
 			}
 		}
 		if !crossed {
-			t.Errorf("%s: no sample lies across two chunks", c.kind)
+			t.Errorf("%s: no sample spans two chunks", c.kind)
 		}
 		if train.Chunks(-1) != nil {
 			t.Errorf("%s: sample -1 has chunks", c.kind)

@@ -7,36 +7,36 @@ import (
 	"shoal/model"
 )
 
-// The drawing's parameters, at 28 pixels; another size scales all lengths.
+// Drawing parameters for an image of 28 pixels. Lengths scale with the image size.
 const (
 	one      = 1 << 10            // a pixel in the fixed-point geometry
-	maxShift = 2 * one            // either way, each axis
+	maxShift = 2 * one            // in either direction, on each axis
 	maxTurn  = 11438              // 10 degrees in 1/65536 radian
 	maxGrow  = 7864               // 12% in 1/65536
 	halfPen  = one * 11 / 10      // half the width of a stroke
 	maxPen   = 16384              // 25% in 1/65536
-	noise    = 13621              // turns bell into noise of deviation 0.12, both in 1/65536
+	noise    = 13621              // scales bell to a standard deviation of 0.12, in 1/65536
 	white    = 1 << 16            // the value of a pixel that a stroke covers
-	mean     = white * 109 / 1000 // what pixels have in the long run; training likes inputs of mean 0, deviation 1
+	mean     = white * 109 / 1000 // mean pixel value; with spread, it normalises inputs to mean 0, deviation 1
 	spread   = white * 308 / 1000
 )
 
 // MaxImage is the largest width of an image that Digits draws.
 const MaxImage = 1024
 
-// DigitsConfig says which digits there are.
+// DigitsConfig selects a range of generated digits.
 type DigitsConfig struct {
-	Seed  uint64 // another seed, other digits
+	Seed  uint64 // each seed gives different digits
 	Image int    // width and height in pixels, 1 to MaxImage; 0 means 28
-	First uint64 // index of the first digit; held-out digits are those of a far range of indices
+	First uint64 // index of the first digit; see HeldOut
 	Count int    // how many, at least 1
 }
 
-// HeldOut is the First of the digits kept for evaluation. No training set reaches it.
+// HeldOut is the index of the first evaluation digit. No training set is large enough to reach it.
 const HeldOut = 1 << 32
 
-// Digits is an endless book of handwritten-looking digits, each drawn when it is read: digit i is a function of (seed,
-// i) alone. The numbers of training samples and of peers play no part. Methods may be called by several goroutines.
+// Digits generates digits that look handwritten, drawing each when it is read. Digit i depends only on the seed and i,
+// not on the number of samples or peers. Digits is safe for concurrent use.
 type Digits struct {
 	cfg    DigitsConfig
 	glyphs [10][][][]point // [label][variant][stroke][corner]
@@ -68,17 +68,19 @@ func NewDigits(cfg DigitsConfig) (*Digits, error) {
 	return d, nil
 }
 
-// Len is the number of digits.
+// Len returns the number of digits.
 func (d *Digits) Len() int { return d.cfg.Count }
 
-// Spec is one image, row by row, and its label.
+// Spec describes a sample: one image, row by row, and its label.
 func (d *Digits) Spec() model.Spec {
 	return model.Spec{Floats: d.cfg.Image * d.cfg.Image, Labels: 1}
 }
 
-// Describe is a canonical text of which digits these are, part of the run id. The version changes when a drawing does.
+// Describe returns a canonical description of the digits, which is part of the run id. Its version must change whenever
+// the drawings do.
 func (d *Digits) Describe() string {
-	return fmt.Sprintf("digits version 1 seed %d image %d first %d count %d", d.cfg.Seed, d.cfg.Image, d.cfg.First, d.cfg.Count)
+	return fmt.Sprintf("digits version 1 seed %d image %d first %d count %d",
+		d.cfg.Seed, d.cfg.Image, d.cfg.First, d.cfg.Count)
 }
 
 // Read fills b with the digits at indices, each in [0, Len): Floats (N, Image*Image), normalised to a mean near 0 and a
@@ -100,17 +102,16 @@ func (d *Digits) Read(indices []int, b *model.Batch) error {
 	defer d.canvases.Put(c)
 	for n, i := range indices {
 		b.Labels[n] = int32(d.draw(c, d.cfg.First+uint64(i)))
-		c.develop(b.Floats[n*size : (n+1)*size])
+		c.render(b.Floats[n*size : (n+1)*size])
 	}
 	return nil
 }
 
-// draw puts digit i on the canvas and returns its label. Ten indices that begin at a multiple of 10 hold each label
-// once.
+// draw draws digit i and returns its label. Each aligned group of ten indices has every label once.
 func (d *Digits) draw(c *canvas, i uint64) (label uint64) {
 	key := mix(d.cfg.Seed)
 	label = (i%10 + mix(key^i/10)%10) % 10
-	r := draws{key: mix(key + i*golden)}
+	r := rng{key: mix(key + i*golden)}
 
 	image := int64(d.cfg.Image)
 	variants := d.glyphs[label]
@@ -119,7 +120,7 @@ func (d *Digits) draw(c *canvas, i uint64) (label uint64) {
 	turn, grow := r.around(maxTurn), white+r.around(maxGrow)
 	pen := halfPen * image / 28 * (white + r.around(maxPen)) >> 16
 
-	// sin and cos by their series, good to 1/65536 up to 10 degrees; in units of 1/65536, times the growth.
+	// Taylor series for sin and cos, accurate to 1/65536 up to 10 degrees. They are in 1/65536, scaled by grow.
 	square := turn * turn >> 16
 	sin := (turn - turn*square>>16/6) * grow >> 16
 	cos := (white - square/2 + square*square>>16/24) * grow >> 16

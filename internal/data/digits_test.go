@@ -42,10 +42,14 @@ func TestDigitsGolden(t *testing.T) {
 		cfg        DigitsConfig
 	}{
 		{"training", "c15ef41a083194836950506c1519cb53909c87ffe2f2365ccdec01f3ce06fc8b", DigitsConfig{Seed: 1, Count: 100}},
-		{"held out", "2e27239ea79862c35f4c45988de22aebd62678952996a233bde25858214127cb", DigitsConfig{Seed: 1, First: HeldOut, Count: 100}},
-		{"other seed", "5660ba770dde071af06bf9b4950f6c89df4fee969fafbeebe099df5afe708bab", DigitsConfig{Seed: 1 << 63, Count: 100}},
-		{"small", "a040313821bf3a653cce299c07886ba55e48b68571ffc52369ed3e726ff61200", DigitsConfig{Seed: 1, Image: 7, Count: 100}},
-		{"large", "d5c0d699b2db76db31bb6772c4cbc8b2b709b1356202d57b04674aa0829a6a1b", DigitsConfig{Seed: 1, Image: 224, Count: 100}},
+		{"held out", "2e27239ea79862c35f4c45988de22aebd62678952996a233bde25858214127cb",
+			DigitsConfig{Seed: 1, First: HeldOut, Count: 100}},
+		{"other seed", "5660ba770dde071af06bf9b4950f6c89df4fee969fafbeebe099df5afe708bab",
+			DigitsConfig{Seed: 1 << 63, Count: 100}},
+		{"small", "a040313821bf3a653cce299c07886ba55e48b68571ffc52369ed3e726ff61200",
+			DigitsConfig{Seed: 1, Image: 7, Count: 100}},
+		{"large", "d5c0d699b2db76db31bb6772c4cbc8b2b709b1356202d57b04674aa0829a6a1b",
+			DigitsConfig{Seed: 1, Image: 224, Count: 100}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var b model.Batch
@@ -82,7 +86,7 @@ func TestDigitsAreFunctionsOfTheirIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(one.Floats, all.Floats[7*size:8*size]) {
-		t.Error("digit 0 from 7 on is not digit 7 from 0 on")
+		t.Error("digit 0 with First 7 differs from digit 7 with First 0")
 	}
 }
 
@@ -113,7 +117,7 @@ func TestDigitsAreBalancedAndNormalised(t *testing.T) {
 	}
 }
 
-// Noise is told from the corners, where no stroke comes.
+// The noise is measured in the corners, which no stroke reaches.
 func TestDigitsNoise(t *testing.T) {
 	const n = 2000
 	d := newDigits(t, DigitsConfig{Seed: 1, Count: n})

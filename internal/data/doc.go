@@ -1,5 +1,6 @@
-// Package data says which samples a step sees, and draws the digits that the default run trains on.
+// Package data provides training samples. It chooses the samples of each step, generates the digits of the default run,
+// and reads images and tokens from files that are split into hashed chunks.
 //
-// Everything here is integer arithmetic, or one float32 operation that IEEE 754 fixes: the same arguments give the same
-// bits on every architecture. Nothing depends on how many peers there are.
+// It uses only integer arithmetic and single operations that IEEE 754 defines exactly, so the same arguments give the
+// same bits on every architecture. Nothing depends on the number of peers.
 package data

@@ -2,7 +2,7 @@ package data
 
 import "os"
 
-// openView maps the file, or reads it piece by piece where that does not work.
+// openView maps the file into memory. If that fails, the view reads chunks on demand.
 func openView(f *os.File, size int64) view {
 	if size == 0 {
 		return &inMemory{}

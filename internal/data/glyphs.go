@@ -1,7 +1,8 @@
 package data
 
-// Glyphs in tenths of a pixel of a 28-pixel image, y downwards, the origin in the middle. A curve runs smoothly through
-// its points (a uniform Catmull-Rom spline; closed if it ends where it began), a line has corners at them.
+// Glyph coordinates are in tenths of a pixel of a 28-pixel image, with the origin in the centre and y pointing down. A
+// line has corners at its points. A curve passes through them smoothly, as a uniform Catmull-Rom spline, and is closed
+// if it ends where it starts.
 
 type point struct{ x, y int64 }
 
@@ -13,7 +14,7 @@ type stroke struct {
 func curve(p ...point) stroke { return stroke{true, p} }
 func line(p ...point) stroke  { return stroke{false, p} }
 
-// glyphs has the ways to write each digit.
+// glyphs returns the variants of each digit.
 func glyphs() [10][][]stroke {
 	return [10][][]stroke{
 		0: {
@@ -75,10 +76,10 @@ func glyphs() [10][][]stroke {
 	}
 }
 
-// cuts is the number of straight pieces between two points of a curve.
+// cuts is the number of line segments between two points of a curve.
 const cuts = 4
 
-// flatten turns a stroke into corners in 1/1024 of a pixel of an image of the given width.
+// flatten converts a stroke to a polyline for an image of the given width, in 1/1024 of a pixel.
 func (s stroke) flatten(image int) []point {
 	fixed := func(p point) point {
 		return point{p.x * one * int64(image) / 280, p.y * one * int64(image) / 280}
@@ -111,7 +112,7 @@ func (s stroke) flatten(image int) []point {
 	return out
 }
 
-// catmullRom is the spline through b (t = 0) and c (t = cuts), with neighbours a and d.
+// catmullRom evaluates the spline through b (t = 0) and c (t = cuts), with neighbours a and d.
 func catmullRom(a, b, c, d, t int64) int64 {
 	sum := 2*b*cuts*cuts*cuts + (c-a)*t*cuts*cuts + (2*a-5*b+4*c-d)*t*t*cuts + (3*b-a-3*c+d)*t*t*t
 	return sum / (2 * cuts * cuts * cuts)

@@ -5,19 +5,19 @@ import (
 	"fmt"
 )
 
-// The idx format, as MNIST's files have it (https://yann.lecun.com/exdb/mnist/): two zero bytes, the type of the
-// elements, the number of dimensions, each dimension as 4 bytes, big endian, and then the elements, row by row.
+// MNIST's idx format (https://yann.lecun.com/exdb/mnist/) consists of two zero bytes, the element type, the number of
+// dimensions, each dimension as a big-endian uint32, and then the elements in row-major order.
 
-// Types of elements that files here have.
+// The supported element types.
 const (
-	idxBytes = 0x08 // unsigned bytes, the only one that MNIST has
+	idxBytes = 0x08 // unsigned bytes, the only type in MNIST
 	idxInts  = 0x0c // 4 bytes, big endian
 )
 
-// idxHeader is the length in bytes of the header of a file with that many dimensions.
+// idxHeader returns the size in bytes of a header with dims dimensions.
 func idxHeader(dims int) int { return 4 + 4*dims }
 
-// IdxHeader begins an idx file with images of bytes (3 or 4 dimensions) or with labels of 4 bytes (1 dimension).
+// IdxHeader returns the header of an idx file of byte images (3 or 4 dimensions) or 4-byte labels (1 dimension).
 func IdxHeader(dims ...int) []byte {
 	kind := byte(idxBytes)
 	if len(dims) == 1 {
@@ -30,21 +30,22 @@ func IdxHeader(dims ...int) []byte {
 	return b
 }
 
-// idxForm is what an idx file must be.
+// idxForm is the expected element type and number of dimensions of an idx file.
 type idxForm struct {
 	kind byte
 	dims int
 }
 
-func (f idxForm) size() int64 { // of an element in bytes
+// size returns the size of an element in bytes.
+func (f idxForm) size() int64 {
 	if f.kind == idxInts {
 		return 4
 	}
 	return 1
 }
 
-// parseIdx reads the header of an idx file of size bytes, of which it has the first ones, and wants exactly the elements
-// that the header promises. Errors tell the place.
+// parseIdx parses an idx header and returns the shape. It checks that the shape agrees with the file's size. Errors
+// give the byte offset.
 func parseIdx(header []byte, size int64, form idxForm) ([]int, error) {
 	dims := form.dims
 	kinds := map[byte]string{1: "labels", 3: "images", 4: "images"}
@@ -56,7 +57,8 @@ func parseIdx(header []byte, size int64, form idxForm) ([]int, error) {
 		return nil, fmt.Errorf("byte 3: it has %d dimensions, %s have %d", header[3], want, dims)
 	}
 	if magic := []byte{0, 0, form.kind, byte(dims)}; len(header) < 4 || string(header[:4]) != string(magic) {
-		return nil, fmt.Errorf("byte 0: it begins with % x, an idx file with %s begins with % x", header[:min(4, len(header))], want, magic)
+		return nil, fmt.Errorf("byte 0: it begins with % x, an idx file with %s begins with % x",
+			header[:min(4, len(header))], want, magic)
 	}
 	if len(header) < idxHeader(dims) {
 		return nil, fmt.Errorf("byte %d: it ends inside the header, which has %d bytes", len(header), idxHeader(dims))
@@ -74,9 +76,10 @@ func parseIdx(header []byte, size int64, form idxForm) ([]int, error) {
 	if whole := int64(idxHeader(dims)) + total*form.size(); size != whole {
 		what := "is cut short"
 		if size > whole {
-			what = "goes on"
+			what = "is too long"
 		}
-		return nil, fmt.Errorf("byte %d: it %s: its header promises %d bytes in all for %v", min(size, whole), what, whole, shape)
+		return nil, fmt.Errorf("byte %d: it %s: its header promises %d bytes in all for %v",
+			min(size, whole), what, whole, shape)
 	}
 	return shape, nil
 }

@@ -8,18 +8,18 @@ import (
 	"shoal/model"
 )
 
-// images are samples of two idx files: images of one byte a value, and their labels. Those of mnist have one value a
-// pixel and labels of a byte; images of one's own (IdxHeader) have one channel after the other, and labels of 4 bytes.
+// images reads samples from two idx files: images with one byte per value, and their labels. The "mnist" kind has one
+// channel and 1-byte labels. The "images" kind stores one channel after the other and has 4-byte labels.
 type images struct {
 	*store
-	pictures, labels int // files
+	pictures, labels int // file indices
 	form             [2]idxForm
-	width, channels  int // of an image, which is a square
+	width, channels  int // images are square
 	classes          int
-	first, count     int // images of the file
+	first, count     int // the range of images to use
 }
 
-// openImages gives the images for training and those held out. Of mnist without files for that, the last tenth is held
+// openImages returns the training and held-out images. If an "mnist" set has no held-out files, its last tenth is held
 // out.
 func openImages(s *store, shape Shape) (train, held Samples, err error) {
 	a, err := newImages(s, 0, 1, shape)
@@ -40,10 +40,10 @@ func openImages(s *store, shape Shape) (train, held Samples, err error) {
 	switch own := s.manifest.Kind == "images"; {
 	case shape.All:
 		return a, &b, nil
-	case b.pictures == a.pictures && own: // one class after the other
+	case b.pictures == a.pictures && own: // sorted by class, so the last tenth would be biased
 		b.count = 0
 	case b.pictures == a.pictures:
-		a.count = int(ninth(int64(b.count)))
+		a.count = int(nineTenths(int64(b.count)))
 		b.first, b.count = a.count, b.count-a.count
 	}
 	if b.count = min(b.count, shape.Eval); b.count == 0 {
@@ -52,7 +52,7 @@ func openImages(s *store, shape Shape) (train, held Samples, err error) {
 	return a, &b, nil
 }
 
-// Classes are the names of the classes of own images; nil of other data.
+// Classes returns the class names of an "images" data set, or nil for other kinds.
 func Classes(ctx context.Context, m *Manifest, src ChunkSource) ([]string, error) {
 	if m.Kind != "images" {
 		return nil, nil
@@ -77,23 +77,26 @@ func newImages(s *store, pictures, labels int, shape Shape) (*images, error) {
 	}
 	last := len(dims) - 1
 	if dims[last-1] != shape.Image || dims[last] != shape.Image {
-		return nil, s.errorf(pictures, "byte %d: its images have %d x %d pixels, model.image is %d", 4*last, dims[last-1], dims[last], shape.Image)
+		return nil, s.errorf(pictures, "byte %d: its images have %d x %d pixels, model.image is %d",
+			4*last, dims[last-1], dims[last], shape.Image)
 	}
 	if last == 3 && dims[1] != shape.Channels {
-		return nil, s.errorf(pictures, "byte 8: its images have %d values a pixel, model.channels is %d", dims[1], shape.Channels)
+		return nil, s.errorf(pictures, "byte 8: its images have %d values per pixel, model.channels is %d",
+			dims[1], shape.Channels)
 	}
 	of, err := s.header(labels, m.form[1])
 	if err != nil {
 		return nil, err
 	}
 	if of[0] != dims[0] {
-		return nil, s.errorf(labels, "byte 4: it has %d labels, for %d images in %s", of[0], dims[0], s.manifest.Files[pictures].Name)
+		return nil, s.errorf(labels, "byte 4: it has %d labels, for %d images in %s",
+			of[0], dims[0], s.manifest.Files[pictures].Name)
 	}
 	m.count = dims[0]
 	return m, nil
 }
 
-// header is the shape of an idx file.
+// header returns the shape of an idx file.
 func (s *store) header(file int, form idxForm) ([]int, error) {
 	size := s.manifest.Files[file].Size
 	header := make([]byte, min(size, int64(idxHeader(form.dims))))
@@ -109,24 +112,24 @@ func (s *store) header(file int, form idxForm) ([]int, error) {
 
 func (m *images) Len() int { return m.count }
 
-// Spec is one image (channels, width, width) and its label.
+// Spec describes a sample: one image (channels, width, width) and its label.
 func (m *images) Spec() model.Spec {
 	return model.Spec{Floats: m.channels * m.width * m.width, Labels: 1}
 }
 
-// picture is where an image of this part lies in its file.
+// picture returns the position of image i in its file.
 func (m *images) picture(i int) (offset, size int64) {
 	size = int64(m.Spec().Floats)
 	return int64(idxHeader(m.form[0].dims)) + int64(m.first+i)*size, size
 }
 
-// label is where the label of an image of this part lies in its file.
+// label returns the position of label i in its file.
 func (m *images) label(i int) (offset, size int64) {
 	size = m.form[1].size()
 	return int64(idxHeader(1)) + int64(m.first+i)*size, size
 }
 
-// Read gives Floats (N, channels, width, width), normalised like digits, and Labels (N).
+// Read fills Floats (N, channels, width, width), normalised like digits, and Labels (N).
 func (m *images) Read(indices []int, b *model.Batch) error {
 	size := m.Spec().Floats
 	b.N, b.Tokens = len(indices), b.Tokens[:0]
@@ -135,7 +138,7 @@ func (m *images) Read(indices []int, b *model.Batch) error {
 	pixels, label := make([]byte, size), make([]byte, m.form[1].size())
 	for n, i := range indices {
 		if i < 0 || i >= m.count {
-			return m.errorf(m.pictures, "image %d is wanted, it has %d", i, m.count)
+			return m.errorf(m.pictures, "image %d was requested, but it has %d", i, m.count)
 		}
 		at, _ := m.picture(i)
 		if err := m.read(m.pictures, at, pixels); err != nil {
@@ -158,7 +161,7 @@ func (m *images) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// Check reads all labels.
+// Check validates all labels.
 func (m *images) Check() error {
 	first, size := m.label(0)
 	return m.pieces(m.labels, first, first+int64(m.count)*size, func(offset int64, b []byte) error {
@@ -171,7 +174,7 @@ func (m *images) Check() error {
 	})
 }
 
-// class is the label in b, which lies at offset in its file.
+// class decodes and validates the label in b. offset is its position in the file, for errors.
 func (m *images) class(offset int64, b []byte) (int32, error) {
 	label := uint32(b[0])
 	if len(b) == 4 {

@@ -55,7 +55,7 @@ func TestImages(t *testing.T) {
 	}
 }
 
-// Samples are read from the chunks that have them, and no others.
+// Read requests only the chunks that hold its samples.
 func TestOnlyTheChunksNeeded(t *testing.T) {
 	const n = 3 << 20 / 16
 	files := little()
@@ -82,25 +82,38 @@ func TestWrongImages(t *testing.T) {
 		change func(f [][]byte)
 		want   []string // parts of the error
 	}{
-		{"empty", func(f [][]byte) { f[0] = nil }, []string{images, "byte 0: it begins with , an idx file with images begins with 00 00 08 03"}},
+		{"empty", func(f [][]byte) { f[0] = nil },
+			[]string{images, "byte 0: it begins with , an idx file with images begins with 00 00 08 03"}},
 		{"no idx", func(f [][]byte) { f[0] = []byte("GIF89a") }, []string{images, "byte 0: it begins with 47 49 46 38"}},
 		{"other elements", func(f [][]byte) { f[0][2] = 0x0d }, []string{images, "byte 0: it begins with 00 00 0d 03"}},
-		{"labels for images", func(f [][]byte) { f[0], f[1] = f[1], f[0] }, []string{images, "byte 3: it has labels where images should be: are two files swapped"}},
-		{"images for labels", func(f [][]byte) { f[3] = f[2] }, []string{"t10k-labels-idx1-ubyte", "byte 3: it has images where labels should be"}},
-		{"images of training for those held out", func(f [][]byte) { f[2] = f[0] }, []string{"t10k-labels-idx1-ubyte", "byte 4: it has 10 labels, for 30 images in t10k-images-idx3-ubyte"}},
+		{"labels for images", func(f [][]byte) { f[0], f[1] = f[1], f[0] },
+			[]string{images, "byte 3: it has labels where images should be: are two files swapped"}},
+		{"images for labels", func(f [][]byte) { f[3] = f[2] },
+			[]string{"t10k-labels-idx1-ubyte", "byte 3: it has images where labels should be"}},
+		{"training images as held-out images", func(f [][]byte) { f[2] = f[0] },
+			[]string{"t10k-labels-idx1-ubyte", "byte 4: it has 10 labels, for 30 images in t10k-images-idx3-ubyte"}},
 		{"four dimensions", func(f [][]byte) { f[0][3] = 4 }, []string{images, "byte 3: it has 4 dimensions, images have 3"}},
 		{"cut in the magic", func(f [][]byte) { f[0] = f[0][:3] }, []string{images, "byte 0"}},
-		{"cut in the header", func(f [][]byte) { f[0] = f[0][:15] }, []string{images, "byte 15: it ends inside the header, which has 16 bytes"}},
-		{"only a header", func(f [][]byte) { f[0] = f[0][:16] }, []string{images, "byte 16: it is cut short: its header promises 496 bytes in all for [30 4 4]"}},
+		{"cut in the header", func(f [][]byte) { f[0] = f[0][:15] },
+			[]string{images, "byte 15: it ends inside the header, which has 16 bytes"}},
+		{"only a header", func(f [][]byte) { f[0] = f[0][:16] },
+			[]string{images, "byte 16: it is cut short: its header promises 496 bytes in all for [30 4 4]"}},
 		{"cut", func(f [][]byte) { f[0] = f[0][:495] }, []string{images, "byte 495: it is cut short"}},
-		{"longer", func(f [][]byte) { f[1] = append(f[1], 0) }, []string{labels, "byte 38: it goes on: its header promises 38 bytes"}},
-		{"huge dimensions", func(f [][]byte) { copy(f[0][4:], bytes.Repeat([]byte{255}, 12)) }, []string{images, "byte 8: dimension 1 is 4294967295, which is too large"}},
-		{"more labels", func(f [][]byte) { f[1] = idx([]int{31}, classLabels(31)) }, []string{labels, "byte 4: it has 31 labels, for 30 images in " + images}},
-		{"no images", func(f [][]byte) { f[0], f[1] = idx([]int{0, 4, 4}, nil), idx([]int{0}, nil) }, []string{images, "byte 4: it has no images"}},
-		{"other size", func(f [][]byte) { f[2] = idx([]int{10, 5, 4}, pixels(200)) }, []string{"t10k-images-idx3-ubyte", "byte 8: its images have 5 x 4 pixels, model.image is 4"}},
+		{"longer", func(f [][]byte) { f[1] = append(f[1], 0) },
+			[]string{labels, "byte 38: it is too long: its header promises 38 bytes"}},
+		{"huge dimensions", func(f [][]byte) { copy(f[0][4:], bytes.Repeat([]byte{255}, 12)) },
+			[]string{images, "byte 8: dimension 1 is 4294967295, which is too large"}},
+		{"more labels", func(f [][]byte) { f[1] = idx([]int{31}, classLabels(31)) },
+			[]string{labels, "byte 4: it has 31 labels, for 30 images in " + images}},
+		{"no images", func(f [][]byte) { f[0], f[1] = idx([]int{0, 4, 4}, nil), idx([]int{0}, nil) },
+			[]string{images, "byte 4: it has no images"}},
+		{"other size", func(f [][]byte) { f[2] = idx([]int{10, 5, 4}, pixels(200)) },
+			[]string{"t10k-images-idx3-ubyte", "byte 8: its images have 5 x 4 pixels, model.image is 4"}},
 		{"no rows", func(f [][]byte) { f[0] = idx([]int{30, 0, 4}, nil) }, []string{images, "0 x 4 pixels"}},
-		{"label", func(f [][]byte) { f[1][8+17] = 10 }, []string{labels, "byte 25: the label of image 17 is 10, model.classes allows 0 to 9"}},
-		{"label held out", func(f [][]byte) { f[3][8] = 255 }, []string{"t10k-labels-idx1-ubyte", "byte 8: the label of image 0 is 255"}},
+		{"label", func(f [][]byte) { f[1][8+17] = 10 },
+			[]string{labels, "byte 25: the label of image 17 is 10, model.classes allows 0 to 9"}},
+		{"label held out", func(f [][]byte) { f[3][8] = 255 },
+			[]string{"t10k-labels-idx1-ubyte", "byte 8: the label of image 0 is 255"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			files := little()
@@ -133,20 +146,23 @@ func readAll(train, held Samples, err error) error {
 		if checked != nil {
 			return checked
 		}
-		if spec := s.Spec(); len(b.Floats) != s.Len()*spec.Floats || len(b.Tokens) != s.Len()*spec.Tokens || len(b.Labels) != s.Len()*spec.Labels {
-			return fmt.Errorf("%d samples are %d floats, %d tokens, %d labels", s.Len(), len(b.Floats), len(b.Tokens), len(b.Labels))
+		if spec := s.Spec(); len(b.Floats) != s.Len()*spec.Floats || len(b.Tokens) != s.Len()*spec.Tokens ||
+			len(b.Labels) != s.Len()*spec.Labels {
+			return fmt.Errorf("%d samples are %d floats, %d tokens, %d labels",
+				s.Len(), len(b.Floats), len(b.Tokens), len(b.Labels))
 		}
 	}
 	return nil
 }
 
-// Files of their own say what is held out; otherwise it is a part of the others, or all of it for a model that learned
-// from other data.
+// Held-out samples come from their own files if there are any. Otherwise they are part of the training files, or all of
+// them for a model that was trained on other data.
 func TestWhatIsHeldOut(t *testing.T) {
 	own := func(n int) []byte { return append(IdxHeader(n, 3, 4, 4), pixels(n*48)...) }
 	labels := func(n int) []byte { return append(IdxHeader(n), make([]byte, 4*n)...) }
 	l, text := little(), pixels(1000)
-	images, tokens := Shape{Image: 4, Channels: 3, Classes: 10, Eval: 5}, Shape{Context: 10, Vocab: 65536, Width: 16, Eval: 5}
+	images := Shape{Image: 4, Channels: 3, Classes: 10, Eval: 5}
+	tokens := Shape{Context: 10, Vocab: 65536, Width: 16, Eval: 5}
 	for _, c := range []struct {
 		kind              string
 		shape             Shape
@@ -176,7 +192,8 @@ func TestWhatIsHeldOut(t *testing.T) {
 				n = held.Len()
 				var b model.Batch
 				if err := held.Read([]int{0}, &b); err != nil || n != want || b.Labels[0] != first {
-					t.Errorf("%s in %d files, all %v: %d are held out, the first with label %d, %v; want %d and %d", c.kind, len(c.files), all, n, b.Labels[0], err, want, first)
+					t.Errorf("%s in %d files, all %v: %d are held out, the first with label %d, %v; want %d and %d",
+						c.kind, len(c.files), all, n, b.Labels[0], err, want, first)
 				}
 			} else if want != 0 {
 				t.Errorf("%s in %d files: nothing is held out, want %d", c.kind, len(c.files), want)

@@ -9,38 +9,39 @@ import (
 	"time"
 )
 
-// ErrChanged is wrapped by the error of reading a file that is no longer what it was when it was opened.
+// ErrChanged is wrapped when a file has changed since it was opened.
 var ErrChanged = errors.New("the file changed since the run began")
 
-// Local is a data set in files on this machine, mapped into memory where the system can. It watches over them: before
-// bytes of a chunk are given, the file's size and time are looked at, and if they are not as before, the chunk's hash.
+// Local is a data set in files on this machine, mapped into memory where possible. It detects changes to the files:
+// before returning a chunk, it checks the file's size and modification time. If the time has changed, it verifies the
+// chunk's hash again.
 type Local struct {
 	manifest Manifest
 	files    []*localFile
 
-	mu    sync.Mutex
-	right []bool // by chunk: its hash was right, and the file has not been touched since
+	mu       sync.Mutex
+	verified []bool // by chunk: its hash matched, and the file has not been modified since
 }
 
 var _ ChunkSource = (*Local)(nil)
 
 // A Part is one file of a data set in the form in which it is hashed, served and read.
 type Part struct {
-	Path  string   // where it is, or what it was made from: messages name it
-	File  *os.File // nil if it lies in Bytes
+	Path  string   // the file's path or its original's, for messages
+	File  *os.File // nil if the contents are in Bytes
 	Bytes []byte
-	// Made says that File was made for this data set: nobody else changes it, and it goes away with it.
+	// Made marks File as a temporary file. No other program changes it, and Close removes it.
 	Made bool
 }
 
-// Close gives up a part that no Local has taken over.
+// Close releases a part that has not been passed to NewLocal.
 func (p *Part) Close() error {
 	if p.File == nil {
 		return nil
 	}
 	err := p.File.Close()
 	if p.Made {
-		os.Remove(p.File.Name()) // where open files keep their names; elsewhere it is gone already
+		os.Remove(p.File.Name()) // needed on Windows; elsewhere the file is already unlinked
 	}
 	return err
 }
@@ -50,14 +51,14 @@ type localFile struct {
 	Part
 	view view
 	size int64     // bytes
-	time time.Time // of the last change, guarded by Local.mu
+	time time.Time // modification time; guarded by Local.mu
 }
 
-// watched says whether others may change the file.
+// watched reports whether other programs may change the file.
 func (f *localFile) watched() bool { return f.File != nil && !f.Made }
 
-// NewLocal is the data set of a kind that parts make up, in the order of their roles. It reads them once to know their
-// hashes, and looks at their form no further; Open does that. The parts are closed with it, and if there is an error.
+// NewLocal creates a data set from parts, which must be in the order given by roles. It hashes them, but leaves
+// checking their format to Open. It takes ownership of the parts, even if it returns an error.
 func NewLocal(ctx context.Context, kind string, parts ...Part) (_ *Local, err error) {
 	l := &Local{manifest: Manifest{Identity: Identity{Kind: kind}}}
 	for _, p := range parts {
@@ -70,7 +71,7 @@ func NewLocal(ctx context.Context, kind string, parts ...Part) (_ *Local, err er
 	}()
 	names, _ := roles(kind)
 	if len(parts) > len(names) {
-		return nil, fmt.Errorf("data: %s of %d files", kind, len(parts))
+		return nil, fmt.Errorf("data: %s cannot have %d files", kind, len(parts))
 	}
 	for i, f := range l.files {
 		if f.File != nil {
@@ -85,7 +86,7 @@ func NewLocal(ctx context.Context, kind string, parts ...Part) (_ *Local, err er
 			return nil, fmt.Errorf("data: %s: %w", f.Path, err)
 		}
 	}
-	l.right = make([]bool, len(l.manifest.Leaves))
+	l.verified = make([]bool, len(l.manifest.Leaves))
 	return l, nil
 }
 
@@ -119,13 +120,13 @@ func (l *Local) add(ctx context.Context, name string, f *localFile) error {
 	return nil
 }
 
-// Manifest is what the files were when they were opened. It must not be changed.
+// Manifest describes the files as they were when opened. The caller must not modify it.
 func (l *Local) Manifest() *Manifest { return &l.manifest }
 
-// Path is where a file of the manifest is.
+// Path returns the path of a file in the manifest.
 func (l *Local) Path(file int) string { return l.files[file].Path }
 
-// Chunk gives a chunk; see ChunkSource. A file that changed is an ErrChanged that names it.
+// Chunk implements ChunkSource. If a file has changed, the error names it and wraps ErrChanged.
 func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -135,7 +136,7 @@ func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 	}
 	file, offset, n := l.manifest.Place(i)
 	f := l.files[file]
-	right, settled, err := l.look(file, i)
+	verified, settled, err := l.checkFile(file, i)
 	if err != nil {
 		return nil, fmt.Errorf("data: %s: %w", f.Path, err)
 	}
@@ -143,7 +144,7 @@ func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data: %s: bytes from %d on: %w", f.Path, offset, err)
 	}
-	if right {
+	if verified {
 		return b, nil
 	}
 	ok := false
@@ -155,18 +156,18 @@ func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 	}
 	if settled {
 		l.mu.Lock()
-		l.right[i] = true
+		l.verified[i] = true
 		l.mu.Unlock()
 	}
 	return b, nil
 }
 
-// timeGrain is the coarsest step of a file system's clock: a file may change twice within it and bear one time.
+// timeGrain is the coarsest resolution of file times. Two changes within it may get the same modification time.
 const timeGrain = 2 * time.Second
 
-// look says whether chunk i was found right and the file was not touched since, and whether the file's time is old enough
-// that a later change would show.
-func (l *Local) look(file, i int) (right, settled bool, err error) {
+// checkFile looks for changes to a file. verified means that chunk i was verified after the last change. settled means
+// that the modification time is old enough for any further change to alter it.
+func (l *Local) checkFile(file, i int) (verified, settled bool, err error) {
 	f := l.files[file]
 	if !f.watched() {
 		return l.known(i), true, nil
@@ -184,15 +185,15 @@ func (l *Local) look(file, i int) (right, settled bool, err error) {
 		f.time = st.ModTime()
 		f.view.forget()
 		first := l.manifest.chunkAt(file, 0)
-		clear(l.right[first : first+chunks(f.size)])
+		clear(l.verified[first : first+chunks(f.size)])
 	}
-	return l.right[i], time.Since(f.time) > timeGrain, nil
+	return l.verified[i], time.Since(f.time) > timeGrain, nil
 }
 
 func (l *Local) known(i int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.right[i]
+	return l.verified[i]
 }
 
 // Close closes the files. No chunk may be in use.

@@ -13,7 +13,7 @@ import (
 	"shoal/model"
 )
 
-// write makes a file whose last change is long ago.
+// write creates a file with an old modification time.
 func write(t testing.TB, path string, b []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, b, 0o600); err != nil {
@@ -48,14 +48,14 @@ func local(t testing.TB, kind, path string) *Local {
 	return l
 }
 
-// threeChunks is a text that fills two chunks and a bit, in a file, with its path.
+// threeChunks returns a text data set of a little over two chunks, and its file's path.
 func threeChunks(t testing.TB) (*Local, string) {
 	path := filepath.Join(t.TempDir(), "text")
 	write(t, path, pixels(2*ChunkSize+100))
 	return local(t, "text", path), path
 }
 
-// poke changes bytes of a file in place, or its length if there are none.
+// poke writes b at offset in a file. If b is nil, it truncates the file at offset.
 func poke(t *testing.T, path string, offset int64, b []byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -114,7 +114,8 @@ func TestChangedFiles(t *testing.T) {
 				switch {
 				case want == "" && (err != nil || !l.Manifest().Verify(i, b)):
 					t.Errorf("chunk %d: %v", i, err)
-				case want != "" && (!errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path)):
+				case want != "" &&
+					(!errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path)):
 					t.Errorf("chunk %d: error is %v, want one with %q and %s", i, err, want, path)
 				}
 			}
@@ -122,7 +123,8 @@ func TestChangedFiles(t *testing.T) {
 	}
 }
 
-// A change right after the file was opened may leave its time as it is: such a file's hashes are not taken as known.
+// A second change soon after the first may not alter a file's time, so chunks of a recently modified file are always
+// verified.
 func TestChangeWithinTheClocksGrain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "text")
 	if err := os.WriteFile(path, []byte("some text"), 0o600); err != nil {
@@ -145,7 +147,7 @@ func TestChangeWithinTheClocksGrain(t *testing.T) {
 	}
 }
 
-// Between the look at the file and the reading of its bytes somebody may cut it: mapped pages are gone then.
+// A file may be truncated after it is checked but before it is read, which removes its mapped pages.
 func TestMappedPagesThatAreGone(t *testing.T) {
 	l, path := threeChunks(t)
 	b, err := l.Chunk(t.Context(), 1)
@@ -186,7 +188,7 @@ func TestSamplesOfAChangedFile(t *testing.T) {
 	}
 }
 
-// Where files cannot be mapped, the same bytes come from reading.
+// Reading a file gives the same bytes as mapping it.
 func TestOnDisk(t *testing.T) {
 	l, path := threeChunks(t)
 	f, err := os.Open(path)
@@ -210,7 +212,7 @@ func TestOnDisk(t *testing.T) {
 		}
 	}
 	if len(v.kept) > maxKept {
-		t.Errorf("%d chunks are kept, at most %d should be", len(v.kept), maxKept)
+		t.Errorf("%d chunks are kept, want at most %d", len(v.kept), maxKept)
 	}
 	poke(t, path, 0, []byte("?"))
 	v.forget()

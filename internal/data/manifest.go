@@ -5,37 +5,37 @@ import (
 	"fmt"
 )
 
-// ChunkSize is the number of bytes in a chunk. Each file is cut into chunks of its own; its last one may be shorter.
+// ChunkSize is the size of a chunk in bytes. Each file is split separately, and its last chunk may be shorter.
 const ChunkSize = 1 << 20
 
-// Caps of a manifest, which may come from another peer.
+// Limits on a manifest, which may come from another peer.
 const (
 	MaxFileSize = 1 << 44 // bytes: 16 TiB
-	MaxChunks   = 1 << 24 // of a data set
+	MaxChunks   = 1 << 24 // per data set
 )
 
-// ChunkSource gives the chunks of a data set: from files on this machine (Local), or from wherever others have them.
+// A ChunkSource provides the chunks of a data set, from local files (Local) or from other peers.
 type ChunkSource interface {
-	// Chunk is chunk i of the data set, numbered as Manifest says, after its hash was found right. The bytes stay the
-	// source's: they are read only, and end with it. It may be called by several goroutines.
+	// Chunk returns chunk i, numbered as in Manifest, after verifying its hash. The bytes are read-only and valid until
+	// the source is closed. Chunk is safe for concurrent use.
 	Chunk(ctx context.Context, i int) ([]byte, error)
 }
 
-// File is one file of a data set, as every peer sees it: unpacked, and by the role that it plays.
+// File describes one file of a data set as every peer sees it: decompressed, and named after its role.
 type File struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"` // bytes
 	Root Hash   `json:"root"` // Merkle root over the file's chunks
 }
 
-// Identity says which data set it is. Two peers train on the same samples if their identities are equal; where the files
-// are and whether they are packed plays no part.
+// Identity identifies a data set by its contents. Peers with equal identities train on the same samples, wherever their
+// files are and however they are compressed.
 type Identity struct {
 	Kind  string `json:"kind"` // data.source of the run file
 	Files []File `json:"files"`
 }
 
-// String is the identity as canonical text, part of the run id.
+// String returns the identity's canonical text, which is part of the run id.
 func (id Identity) String() string {
 	var leaves []Hash
 	for _, f := range id.Files {
@@ -44,7 +44,7 @@ func (id Identity) String() string {
 	return fmt.Sprintf("%s %s", id.Kind, merkleRoot(leaves))
 }
 
-// Compare tells the first way in which other is another data set than id, as a text for people; "" if it is not.
+// Compare describes the first difference between other and id for the user, or returns "" if they are equal.
 func (id Identity) Compare(other Identity) string {
 	if id.Kind != other.Kind || len(id.Files) != len(other.Files) {
 		return fmt.Sprintf("it is %.40s in %d files, not %.40s in %d", other.Kind, len(other.Files), id.Kind, len(id.Files))
@@ -54,38 +54,38 @@ func (id Identity) Compare(other Identity) string {
 		case f.Size != o.Size:
 			return fmt.Sprintf("%.40s has %d bytes, not %d", f.Name, o.Size, f.Size)
 		case f != o:
-			return fmt.Sprintf("%.40s has other contents: its root is %.16s..., not %.16s...", f.Name, o.Root, f.Root)
+			return fmt.Sprintf("%.40s has different contents: its root is %.16s..., not %.16s...", f.Name, o.Root, f.Root)
 		}
 	}
 	return ""
 }
 
-// Manifest is a data set's identity with the hash of each chunk. Chunks are numbered from 0 through all files, in their
-// order; a file of no bytes has none.
+// Manifest is a data set's identity plus the hash of each chunk. Chunks are numbered from 0 across all files, in order.
+// An empty file has no chunks.
 type Manifest struct {
 	Identity
 	Leaves []Hash `json:"leaves"`
 }
 
-// Chunks counts the chunks of the data set. It refuses an identity that is not that of any data set, or too large, and so
-// comes first when one comes from another peer.
+// Chunks returns the number of chunks, or an error if the identity is invalid or too large. Call it before using an
+// identity from another peer.
 func (id Identity) Chunks() (int, error) {
-	names, least := roles(id.Kind)
+	names, required := roles(id.Kind)
 	if names == nil {
-		return 0, fmt.Errorf("data: there is no kind %.40q of files", id.Kind)
+		return 0, fmt.Errorf("data: unknown kind %.40q", id.Kind)
 	}
 	total := 0
 	for i, f := range id.Files {
 		if i >= len(names) || f.Name != names[i] {
-			return 0, fmt.Errorf("data: %s has no file %.40q at place %d", id.Kind, f.Name, i)
+			return 0, fmt.Errorf("data: %s has no file %.40q at index %d", id.Kind, f.Name, i)
 		}
 		if f.Size < 0 || f.Size > MaxFileSize {
-			return 0, fmt.Errorf("data: %s of %d bytes: at most %d are allowed", f.Name, f.Size, int64(MaxFileSize))
+			return 0, fmt.Errorf("data: %s has %d bytes: at most %d are allowed", f.Name, f.Size, int64(MaxFileSize))
 		}
 		total += chunks(f.Size)
 	}
-	if n := len(id.Files); n != least && n != len(names) {
-		return 0, fmt.Errorf("data: %s has %d files, not %d", id.Kind, least, n)
+	if n := len(id.Files); n != required && n != len(names) {
+		return 0, fmt.Errorf("data: %s has %d files, not %d", id.Kind, required, n)
 	}
 	if total > MaxChunks {
 		return 0, fmt.Errorf("data: %d chunks, at most %d are allowed", total, MaxChunks)
@@ -93,8 +93,8 @@ func (id Identity) Chunks() (int, error) {
 	return total, nil
 }
 
-// Validate refuses a manifest whose hashes don't belong to its identity, or whose identity is none. It comes first when
-// a manifest comes from another peer.
+// Validate checks that the identity is valid and that the hashes match it. Call it before using a manifest from another
+// peer.
 func (m *Manifest) Validate() error {
 	total, err := m.Chunks()
 	if err != nil {
@@ -107,19 +107,19 @@ func (m *Manifest) Validate() error {
 	for _, f := range m.Files {
 		n := chunks(f.Size)
 		if merkleRoot(leaves[:n]) != f.Root {
-			return fmt.Errorf("data: the hashes of %s don't give its root", f.Name)
+			return fmt.Errorf("data: the hashes of %s don't match its root", f.Name)
 		}
 		leaves = leaves[n:]
 	}
 	return nil
 }
 
-// Verify says whether b is chunk i.
+// Verify reports whether b is chunk i.
 func (m *Manifest) Verify(i int, b []byte) bool {
 	return i >= 0 && i < len(m.Leaves) && len(b) <= ChunkSize && leaf(b) == m.Leaves[i]
 }
 
-// Place tells where chunk i, one of len(Leaves), lies: n bytes at offset in a file.
+// Place locates chunk i, which must exist: it is n bytes at offset in file.
 func (m *Manifest) Place(i int) (file int, offset int64, n int) {
 	for ; file < len(m.Files)-1 && i >= chunks(m.Files[file].Size); file++ {
 		i -= chunks(m.Files[file].Size)
@@ -128,7 +128,7 @@ func (m *Manifest) Place(i int) (file int, offset int64, n int) {
 	return file, offset, int(min(ChunkSize, m.Files[file].Size-offset))
 }
 
-// chunkAt is the number of the chunk that has the byte at offset in a file.
+// chunkAt returns the index of the chunk that holds the byte at offset in a file.
 func (m *Manifest) chunkAt(file int, offset int64) int {
 	i := int(offset / ChunkSize)
 	for _, f := range m.Files[:file] {
@@ -137,15 +137,16 @@ func (m *Manifest) chunkAt(file int, offset int64) int {
 	return i
 }
 
-// chunks is the number of chunks that a file of size bytes has.
+// chunks returns the number of chunks in a file of size bytes.
 func chunks(size int64) int { return int((size + ChunkSize - 1) / ChunkSize) }
 
-// roles are the names of the files that a data set of this kind has; nil if there is no such kind. The first ones,
-// least of them, are enough: what is held out may be a part of them.
-func roles(kind string) (names []string, least int) {
+// roles returns the file names of a data set of this kind, or nil if the kind is unknown. required is the number of
+// names without the optional held-out files, which come last.
+func roles(kind string) (names []string, required int) {
 	switch kind {
 	case "mnist":
-		return []string{"train-images-idx3-ubyte", "train-labels-idx1-ubyte", "t10k-images-idx3-ubyte", "t10k-labels-idx1-ubyte"}, 2
+		return []string{"train-images-idx3-ubyte", "train-labels-idx1-ubyte",
+			"t10k-images-idx3-ubyte", "t10k-labels-idx1-ubyte"}, 2
 	case "images":
 		return []string{"train-images", "train-labels", "classes", "held-out-images", "held-out-labels"}, 3
 	case "text":

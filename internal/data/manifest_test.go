@@ -32,16 +32,16 @@ func TestManifestRefused(t *testing.T) {
 		change func(m *Manifest)
 		want   string
 	}{
-		{"kind", func(m *Manifest) { m.Kind = "sounds" }, `no kind "sounds"`},
+		{"kind", func(m *Manifest) { m.Kind = "sounds" }, `unknown kind "sounds"`},
 		{"no file", func(m *Manifest) { m.Files = nil }, "has 1 files, not 0"},
-		{"one file more", func(m *Manifest) { m.Files = append(m.Files, m.Files[0]) }, `no file "text" at place 1`},
+		{"one file more", func(m *Manifest) { m.Files = append(m.Files, m.Files[0]) }, `no file "text" at index 1`},
 		{"name", func(m *Manifest) { m.Files[0].Name = "../x" }, `no file "../x"`},
 		{"negative size", func(m *Manifest) { m.Files[0].Size = -1 }, "-1 bytes"},
 		{"huge size", func(m *Manifest) { m.Files[0].Size = MaxFileSize + 1 }, "at most"},
 		{"size of no such chunks", func(m *Manifest) { m.Files[0].Size = MaxFileSize }, "2 hashes for 16777216 chunks"},
 		{"hash missing", func(m *Manifest) { m.Leaves = m.Leaves[:1] }, "1 hashes for 2 chunks"},
-		{"wrong hash", func(m *Manifest) { m.Leaves[1][3]++ }, "don't give its root"},
-		{"wrong root", func(m *Manifest) { m.Files[0].Root[3]++ }, "don't give its root"},
+		{"wrong hash", func(m *Manifest) { m.Leaves[1][3]++ }, "don't match its root"},
+		{"wrong root", func(m *Manifest) { m.Files[0].Root[3]++ }, "don't match its root"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMemory(t, "text", make([]byte, ChunkSize+1)).manifest
@@ -63,7 +63,8 @@ func TestIdentity(t *testing.T) {
 		t.Errorf("identity is %s, want %s", a, want)
 	}
 	var again Identity
-	if b, err := json.Marshal(a); err != nil || json.Unmarshal(b, &again) != nil || again.Compare(a) != "" || again.String() != want {
+	if b, err := json.Marshal(a); err != nil || json.Unmarshal(b, &again) != nil || again.Compare(a) != "" ||
+		again.String() != want {
 		t.Errorf("reads back from %s as %v, %v", b, again, err)
 	}
 	longer, other := little(), little()
@@ -78,7 +79,7 @@ func TestIdentity(t *testing.T) {
 	}{
 		{"text", [][]byte{{1}}, "it is text in 1 files, not mnist in 4"},
 		{"mnist", longer, "train-labels-idx1-ubyte has 39 bytes, not 38"},
-		{"mnist", other, "t10k-images-idx3-ubyte has other contents"},
+		{"mnist", other, "t10k-images-idx3-ubyte has different contents"},
 		{"mnist", swapped, "train-images-idx3-ubyte has 176 bytes, not 496"},
 	} {
 		b := newMemory(t, c.kind, c.files...).manifest.Identity
@@ -93,7 +94,8 @@ func TestIdentity(t *testing.T) {
 
 // A manifest may come from another peer, as JSON or in another form.
 func FuzzManifest(f *testing.F) {
-	for _, m := range []Manifest{newMemory(f, "text", []byte("abc")).manifest, newMemory(f, "mnist", little()...).manifest} {
+	for _, m := range []Manifest{newMemory(f, "text", []byte("abc")).manifest,
+		newMemory(f, "mnist", little()...).manifest} {
 		b, err := json.Marshal(m)
 		if err != nil {
 			f.Fatal(err)

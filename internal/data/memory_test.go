@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// memory is a data set in memory, as a source of chunks like one that gets them from others.
+// memory is an in-memory ChunkSource that stands in for one that fetches from other peers.
 type memory struct {
 	manifest Manifest
 	files    [][]byte
@@ -37,7 +37,7 @@ func (m *memory) Chunk(_ context.Context, i int) ([]byte, error) {
 	file, offset, n := m.manifest.Place(i)
 	b := m.files[file][offset : offset+int64(n)]
 	if !m.manifest.Verify(i, b) {
-		return nil, fmt.Errorf("chunk %d has another hash", i)
+		return nil, fmt.Errorf("chunk %d has the wrong hash", i)
 	}
 	return b, nil
 }
@@ -49,7 +49,7 @@ func open(t testing.TB, s Shape, kind string, files ...[]byte) (train, held Samp
 	return Open(t.Context(), &m.manifest, m, s)
 }
 
-// idx is an idx file of bytes.
+// idx returns an idx file of bytes.
 func idx(dims []int, elements []byte) []byte {
 	b := []byte{0, 0, idxBytes, byte(len(dims))}
 	for _, d := range dims {
@@ -58,7 +58,7 @@ func idx(dims []int, elements []byte) []byte {
 	return append(b, elements...)
 }
 
-// pixels is n bytes that differ.
+// pixels returns n varied bytes.
 func pixels(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -67,7 +67,7 @@ func pixels(n int) []byte {
 	return b
 }
 
-// classLabels is n labels from 0 to 9.
+// classLabels returns n labels from 0 to 9.
 func classLabels(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -76,7 +76,7 @@ func classLabels(n int) []byte {
 	return b
 }
 
-// little is a small data set like MNIST: 30 images of 4 x 4 and 10 held out.
+// little returns a small data set like MNIST: 30 images of 4 x 4 and 10 held out.
 func little() [][]byte {
 	return [][]byte{
 		idx([]int{30, 4, 4}, pixels(30*16)), idx([]int{30}, classLabels(30)),
@@ -84,7 +84,7 @@ func little() [][]byte {
 	}
 }
 
-// ids is a file of token ids of width bytes.
+// ids encodes token ids with width bytes each.
 func ids(width int, list ...int) []byte {
 	var b []byte
 	for _, id := range list {
@@ -98,7 +98,7 @@ func ids(width int, list ...int) []byte {
 	return b
 }
 
-// counting is 1, 2, ..., n.
+// counting returns 1, 2, ..., n.
 func counting(n int) []int {
 	list := upTo(n)
 	for i := range list {

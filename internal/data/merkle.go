@@ -12,7 +12,7 @@ type Hash [sha256.Size]byte
 
 func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 
-// MarshalText is String.
+// MarshalText returns the same text as String.
 func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
 // UnmarshalText is MarshalText's inverse.
@@ -24,8 +24,8 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// leaf is the hash of a leaf with this content. Leaves and inner nodes are told apart by their first byte, so that no
-// node passes for a leaf (RFC 6962, section 2.1).
+// leaf returns the hash of a leaf. Leaves and inner nodes have different prefix bytes, so that a node cannot pose as a
+// leaf (RFC 6962, section 2.1).
 func leaf(content []byte) Hash {
 	h := sha256.New()
 	h.Write([]byte{0})
@@ -41,8 +41,8 @@ func node(left, right Hash) Hash {
 	return sha256.Sum256(b[:])
 }
 
-// merkleRoot is the root of the tree over leaves: the left part of each node has as many as the largest power of 2 that
-// leaves something to the right (RFC 6962, section 2.1).
+// merkleRoot returns the root of the tree over leaves. The size of each left subtree is the largest power of 2 below
+// the number of leaves (RFC 6962, section 2.1).
 func merkleRoot(leaves []Hash) Hash {
 	switch n := len(leaves); n {
 	case 0:

@@ -12,21 +12,21 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// draws is the counter-based generator of one key: draw i is a function of (key, i) alone.
-type draws struct{ key, i uint64 }
+// rng is a counter-based random number generator: value i depends only on the key and i.
+type rng struct{ key, i uint64 }
 
-func (d *draws) next() uint64 {
+func (d *rng) next() uint64 {
 	d.i++
 	return mix(d.key + d.i*golden)
 }
 
-// around is uniform in [-r, r], for r below 2^31.
-func (d *draws) around(r int64) int64 {
+// around returns a uniform value in [-r, r], for r below 2^31.
+func (d *rng) around(r int64) int64 {
 	return int64(d.next()>>32*uint64(2*r+1)>>32) - r
 }
 
-// bell is approximately normal with mean 0: the sum of four 16-bit uniforms, whose standard deviation is 37837.
-func (d *draws) bell() int64 {
+// bell returns a roughly normal value with mean 0 and standard deviation 37837, by summing four 16-bit uniform values.
+func (d *rng) bell() int64 {
 	x := d.next()
 	return int64(x&0xffff+x>>16&0xffff+x>>32&0xffff+x>>48) - 2*0xffff
 }

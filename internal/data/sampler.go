@@ -2,11 +2,11 @@ package data
 
 import "math/bits"
 
-// rounds of the Feistel network. Four make a pseudorandom permutation of large domains (Luby and Rackoff 1988); more
-// cost nothing here and help the small ones.
+// rounds is the number of Feistel rounds. Four give a pseudorandom permutation of a large domain (Luby and Rackoff
+// 1988). More are cheap and help with small domains.
 const rounds = 8
 
-// minHalf is the least width in bits of half an index. Networks on narrower halves reach too few permutations.
+// minHalf is the minimum width in bits of half an index. Networks on narrower halves reach too few permutations.
 const minHalf = 4
 
 // A shuffle is one epoch's order of the n samples: a keyed permutation of [0, n) in constant memory. It is a Feistel
@@ -27,7 +27,7 @@ func newShuffle(seed uint64, epoch, n int) shuffle {
 	return s
 }
 
-// at is the sample at position i of the order.
+// at returns the sample at position i of the order.
 func (s *shuffle) at(i uint64) uint64 {
 	for {
 		if i = s.network(i); i < s.n {
@@ -46,7 +46,7 @@ func (s *shuffle) network(i uint64) uint64 {
 	return left<<s.half | right
 }
 
-// StepsPerEpoch is the number of global batches that hold n samples once; the last one may be short.
+// StepsPerEpoch returns the number of global batches in an epoch of n samples. The last batch may be short.
 func StepsPerEpoch(n, batch int) int {
 	if n < 1 || batch < 1 {
 		return 0
@@ -54,9 +54,9 @@ func StepsPerEpoch(n, batch int) int {
 	return (n-1)/batch + 1
 }
 
-// Batch is the global batch of a step (from 0) over a data set of n samples: a slice of its epoch's order, which the
-// seed and the epoch decide. An epoch's last batch is the shorter rest; a data set smaller than batch is a batch of n.
-// Without samples (n or batch below 1, a negative step) the batch is empty.
+// Batch returns the epoch and the sample indices of a step, counted from 0, for a data set of n samples. The indices
+// are a slice of the epoch's order, which depends on the seed and the epoch. An epoch's last batch may be short, even
+// if it is the only one. The result is empty if n or batch is below 1, or step is negative.
 func Batch(seed uint64, n, batch, step int) (epoch int, indices []int) {
 	if n < 1 || batch < 1 || step < 0 {
 		return 0, nil

@@ -29,14 +29,15 @@ func epochOf(t *testing.T, seed uint64, n, batch, epoch int) []int {
 
 func TestEveryEpochHoldsEachSampleOnce(t *testing.T) {
 	for _, c := range []struct{ n, batch int }{
-		{1, 1}, {1, 64}, {2, 1}, {3, 2}, {5, 64}, {7, 7}, {64, 64}, {65, 64}, {100, 7}, {1000, 64}, {60000, 64}, {65537, 4096},
+		{1, 1}, {1, 64}, {2, 1}, {3, 2}, {5, 64}, {7, 7}, {64, 64}, {65, 64}, {100, 7}, {1000, 64}, {60000, 64},
+		{65537, 4096},
 	} {
 		t.Run(fmt.Sprintf("n %d batch %d", c.n, c.batch), func(t *testing.T) {
 			var before []int
 			for epoch := range 3 {
 				order := epochOf(t, 1, c.n, c.batch, epoch)
 				if c.n >= 64 && slices.Equal(order, before) {
-					t.Errorf("epochs %d and %d have one order", epoch-1, epoch)
+					t.Errorf("epochs %d and %d have the same order", epoch-1, epoch)
 				}
 				before = slices.Clone(order)
 				slices.Sort(order)
@@ -89,14 +90,15 @@ func TestBatchOfAHugeDataSet(t *testing.T) {
 }
 
 func TestBatchOfNothing(t *testing.T) {
-	for _, c := range [][3]int{{0, 1, 0}, {-1, 1, 0}, {1, 0, 0}, {1, -1, 0}, {1, 1, -1}, {math.MinInt, math.MinInt, math.MinInt}} {
+	for _, c := range [][3]int{{0, 1, 0}, {-1, 1, 0}, {1, 0, 0}, {1, -1, 0}, {1, 1, -1},
+		{math.MinInt, math.MinInt, math.MinInt}} {
 		if _, got := Batch(1, c[0], c[1], c[2]); len(got) != 0 {
 			t.Errorf("Batch(1, %d, %d, %d) = %v, want none", c[0], c[1], c[2], got)
 		}
 	}
 }
 
-// chiSquare is the statistic of counts that should all be equal, in standard deviations from what it should be.
+// chiSquare tests counts for uniformity. It returns the statistic's distance from its mean, in standard deviations.
 func chiSquare(counts []int) float64 {
 	total := 0
 	for _, c := range counts {
@@ -110,7 +112,7 @@ func chiSquare(counts []int) float64 {
 	return (sum - freedom) / math.Sqrt(2*freedom)
 }
 
-// Over many epochs each sample comes to each position equally often, and so does each sample after each other one.
+// Over many epochs, each sample appears equally often at each position, and equally often after each other sample.
 func TestOrdersAreUniform(t *testing.T) {
 	for _, n := range []int{2, 3, 5, 16, 17, 40} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -152,7 +154,8 @@ func TestOrdersOfThree(t *testing.T) {
 }
 
 func TestStepsPerEpoch(t *testing.T) {
-	for _, c := range [][3]int{{10, 4, 3}, {10, 10, 1}, {10, 64, 1}, {0, 4, 0}, {10, 0, 0}, {math.MaxInt, math.MaxInt, 1}} {
+	for _, c := range [][3]int{{10, 4, 3}, {10, 10, 1}, {10, 64, 1}, {0, 4, 0}, {10, 0, 0},
+		{math.MaxInt, math.MaxInt, 1}} {
 		if got := StepsPerEpoch(c[0], c[1]); got != c[2] {
 			t.Errorf("StepsPerEpoch(%d, %d) = %d, want %d", c[0], c[1], got, c[2])
 		}

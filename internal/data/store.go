@@ -7,39 +7,38 @@ import (
 	"shoal/model"
 )
 
-// Samples is a data set in files, or a part of one, for training or evaluation. Methods may be called by several
-// goroutines.
+// Samples is the training or held-out part of a data set in files. It is safe for concurrent use.
 type Samples interface {
-	// Len is the number of samples.
+	// Len returns the number of samples.
 	Len() int
-	// Spec says what one sample is.
+	// Spec describes one sample.
 	Spec() model.Spec
-	// Read fills b with the samples of the given indices, reusing b's slices. It touches only the chunks that have them.
+	// Read fills b with the samples at indices, reusing b's slices. It reads only the chunks that hold them.
 	Read(indices []int, b *model.Batch) error
-	// Chunks are the chunks that Read needs for one sample.
+	// Chunks returns the chunks that Read needs for one sample.
 	Chunks(index int) []int
-	// Check reads what the model could not bear if it were wrong: all labels or token ids. The error names file and place.
-	// Read looks at the same in what it reads; where chunks come from afar, that is enough.
+	// Check verifies that all labels or token ids are in range. An error gives the file and the offset. Read checks the
+	// samples that it reads in the same way, which is enough when chunks come from other peers.
 	Check() error
 }
 
-// Shape is what a model and a run file want of the samples.
+// Shape holds the run's requirements for the samples.
 type Shape struct {
 	Image    int // images: width and height in pixels
-	Channels int // images of one's own: values of a pixel
-	Classes  int // images: labels are below it
-	Context  int // tokens of a sample
-	Vocab    int // token ids are below it
-	Width    int // tokens: bits of an id in the file, 8, 16 or 32
-	Eval     int // most held-out samples; 0 means none
+	Channels int // "images" kind: values per pixel
+	Classes  int // images: number of classes
+	Context  int // tokens per sample
+	Vocab    int // vocabulary size
+	Width    int // tokens: bits per id in the file, 8, 16 or 32
+	Eval     int // maximum number of held-out samples; 0 means none
 
-	// All holds everything out: the files that are there for that or, without any, all samples. It is for a model that did
-	// not learn from them.
+	// All holds out every sample of the held-out files or, if there are none, of the whole data set. Use it to evaluate
+	// a model that was trained on other data.
 	All bool
 }
 
-// Open makes the training and the held-out samples of a data set, whose chunks src gives until ctx ends. It looks at the
-// headers and sizes of the files alone. Without held-out samples, held is nil.
+// Open returns a data set's training and held-out samples, which read chunks from src until ctx ends. It checks only
+// the files' headers and sizes. held is nil if nothing is held out.
 func Open(ctx context.Context, m *Manifest, src ChunkSource, s Shape) (train, held Samples, err error) {
 	if err := m.Validate(); err != nil {
 		return nil, nil, err
@@ -51,20 +50,20 @@ func Open(ctx context.Context, m *Manifest, src ChunkSource, s Shape) (train, he
 	return openTokens(st, s)
 }
 
-// ninth is how many of n samples or tokens are for training, the first 9 of 10, where no file says what is held out.
-func ninth(n int64) int64 { return n/10*9 + n%10*9/10 }
+// nineTenths returns how many of n samples or tokens are used for training when there is no held-out file.
+func nineTenths(n int64) int64 { return n/10*9 + n%10*9/10 }
 
-// store reads ranges of bytes of a data set's files from the chunks that have them.
+// store reads byte ranges of a data set's files from their chunks.
 type store struct {
-	ctx      context.Context // of all reads: those who read samples give none
+	ctx      context.Context // for all reads, because Samples.Read takes no context
 	manifest *Manifest
 	src      ChunkSource
 }
 
-// read fills p with the bytes of a file from offset on.
+// read fills p from a file, starting at offset.
 func (s *store) read(file int, offset int64, p []byte) error {
 	if size := s.manifest.Files[file].Size; offset < 0 || offset+int64(len(p)) > size {
-		return s.errorf(file, "bytes %d to %d are wanted, it has %d", offset, offset+int64(len(p))-1, size)
+		return s.errorf(file, "bytes %d to %d were requested, but it has %d", offset, offset+int64(len(p))-1, size)
 	}
 	for len(p) > 0 {
 		b, err := s.src.Chunk(s.ctx, s.manifest.chunkAt(file, offset))
@@ -80,8 +79,8 @@ func (s *store) read(file int, offset int64, p []byte) error {
 	return nil
 }
 
-// pieces calls f with the bytes of a file from offset to end, piece after piece. The lengths of all but the last are
-// multiples of 4.
+// pieces calls f with successive pieces of a file from offset to end. Every piece except the last has a multiple of 4
+// bytes.
 func (s *store) pieces(file int, offset, end int64, f func(offset int64, b []byte) error) error {
 	buf := make([]byte, min(1<<16, max(0, end-offset)))
 	for offset < end {
@@ -97,7 +96,7 @@ func (s *store) pieces(file int, offset, end int64, f func(offset int64, b []byt
 	return nil
 }
 
-// errorf names the file, by its path if it is on this machine.
+// errorf returns an error that names the file, by its path if it is local.
 func (s *store) errorf(file int, format string, args ...any) error {
 	name := s.manifest.Files[file].Name
 	if p, ok := s.src.(interface{ Path(file int) string }); ok {

@@ -7,22 +7,22 @@ import (
 	"shoal/model"
 )
 
-// tokens are the samples of a part of one file of token ids, each of width bytes, little endian. A text is such a file,
-// of one byte an id. Sample i is the tokens from i*context on, context of them, and for each one its successor as the
-// label; so each token of the part but the first is predicted once. The last sample may be short: where a token has no
-// successor the label is -1, which no loss counts, and tokens beyond the part's end are 0.
+// tokens reads samples from a range of a file of little-endian token ids. Text is such a file, with one byte per id.
+//
+// Sample i has context tokens, starting at i*context. Each token's label is the next token, so every token except the
+// first is predicted once. A short last sample is padded with token 0 and label -1, which the loss ignores.
 type tokens struct {
 	*store
 	file    int
-	width   int // bytes
+	width   int // bytes per id
 	vocab   int
 	context int
-	first   int64 // token of the file with which the part begins
-	count   int64 // tokens in the part
+	first   int64 // index of the range's first token
+	count   int64 // tokens in the range
 }
 
-// openTokens cuts the file as nanoGPT does, unless a second file has what is held out: the first 9 of 10 tokens are for
-// training, the rest is held out.
+// openTokens returns the training and held-out samples. Without a held-out file, it holds out the last tenth of the
+// tokens, as nanoGPT does.
 func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 	width := 1
 	if s.manifest.Kind == "tokens" {
@@ -56,14 +56,15 @@ func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 		return a, &b, nil
 	}
 	if least := int64(shape.Context) + 1; a.count < least {
-		return nil, nil, s.errorf(0, "it has %d bytes, %d tokens: at least %d (%d bytes) are needed, model.context and one to predict",
+		return nil, nil, s.errorf(0,
+			"it has %d bytes, %d tokens: at least %d (%d bytes) are needed, model.context plus one to predict",
 			a.count*int64(width), a.count, least, least*int64(width))
 	}
 	if b.file == a.file {
 		all := a.count
-		a.count = ninth(all)
+		a.count = nineTenths(all)
 		b.first, b.count = a.count, all-a.count
-		if b.Len() == 0 { // too short to be cut
+		if b.Len() == 0 { // too short to split
 			a.count, b.count = all, 0
 		}
 	}
@@ -76,16 +77,17 @@ func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 	return a, &b, nil
 }
 
-// newTokens are all tokens of a file.
+// newTokens returns the samples of a whole file.
 func newTokens(s *store, file, width int, shape Shape) (*tokens, error) {
 	size := s.manifest.Files[file].Size
 	if rest := size % int64(width); rest != 0 {
-		return nil, s.errorf(file, "byte %d: it is cut short or not of %d-bit tokens (data.width): %d bytes are left over", size-rest, 8*width, rest)
+		return nil, s.errorf(file, "byte %d: it is cut short or not of %d-bit tokens (data.width): %d bytes are left over",
+			size-rest, 8*width, rest)
 	}
 	return &tokens{s, file, width, shape.Vocab, shape.Context, 0, size / int64(width)}, nil
 }
 
-// Len counts the samples: the first token of the part has nobody to predict it.
+// Len returns the number of samples. The first token is never a label, so it doesn't count.
 func (t *tokens) Len() int {
 	if t.count < 2 {
 		return 0
@@ -93,10 +95,10 @@ func (t *tokens) Len() int {
 	return int((t.count-2)/int64(t.context) + 1)
 }
 
-// Spec is context tokens and as many labels.
+// Spec describes a sample: context tokens, each with a label.
 func (t *tokens) Spec() model.Spec { return model.Spec{Tokens: t.context, Labels: t.context} }
 
-// Read gives Tokens and Labels, both (N, context).
+// Read fills Tokens and Labels, both (N, context).
 func (t *tokens) Read(indices []int, b *model.Batch) error {
 	b.N, b.Floats = len(indices), b.Floats[:0]
 	b.Tokens = resize(b.Tokens, len(indices)*t.context)
@@ -104,7 +106,7 @@ func (t *tokens) Read(indices []int, b *model.Batch) error {
 	raw := make([]byte, (t.context+1)*t.width)
 	for n, i := range indices {
 		if i < 0 || i >= t.Len() {
-			return t.errorf(t.file, "sample %d is wanted, it has %d", i, t.Len())
+			return t.errorf(t.file, "sample %d was requested, but it has %d", i, t.Len())
 		}
 		at := int64(i) * int64(t.context)
 		have := int(min(t.count-at, int64(t.context)+1))
@@ -120,7 +122,7 @@ func (t *tokens) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// sample spreads the ids in raw, which lie at offset in the file.
+// sample decodes the ids in raw into inputs and labels. offset is their position in the file, for errors.
 func (t *tokens) sample(offset int64, raw []byte, in, label []int32) error {
 	for k := range in {
 		in[k], label[k] = 0, -1
@@ -151,11 +153,11 @@ func (t *tokens) id(b []byte) uint32 {
 }
 
 func (t *tokens) outside(offset int64, id uint32) error {
-	return t.errorf(t.file, "byte %d: the id of token %d is %d, model.vocab allows 0 to %d (data.width is %d)", offset, offset/int64(t.width),
-		id, t.vocab-1, 8*t.width)
+	return t.errorf(t.file, "byte %d: the id of token %d is %d, model.vocab allows 0 to %d (data.width is %d)",
+		offset, offset/int64(t.width), id, t.vocab-1, 8*t.width)
 }
 
-// Check reads the part.
+// Check validates all ids in the range.
 func (t *tokens) Check() error {
 	if t.width == 1 && t.vocab > math.MaxUint8 {
 		return nil

@@ -43,14 +43,16 @@ func TestTextSamples(t *testing.T) {
 	}
 }
 
-// Each token but a part's first is predicted once, from the one before it, whatever the lengths.
+// For any length, every token except a part's first is predicted exactly once, from the token before it.
 func TestEachTokenIsPredictedOnce(t *testing.T) {
 	for _, c := range []struct{ n, context, train, held int }{
-		{2, 1, 1, 0}, {3, 1, 2, 0}, {9, 8, 1, 0}, {10, 8, 2, 0}, // too short to be cut
-		{11, 8, 1, 1}, {18, 8, 2, 1}, {20, 8, 3, 1}, {100, 1, 89, 9}, {100, 8, 12, 2}, {100, 89, 1, 1}, {100, 88, 2, 1}, {2000, 100, 18, 2},
+		{2, 1, 1, 0}, {3, 1, 2, 0}, {9, 8, 1, 0}, {10, 8, 2, 0}, // too short to split
+		{11, 8, 1, 1}, {18, 8, 2, 1}, {20, 8, 3, 1}, {100, 1, 89, 9}, {100, 8, 12, 2}, {100, 89, 1, 1}, {100, 88, 2, 1},
+		{2000, 100, 18, 2},
 	} {
 		t.Run(fmt.Sprintf("%d by %d", c.n, c.context), func(t *testing.T) {
-			train, held, err := open(t, Shape{Context: c.context, Vocab: c.n + 1, Width: 16, Eval: 1 << 20}, "tokens", ids(2, counting(c.n)...))
+			train, held, err := open(t, Shape{Context: c.context, Vocab: c.n + 1, Width: 16, Eval: 1 << 20}, "tokens",
+				ids(2, counting(c.n)...))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -136,22 +138,29 @@ func TestWrongTokens(t *testing.T) {
 		file       []byte
 		want       string // empty: no error
 	}{
-		{"empty text", "text", 0, nil, "text: it has 0 bytes, 0 tokens: at least 17 (17 bytes) are needed, model.context and one to predict"},
+		{"empty text", "text", 0, nil,
+			"text: it has 0 bytes, 0 tokens: at least 17 (17 bytes) are needed, model.context plus one to predict"},
 		{"a text of one byte", "text", 0, []byte("a"), "it has 1 bytes, 1 tokens: at least 17 (17 bytes) are needed"},
-		{"a text of one byte less than a sample", "text", 0, make([]byte, context-1), "it has 15 bytes, 15 tokens: at least 17"},
+		{"a text of one byte less than a sample", "text", 0, make([]byte, context-1),
+			"it has 15 bytes, 15 tokens: at least 17"},
 		{"a text without one to predict", "text", 0, make([]byte, context), "it has 16 bytes, 16 tokens: at least 17"},
 		{"the shortest text", "text", 0, make([]byte, context+1), ""},
 		{"no tokens", "tokens", 16, nil, "tokens: it has 0 bytes, 0 tokens: at least 17 (34 bytes)"},
 		{"one token", "tokens", 32, ids(4, 1), "it has 4 bytes, 1 tokens"},
-		{"cut inside a token", "tokens", 16, good[:99], "byte 98: it is cut short or not of 16-bit tokens (data.width): 1 bytes are left over"},
-		{"cut inside a wide token", "tokens", 32, ids(4, counting(100)...)[:99], "byte 96: it is cut short or not of 32-bit tokens (data.width): 3 bytes"},
-		{"id", "tokens", 16, id(2, 17, 101), "byte 34: the id of token 17 is 101, model.vocab allows 0 to 100 (data.width is 16)"},
+		{"cut inside a token", "tokens", 16, good[:99],
+			"byte 98: it is cut short or not of 16-bit tokens (data.width): 1 bytes are left over"},
+		{"cut inside a wide token", "tokens", 32, ids(4, counting(100)...)[:99],
+			"byte 96: it is cut short or not of 32-bit tokens (data.width): 3 bytes"},
+		{"id", "tokens", 16, id(2, 17, 101),
+			"byte 34: the id of token 17 is 101, model.vocab allows 0 to 100 (data.width is 16)"},
 		{"wide id", "tokens", 32, id(4, 17, 101), "byte 68: the id of token 17 is 101"},
 		{"negative id", "tokens", 32, id(4, 17, -1), "byte 68: the id of token 17 is 4294967295"},
 		{"id held out", "tokens", 16, id(2, 99, 65535), "byte 198: the id of token 99 is 65535"},
-		{"16 bits said to be 32", "tokens", 32, good, "byte 0: the id of token 0 is 131073, model.vocab allows 0 to 100 (data.width is 32)"},
+		{"16 bits said to be 32", "tokens", 32, good,
+			"byte 0: the id of token 0 is 131073, model.vocab allows 0 to 100 (data.width is 32)"},
 		{"a text", "tokens", 16, []byte(strings.Repeat("some text ", 20)), "byte 0: the id of token 0 is 28531"},
-		{"bytes", "tokens", 8, []byte(strings.Repeat("some text ", 20)), "byte 0: the id of token 0 is 115, model.vocab allows 0 to 100 (data.width is 8)"},
+		{"bytes", "tokens", 8, []byte(strings.Repeat("some text ", 20)),
+			"byte 0: the id of token 0 is 115, model.vocab allows 0 to 100 (data.width is 8)"},
 		{"small bytes", "tokens", 8, make([]byte, 40), ""},
 		{"big endian", "tokens", 16, append([]byte{0, 1}, good...), "byte 0: the id of token 0 is 256"},
 	} {

@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// A view is the bytes of an open file. The offset and length of a chunk lie inside the file.
+// A view gives access to an open file. Callers only request chunks that lie inside the file.
 type view interface {
 	chunk(offset int64, n int) ([]byte, error)
-	forget() // the file may have changed: nothing read before counts
+	forget() // drops cached data, because the file may have changed
 	close() error
 }
 
-// inMemory is a file that lies in memory: unpacked, or mapped.
+// inMemory is a view of a decompressed or memory-mapped file.
 type inMemory struct {
 	bytes []byte
 	unmap func([]byte) error // nil unless mapped
@@ -33,7 +33,7 @@ func (v *inMemory) close() error {
 	return v.unmap(v.bytes)
 }
 
-// onDisk reads chunks when they are wanted, where files cannot be mapped, and keeps the latest.
+// onDisk is a view of a file that cannot be mapped. It reads chunks on demand and caches some of them.
 type onDisk struct {
 	f *os.File
 
@@ -75,15 +75,15 @@ func (v *onDisk) forget() {
 
 func (v *onDisk) close() error { return nil }
 
-// guarded calls f, which reads mapped memory. A file that another program cuts short takes its pages away: the fault that
-// reading them causes becomes an error.
+// guarded calls f, which reads mapped memory. If another program has truncated the file, the read faults, and guarded
+// returns that as an error.
 func guarded(f func()) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
 		case interface{ Addr() uintptr }:
-			err = fmt.Errorf("its bytes are gone: %w", ErrChanged)
+			err = fmt.Errorf("it was truncated: %w", ErrChanged)
 		default:
 			panic(r)
 		}
