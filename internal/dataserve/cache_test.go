@@ -35,7 +35,7 @@ func hashOf(b []byte) data.Hash { return sha256.Sum256(b) }
 
 func chunk(i byte) []byte { return bytes.Repeat([]byte{i}, 1000) }
 
-// get reads chunk i as it should be.
+// find reports whether the cache returns chunk i intact.
 func (d *disk) find(i byte) bool {
 	b := d.get(hashOf(chunk(i)), 1000, func(b []byte) bool { return bytes.Equal(b, chunk(i)) })
 	return b != nil
@@ -50,7 +50,7 @@ func TestDisk(t *testing.T) {
 	if st, err := os.Stat(folder); err != nil || st.Mode().Perm()&0o077 != 0 && os.PathSeparator == '/' {
 		t.Errorf("%v, %v: others can read it", st.Mode(), err)
 	}
-	foreign, unfinished := filepath.Join(folder, "README"), filepath.Join(folder, "0123-4"+unmade)
+	foreign, unfinished := filepath.Join(folder, "README"), filepath.Join(folder, "0123-4"+partSuffix)
 	for _, path := range []string{foreign, unfinished} {
 		if err := os.WriteFile(path, chunk(0), 0o600); err != nil {
 			t.Fatal(err)
@@ -66,10 +66,10 @@ func TestDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !d.find(0) || !d.find(7) || d.find(8) { // 0 was used last now
+	if !d.find(0) || !d.find(7) || d.find(8) { // this also marks 0 as recently used
 		t.Error("chunks are missing")
 	}
-	d.put(hashOf(chunk(8)), chunk(8)) // too much: the oldest go
+	d.put(hashOf(chunk(8)), chunk(8)) // over the limit, so the oldest are evicted
 	for i, want := range []bool{true, false, false, true, true, true, true, true, true} {
 		if got := d.find(byte(i)); got != want {
 			t.Errorf("chunk %d is there: %v, want %v", i, got, want)
@@ -82,17 +82,17 @@ func TestDisk(t *testing.T) {
 		t.Error("a file that was never finished is still there")
 	}
 	if _, err := os.Stat(foreign); err != nil {
-		t.Error("a file of somebody else is gone")
+		t.Error("an unrelated file was removed")
 	}
 
-	// Damaged files are found out and removed, short and long ones too.
+	// Damaged files are detected and removed, including ones of the wrong length.
 	for i, damaged := range [][]byte{chunk(9), chunk(3)[:999], nil} {
 		path := d.path(hashOf(chunk(byte(3 + i))))
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if d.find(byte(3 + i)) {
-			t.Errorf("damaged chunk %d was given", 3+i)
+			t.Errorf("damaged chunk %d was returned", 3+i)
 		}
 		if _, err := os.Stat(path); err == nil {
 			t.Errorf("damaged chunk %d is still there", 3+i)
@@ -103,7 +103,7 @@ func TestDisk(t *testing.T) {
 		}
 	}
 
-	// Another process finds what is there.
+	// Another process finds the same chunks.
 	other, err := openDisk(folder, 8000, discard)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestDisk(t *testing.T) {
 	var none *disk
 	none.put(hashOf(chunk(1)), chunk(1))
 	if none.find(1) {
-		t.Error("no folder has a chunk")
+		t.Error("a nil cache has a chunk")
 	}
 }
 
@@ -140,7 +140,7 @@ func TestDiskThatFails(t *testing.T) {
 	}
 }
 
-// What one fetcher has put on disk, the next one has without asking for it; what is no chunk there is fetched.
+// A second fetcher reuses the chunks that the first one cached on disk, and fetches damaged ones again.
 func TestFetchFromDisk(t *testing.T) {
 	var n network
 	l := text(t, 4)
@@ -159,7 +159,7 @@ func TestFetchFromDisk(t *testing.T) {
 	}
 	second := fetcher(t, cfg, l)
 	if h := second.Held(); !h.Has(3) || h.Has(4) {
-		t.Error("the second fetcher holds other chunks than the first one has fetched")
+		t.Error("the second fetcher does not hold exactly the chunks that the first one fetched")
 	}
 	for i := range 4 {
 		same(t, second, l, i)

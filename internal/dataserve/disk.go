@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	scanEvery = 64        // chunks that are written before the folder is looked through again: others write to it too
-	staleFile = time.Hour // age of a file that was never finished
-	unmade    = ".part"   // end of the names of files that are not finished
+	scanEvery  = 64        // chunks written between scans of the folder, which other processes share
+	staleFile  = time.Hour // age at which an unfinished file is removed
+	partSuffix = ".part"   // suffix of unfinished files
 )
 
-// disk keeps chunks in a folder, each in a file named by its hash, so that runs and processes share them. The file's time
-// is that of its last use; when the folder grows beyond its limit, those go first that were not used for longest.
+// disk caches chunks in a folder. Each file is named after its hash, so that runs and processes can share it. A file's
+// modification time records its last use. When the folder exceeds its limit, the least recently used files are removed.
 type disk struct {
 	folder string
 	limit  int64 // bytes
 	log    *slog.Logger
 
 	mu      sync.Mutex
-	known   map[data.Hash]bool // files there at the last scan, and those written since
-	size    int64              // bytes of them
-	written int                // since the last scan
-	broken  bool               // it can't be written to: that was logged
+	known   map[data.Hash]bool // files found by the last scan or written since
+	size    int64              // their total size in bytes
+	written int                // chunks written since the last scan
+	broken  bool               // a write has failed and was logged
 }
 
 // openDisk opens a folder, and makes it if it is missing.
@@ -51,7 +51,7 @@ func openDisk(folder string, limit int64, log *slog.Logger) (*disk, error) {
 
 func (d *disk) path(h data.Hash) string { return filepath.Join(d.folder, h.String()) }
 
-// has says whether there seems to be a chunk with that hash.
+// has reports whether the chunk is known to be cached. It does not check the file.
 func (d *disk) has(h data.Hash) bool {
 	if d == nil {
 		return false
@@ -61,19 +61,19 @@ func (d *disk) has(h data.Hash) bool {
 	return d.known[h]
 }
 
-// get reads the chunk with that hash, of n bytes; nil if it isn't there or was damaged.
-func (d *disk) get(h data.Hash, n int, right func([]byte) bool) []byte {
+// get returns the n-byte chunk with hash h, or nil if it is missing or damaged.
+func (d *disk) get(h data.Hash, n int, verify func([]byte) bool) []byte {
 	if !d.has(h) {
 		return nil
 	}
 	b, err := readFile(d.path(h), n)
-	if err == nil && right(b) {
+	if err == nil && verify(b) {
 		now := time.Now()
-		os.Chtimes(d.path(h), now, now) // if that fails, it goes earlier than it should
+		os.Chtimes(d.path(h), now, now) // if this fails, the chunk is merely evicted early
 		return b
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn("a chunk in the cache is damaged, it is removed", "file", d.path(h), "err", err)
+		d.log.Warn("removing a damaged chunk from the cache", "file", d.path(h), "err", err)
 		os.Remove(d.path(h))
 	}
 	d.mu.Lock()
@@ -94,7 +94,7 @@ func readFile(path string, n int) ([]byte, error) {
 	return b, err
 }
 
-// put writes a chunk. A folder that can't be written to is no reason to stop: it is logged once.
+// put caches a chunk. After a write error, it logs a warning and stops writing.
 func (d *disk) put(h data.Hash, b []byte) {
 	if d == nil || d.has(h) {
 		return
@@ -114,13 +114,13 @@ func (d *disk) put(h data.Hash, b []byte) {
 	}
 	if err != nil {
 		d.broken = true
-		d.log.Warn("the cache can't be written to, chunks stay in memory alone", "folder", d.folder, "err", err)
+		d.log.Warn("can't write to the cache; keeping chunks in memory only", "folder", d.folder, "err", err)
 	}
 }
 
-// write makes the file whole or not at all.
+// write creates the chunk's file atomically.
 func (d *disk) write(h data.Hash, b []byte) error {
-	f, err := os.CreateTemp(d.folder, h.String()[:8]+"-*"+unmade)
+	f, err := os.CreateTemp(d.folder, h.String()[:8]+"-*"+partSuffix)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (d *disk) write(h data.Hash, b []byte) error {
 	return err
 }
 
-// scan looks through the folder and removes what is too much. Other files in it are left alone.
+// scan lists the folder and evicts chunks if it is over the limit. It leaves unrelated files alone.
 func (d *disk) scan() error {
 	entries, err := os.ReadDir(d.folder)
 	if err != nil {
@@ -152,14 +152,14 @@ func (d *disk) scan() error {
 	for _, e := range entries {
 		st, err := e.Info()
 		if err != nil || !st.Mode().IsRegular() {
-			continue // gone meanwhile, or not ours
+			continue // removed in the meantime, or not ours
 		}
 		var h data.Hash
 		if h.UnmarshalText([]byte(st.Name())) == nil {
 			files = append(files, file{h, st})
 			d.known[h] = true
 			d.size += st.Size()
-		} else if strings.HasSuffix(st.Name(), unmade) && time.Since(st.ModTime()) > staleFile {
+		} else if strings.HasSuffix(st.Name(), partSuffix) && time.Since(st.ModTime()) > staleFile {
 			os.Remove(filepath.Join(d.folder, st.Name()))
 		}
 	}
@@ -168,7 +168,7 @@ func (d *disk) scan() error {
 	}
 	slices.SortFunc(files, func(a, b file) int { return a.ModTime().Compare(b.ModTime()) })
 	for _, st := range files {
-		if d.size <= d.limit-d.limit/8 { // so that it isn't looked through again for each chunk
+		if d.size <= d.limit-d.limit/8 { // leave some room, so that the next chunk doesn't trigger another scan
 			break
 		}
 		if err := os.Remove(filepath.Join(d.folder, st.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {

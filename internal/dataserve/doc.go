@@ -1,13 +1,11 @@
-// Package dataserve brings the chunks of a data set to peers that don't have its files, from those that have them or have
-// fetched them.
+// Package dataserve transfers the chunks of a data set to peers that don't have its files.
 //
-// A Fetcher is a data.ChunkSource: it asks other members for chunks, tries another one when one fails, checks each chunk
-// against the run's Merkle root, and keeps what it has in memory and in a folder on disk. What will be needed next is
-// fetched ahead, in the order in which training will need it. A Server gives chunks to others: those of files on this
-// machine, or those that a Fetcher has so far.
+// A Fetcher is a data.ChunkSource. It requests chunks from other members, and tries another member when one fails. It
+// verifies each chunk against the run's Merkle root and caches it in memory and on disk. It prefetches chunks in the
+// order in which training will need them. A Server serves chunks from local files or from a Fetcher's cache.
 //
-// Nobody has to be trusted for the content: a chunk with another hash is thrown away, and whoever sent it is asked no
-// more. Chunks are given only to those who know the run's secret.
+// Peers are not trusted for the content: a chunk with the wrong hash is discarded, and its sender is not asked again.
+// Only peers that know the run's secret are served.
 package dataserve
 
 import (

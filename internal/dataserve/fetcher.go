@@ -13,33 +13,33 @@ import (
 	"shoal/internal/data"
 )
 
-// ErrClosed is returned by everything after Close.
+// ErrClosed is returned when a chunk would have to be fetched after Close.
 var ErrClosed = errors.New("dataserve: the fetcher is closed")
 
-// Config is what a Fetcher is made from. Zero means default where one is named.
+// Config configures a Fetcher. A zero field selects its default, if it has one.
 type Config struct {
 	Transport   Transport
 	Run, Secret string
-	// Peers are those who may be asked; more may come with time. It is called often, and must neither block nor call the
-	// Fetcher.
+	// Peers returns the peers to fetch from, which may change over time. It is called often, and must neither block nor
+	// call the Fetcher.
 	Peers func() []Peer
 
-	Folder string        // for chunks on disk; "" means none
-	Disk   int64         // bytes that it may have; default 4 GiB
-	Memory int           // chunks of 1 MiB that are kept in memory; default 64, at least 8
-	Wait   time.Duration // for a dial, an answer and each piece of a chunk; default 10 s. A chunk may take four times that
-	GiveUp time.Duration // after which a chunk that nobody gives is an error; default 20 s
+	Folder string        // folder of the disk cache; "" means no disk cache
+	Disk   int64         // size of the disk cache in bytes; default 4 GiB
+	Memory int           // size of the memory cache in 1 MiB chunks; default 64, at least 8
+	Wait   time.Duration // timeout for a dial, a reply or a piece of a chunk (x4 for a whole one); default 10 s
+	GiveUp time.Duration // how long to try for a chunk before failing; default 20 s
 	Log    *slog.Logger  // nil: silent
 }
 
 const (
 	defaultDisk   = 4 << 30
 	defaultMemory = 64
-	leastMemory   = 8
+	minMemory     = 8
 	defaultWait   = 10 * time.Second
 	defaultGiveUp = 20 * time.Second
-	parallel      = 4    // chunks that are fetched ahead at a time
-	lookAhead     = 8192 // entries of a plan that are looked at
+	parallel      = 4    // chunks prefetched at a time
+	lookAhead     = 8192 // maximum entries that Follow reads from a plan
 )
 
 func (c *Config) validate() error {
@@ -61,15 +61,15 @@ func (c *Config) validate() error {
 	switch {
 	case c.Transport == nil || c.Peers == nil:
 		return errors.New("dataserve: Config.Transport and Config.Peers are needed")
-	case c.Memory < leastMemory:
-		return fmt.Errorf("dataserve: Config.Memory is %d chunks, at least %d are needed", c.Memory, leastMemory)
+	case c.Memory < minMemory:
+		return fmt.Errorf("dataserve: Config.Memory is %d chunks, at least %d are needed", c.Memory, minMemory)
 	case c.Disk < 0 || c.Wait < 0 || c.GiveUp < 0:
 		return errors.New("dataserve: Config.Disk, Wait and GiveUp can't be negative")
 	}
 	return nil
 }
 
-// Fetcher gets the chunks of a data set from others. Its methods may be called from any goroutine.
+// Fetcher fetches the chunks of a data set from other peers. It is safe for concurrent use.
 type Fetcher struct {
 	cfg            Config
 	total          int // chunks
@@ -78,32 +78,32 @@ type Fetcher struct {
 	disk           *disk // nil: none
 	sent, received atomic.Int64
 
-	ctx   context.Context // of all fetching; ends with Stop
+	ctx   context.Context // for all fetches; cancelled by Stop
 	stop  context.CancelCauseFunc
 	tasks sync.WaitGroup // all goroutines; Add before Open returns, or with the lock held and closed false
 
 	mu      sync.Mutex
 	closed  bool
-	change  chan struct{} // closed and replaced when there is something new for those who wait
+	change  chan struct{} // closed and replaced to wake waiting goroutines
 	holders map[string]*holder
 	calls   map[int]*call // chunks that are being fetched
-	queue   []int         // to be fetched ahead
+	queue   []int         // chunks to prefetch
 
-	lack lacking
+	missing missingChunks
 }
 
 var _ data.ChunkSource = (*Fetcher)(nil)
 
-// call is the fetching of a chunk, for all who want it.
+// A call is one fetch of a chunk, shared by all goroutines that want it.
 type call struct {
-	urgent atomic.Bool   // somebody waits for it
-	done   chan struct{} // closed when b or err is there
+	urgent atomic.Bool   // a reader is waiting for it
+	done   chan struct{} // closed when b or err is set
 	b      []byte
 	err    error
 }
 
-// Open makes a Fetcher of the data set that id names, and fetches the hashes of its chunks, so there must be a peer to
-// ask. ctx is for that alone; Close ends the Fetcher.
+// Open creates a Fetcher for the data set id. It fetches the chunk hashes, so a peer must be reachable. ctx only
+// applies to this call; use Close to stop the Fetcher.
 func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -112,7 +112,8 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Fetcher{cfg: cfg, total: total, change: make(chan struct{}), holders: map[string]*holder{}, calls: map[int]*call{}}
+	f := &Fetcher{cfg: cfg, total: total, change: make(chan struct{}),
+		holders: map[string]*holder{}, calls: map[int]*call{}}
 	if cfg.Folder != "" {
 		if f.disk, err = openDisk(cfg.Folder, cfg.Disk, cfg.Log); err != nil {
 			return nil, err
@@ -123,10 +124,10 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 		f.Close()
 		return nil, err
 	}
-	// A newcomer reads the files' heads before it knows any other member than the one that it asks.
+	// Never evict a file's first chunk: a newcomer needs the headers while it knows only one member, which may be us.
 	f.memory = newMemory(cfg.Memory, func(i int) bool { _, offset, _ := f.manifest.Place(i); return offset == 0 })
 	for range parallel {
-		f.tasks.Go(f.fetchAhead)
+		f.tasks.Go(f.prefetch)
 	}
 	return f, nil
 }
@@ -140,7 +141,7 @@ func (f *Fetcher) fetchHashes(ctx context.Context, id data.Identity) (m *data.Ma
 	return m, err
 }
 
-// try calls ask with one holder after another until one has given what is wanted, chunk i or (below 0) the hashes.
+// try calls ask with one holder after another until it succeeds. i is the chunk to fetch, or negative for the hashes.
 func (f *Fetcher) try(ctx context.Context, i int, urgent *atomic.Bool, ask func(h *holder) error) error {
 	deadline := time.Now().Add(f.cfg.GiveUp)
 	for {
@@ -162,10 +163,10 @@ func (f *Fetcher) try(ctx context.Context, i int, urgent *atomic.Bool, ask func(
 	}
 }
 
-// Manifest is the data set's. It must not be changed.
+// Manifest returns the data set's manifest. The caller must not modify it.
 func (f *Fetcher) Manifest() *data.Manifest { return f.manifest }
 
-// Chunk gives a chunk; see data.ChunkSource. If it is not here it is fetched.
+// Chunk implements data.ChunkSource. It fetches the chunk if it is not cached.
 func (f *Fetcher) Chunk(ctx context.Context, i int) ([]byte, error) {
 	if i < 0 || i >= f.total {
 		return nil, fmt.Errorf("data: there is no chunk %d of %d", i, f.total)
@@ -179,15 +180,15 @@ func (f *Fetcher) Chunk(ctx context.Context, i int) ([]byte, error) {
 	return f.get(ctx, i, true)
 }
 
-// get waits for a chunk, which is fetched unless somebody does so already.
+// get waits for a chunk, starting a fetch unless one is in progress.
 func (f *Fetcher) get(ctx context.Context, i int, urgent bool) ([]byte, error) {
 	for {
 		b, err := f.once(ctx, i, urgent)
-		var nobody *nobodyError
-		if !urgent || !errors.As(err, &nobody) || !f.lack.waits() {
+		var unavailable *unavailableError
+		if !urgent || !errors.As(err, &unavailable) || !f.missing.waits() {
 			return b, err
 		}
-		// it was given up when it was fetched ahead
+		// We joined a prefetch that gave up. Try again as an urgent fetch.
 	}
 }
 
@@ -215,7 +216,7 @@ func (f *Fetcher) once(ctx context.Context, i int, urgent bool) ([]byte, error) 
 	}
 }
 
-// answer gets a chunk from memory, disk or others.
+// answer completes a call from memory, from disk or from other peers.
 func (f *Fetcher) answer(i int, c *call) {
 	if c.b = f.memory.get(i); c.b == nil {
 		c.b = f.fromDisk(i)
@@ -230,7 +231,7 @@ func (f *Fetcher) answer(i int, c *call) {
 	if c.err == nil {
 		f.memory.put(i, c.b)
 	}
-	f.lack.got(i)
+	f.missing.got(i)
 	f.mu.Lock()
 	delete(f.calls, i)
 	close(c.done)
@@ -245,8 +246,8 @@ func (f *Fetcher) fromDisk(i int) []byte {
 	return f.disk.get(f.manifest.Leaves[i], n, func(b []byte) bool { return f.manifest.Verify(i, b) })
 }
 
-// Follow has the chunks that plan yields fetched ahead, in that order, in place of those of an earlier plan: as many of
-// the first ones as half of the memory has room for. plan is not kept.
+// Follow prefetches the chunks that plan yields, in order, up to half of the memory cache. It replaces any earlier
+// plan, and does not retain this one.
 func (f *Fetcher) Follow(plan iter.Seq[int]) {
 	var queue []int
 	seen, looked := map[int]bool{}, 0
@@ -258,7 +259,7 @@ func (f *Fetcher) Follow(plan iter.Seq[int]) {
 			continue
 		}
 		seen[i] = true
-		if f.memory.get(i) == nil { // which counts as use: it stays until it is needed
+		if f.memory.get(i) == nil { // get also marks the chunk as used, so it stays until it is needed
 			queue = append(queue, i)
 		}
 	}
@@ -268,8 +269,8 @@ func (f *Fetcher) Follow(plan iter.Seq[int]) {
 	f.mu.Unlock()
 }
 
-// fetchAhead fetches what Follow has queued.
-func (f *Fetcher) fetchAhead() {
+// prefetch fetches what Follow has queued.
+func (f *Fetcher) prefetch() {
 	for {
 		f.mu.Lock()
 		change, next := f.change, -1
@@ -294,7 +295,7 @@ func (f *Fetcher) fetchAhead() {
 	}
 }
 
-// Held is what a Server can give to others: the chunks that are in memory or on disk.
+// Held returns a Store of the cached chunks, for a Server to serve.
 func (f *Fetcher) Held() Store { return held{f} }
 
 type held struct{ f *Fetcher }
@@ -313,14 +314,13 @@ func (h held) Chunk(_ context.Context, i int) ([]byte, error) {
 	return nil, ErrMissing
 }
 
-// Stats counts what was sent and received so far.
+// Stats returns the bytes sent and received so far.
 func (f *Fetcher) Stats() Stats { return Stats{f.sent.Load(), f.received.Load()} }
 
-// Stop ends all fetching: whoever waits for a chunk, or wants one that is not here, gets cause. What is here can still be
-// read.
+// Stop makes all current and future fetches fail with cause. Cached chunks can still be read.
 func (f *Fetcher) Stop(cause error) { f.stop(cause) }
 
-// Close ends the Fetcher and waits for its goroutines. It may be called twice.
+// Close stops the Fetcher and waits for its goroutines. It may be called twice.
 func (f *Fetcher) Close() {
 	f.stop(ErrClosed)
 	f.mu.Lock()

@@ -31,7 +31,8 @@ func TestFetch(t *testing.T) {
 	}
 	f.Close()
 	server.Close()
-	if s, r := server.Stats(), f.Stats(); s.Sent != r.Received || s.Received != r.Sent || s.Sent < 5*data.ChunkSize || s.Sent > 6*data.ChunkSize {
+	if s, r := server.Stats(), f.Stats(); s.Sent != r.Received || s.Received != r.Sent || s.Sent < 5*data.ChunkSize ||
+		s.Sent > 6*data.ChunkSize {
 		t.Errorf("the server counted %+v, the fetcher %+v, of 5 MiB and a bit", s, r)
 	}
 	for _, i := range []int{-1, 6} {
@@ -41,7 +42,7 @@ func TestFetch(t *testing.T) {
 	}
 }
 
-// Whoever has fetched chunks gives them to others; one that lacks a chunk is asked again when it may have it.
+// A peer serves the chunks that it has fetched. A peer that lacks a chunk is asked again later.
 func TestFetchedAreServed(t *testing.T) {
 	var n network
 	l := text(t, 4)
@@ -80,7 +81,8 @@ func TestLiarIsDropped(t *testing.T) {
 		t.Errorf("the liar was asked %d times, the other one %d times", liar.count.Load(), honest.count.Load())
 	}
 	alone := fetcher(t, n.config("b", "liar"), l)
-	if _, err := alone.Chunk(t.Context(), 3); err == nil || !strings.Contains(err.Error(), "none of 1 peers gave bytes 3145728 to 4194303 of text: liar: what it sent has another hash") {
+	const want = "none of 1 peers gave bytes 3145728 to 4194303 of text: liar: it sent data with the wrong hash"
+	if _, err := alone.Chunk(t.Context(), 3); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("a liar alone: %v", err)
 	}
 }
@@ -93,7 +95,7 @@ func TestHashesAreChecked(t *testing.T) {
 	wrong.Leaves[1][0]++
 	n.serve(t, "liar", &wrong, Whole(l))
 	_, err := Open(t.Context(), n.config("a", "liar"), l.Manifest().Identity)
-	if err == nil || !strings.Contains(err.Error(), "the hashes of text don't give its root") {
+	if err == nil || !strings.Contains(err.Error(), "the hashes of text don't match its root") {
 		t.Errorf("error is %v", err)
 	}
 	n.serve(t, "honest", l.Manifest(), Whole(l))
@@ -128,7 +130,7 @@ func TestStrangersGetNothing(t *testing.T) {
 	}
 }
 
-// A holder that says nothing any more is left for another one, and if there is none, the error comes in time.
+// When a holder stalls, the fetcher switches to another one. If there is none, it fails in time.
 func TestStall(t *testing.T) {
 	l := text(t, 3)
 	for name, answer := range map[string]func(conn net.Conn){
@@ -136,12 +138,12 @@ func TestStall(t *testing.T) {
 		"half a chunk": func(c net.Conn) {
 			c.Write(append(appendReply(nil, kindChunk, 1, data.ChunkSize), make([]byte, 1<<19)...))
 		},
-		"drop by drop":   drip,
-		"too large":      func(c net.Conn) { c.Write(appendReply(nil, kindChunk, 1, 1<<32-1)) },
-		"another chunk":  func(c net.Conn) { c.Write(appendReply(nil, kindChunk, 2, data.ChunkSize)) },
-		"hashes":         func(c net.Conn) { c.Write(appendReply(nil, kindHashes, 1, data.ChunkSize)) },
-		"closes":         func(c net.Conn) { c.Close() },
-		"has it and not": func(c net.Conn) { c.Write(appendReply(nil, kindHave, 1, 0)) },
+		"drop by drop":  drip,
+		"too large":     func(c net.Conn) { c.Write(appendReply(nil, kindChunk, 1, 1<<32-1)) },
+		"another chunk": func(c net.Conn) { c.Write(appendReply(nil, kindChunk, 2, data.ChunkSize)) },
+		"hashes":        func(c net.Conn) { c.Write(appendReply(nil, kindHashes, 1, data.ChunkSize)) },
+		"closes":        func(c net.Conn) { c.Close() },
+		"withholds it":  func(c net.Conn) { c.Write(appendReply(nil, kindHave, 1, 0)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -156,15 +158,17 @@ func TestStall(t *testing.T) {
 				}
 				defer f.Close()
 				start := time.Now()
-				if _, err = f.Chunk(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "none of 1 peers gave bytes 1048576 to 2097151 of text: bad: ") {
+				if _, err = f.Chunk(t.Context(), 1); err == nil ||
+					!strings.Contains(err.Error(), "none of 1 peers gave bytes 1048576 to 2097151 of text: bad: ") {
 					t.Errorf("error is %v", err)
 				}
-				if took := time.Since(start); took > defaultGiveUp+slowest*defaultWait {
+				if took := time.Since(start); took > defaultGiveUp+waitsPerChunk*defaultWait {
 					t.Errorf("it took %v", took)
 				}
 
 				good := n.host("good")
-				server := Serve(ServerConfig{Transport: good, Run: "run", Secret: "secret", Manifest: l.Manifest(), Store: Whole(l), Log: discard})
+				server := Serve(ServerConfig{Transport: good, Run: "run", Secret: "secret", Manifest: l.Manifest(),
+					Store: Whole(l), Log: discard})
 				defer good.handlers.Wait()
 				defer server.Close()
 				both, err := Open(t.Context(), n.config("b", "bad", "good"), l.Manifest().Identity)
@@ -178,7 +182,7 @@ func TestStall(t *testing.T) {
 	}
 }
 
-// misbehave says hello, gives hashes, and answers a request for a chunk in its own way.
+// misbehave handles the hello and the hashes correctly, and calls answer for each chunk request.
 func misbehave(conn net.Conn, l *data.Local, answer func(conn net.Conn)) {
 	defer conn.Close()
 	if _, err := readHello(conn); err != nil {
@@ -208,11 +212,11 @@ func drip(conn net.Conn) {
 		if _, err := conn.Write([]byte{0}); err != nil {
 			return
 		}
-		<-time.After(time.Second) // of the bubble
+		<-time.After(time.Second) // fake time
 	}
 }
 
-// A holder dies in the middle of a chunk: the others give the rest.
+// When a holder dies in the middle of a chunk, the others deliver the rest.
 func TestHolderKilled(t *testing.T) {
 	var n network
 	l := text(t, 12)
@@ -260,8 +264,8 @@ func TestHolderKilled(t *testing.T) {
 	}
 }
 
-// A holder that can't be reached any more, which takes a while to see each time, holds up no chunk that another one has; and it
-// is asked again once it answers.
+// An unreachable holder, whose dials time out, does not delay chunks that another holder has. It is used again once it
+// answers.
 func TestHolderOutOfReach(t *testing.T) {
 	l := text(t, 30)
 	synctest.Test(t, func(t *testing.T) {
@@ -272,22 +276,22 @@ func TestHolderOutOfReach(t *testing.T) {
 			n.serve(t, name, l.Manifest(), stores[name])
 		}
 		cfg := n.config("a", "far", "near")
-		cfg.Memory = leastMemory
+		cfg.Memory = minMemory
 		f := fetcher(t, cfg, l)
-		for stores["far"].count.Load() == 0 { // it is a good one
+		for stores["far"].count.Load() == 0 { // until it has served a chunk
 			same(t, f, l, int(stores["near"].count.Load())%30)
 		}
 		n.host("far").cut(true)
 		start := time.Now()
 		for i := range 40 {
 			same(t, f, l, i%30)
-			<-time.After(time.Second) // of the bubble: a step
+			<-time.After(time.Second) // one step, in fake time
 		}
 		if took := time.Since(start) - 40*time.Second; took > defaultWait {
 			t.Errorf("40 chunks took %v longer than their steps", took)
 		}
 		n.host("far").cut(false)
-		<-time.After(defaultWait + lastPause)
+		<-time.After(defaultWait + maxBackoff)
 		before := stores["far"].count.Load()
 		for i := range 40 {
 			same(t, f, l, i%30)
@@ -298,7 +302,7 @@ func TestHolderOutOfReach(t *testing.T) {
 	})
 }
 
-// Peers come and go: however many there were, new ones are asked.
+// New peers are still asked after many others have come and gone.
 func TestHoldersLeave(t *testing.T) {
 	var n network
 	l := text(t, 1)
@@ -313,14 +317,15 @@ func TestHoldersLeave(t *testing.T) {
 	for i := range maxHolders {
 		turn(fmt.Sprint("visitor ", i))
 		f.mu.Lock()
-		f.meet()
+		f.updateHolders()
 		f.mu.Unlock()
 	}
 	turn("last")
 	same(t, f, l, 1)
 }
 
-// Who persists waits, says so once, and goes on when somebody comes who has the chunk; also for one that was fetched ahead.
+// After Persist, the fetcher waits, reports that once, and continues when a peer with the chunk joins. This also holds
+// for a fetch that began as a prefetch.
 func TestPersist(t *testing.T) {
 	l := text(t, 4)
 	for _, alone := range []bool{false, true} {
@@ -352,7 +357,7 @@ func TestPersist(t *testing.T) {
 			if alone {
 				one.Close()
 			}
-			time.Sleep(defaultGiveUp - time.Second) // of the bubble: so that chunk 1 is wanted while it is fetched ahead
+			time.Sleep(defaultGiveUp - time.Second) // fake time; chunk 1 is then read during its prefetch
 			got := make(chan []byte, 2)
 			for _, i := range []int{1, 3} {
 				go func() {
@@ -372,7 +377,7 @@ func TestPersist(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			if _, err := f.Chunk(ctx, 2); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("a wait that is given up: %v", err)
+				t.Errorf("a cancelled wait: %v", err)
 			}
 			cancel()
 			late := serve("late", func(int) bool { return true })
@@ -398,8 +403,9 @@ func TestNobodyHasIt(t *testing.T) {
 		var n network
 		var servers []*Server
 		for _, name := range []string{"one", "two"} {
-			servers = append(servers, Serve(ServerConfig{Transport: n.host(name), Run: "run", Secret: "secret", Manifest: l.Manifest(),
-				Store: &store{ChunkSource: l, has: func(i int) bool { return i == 0 }}, Log: discard}))
+			servers = append(servers,
+				Serve(ServerConfig{Transport: n.host(name), Run: "run", Secret: "secret", Manifest: l.Manifest(),
+					Store: &store{ChunkSource: l, has: func(i int) bool { return i == 0 }}, Log: discard}))
 		}
 		f, err := Open(t.Context(), n.config("a", "one", "two"), l.Manifest().Identity)
 		if err != nil {
@@ -408,7 +414,8 @@ func TestNobodyHasIt(t *testing.T) {
 		same(t, f, l, 0)
 		start := time.Now()
 		_, err = f.Chunk(t.Context(), 2)
-		const want = "data: none of 2 peers gave bytes 2097152 to 3145727 of text: one: it does not have them; two: it does not have them"
+		const want = "data: none of 2 peers gave bytes 2097152 to 3145727 of text: " +
+			"one: it does not have them; two: it does not have them"
 		if err == nil || err.Error() != want {
 			t.Errorf("error is %v, want %s", err, want)
 		}
@@ -433,7 +440,7 @@ func TestNobodyHasIt(t *testing.T) {
 	})
 }
 
-// What is fetched ahead comes in the plan's order, as much as half of the memory holds and no more.
+// Prefetching follows the plan's order and fills at most half of the memory cache.
 func TestFollow(t *testing.T) {
 	const window = 10
 	var n network
@@ -451,22 +458,22 @@ func TestFollow(t *testing.T) {
 	}
 	f.Follow(slices.Values(plan))
 	plan = slices.Compact(plan)[:window]
-	for k := range window { // the k-th request is for one of those that k answers and all workers allow
+	for k := range window { // the workers run in parallel, so request k may be slightly out of order
 		if i := <-asked; !slices.Contains(plan[:min(window, k+parallel)], i) {
-			t.Errorf("request %d is for chunk %d, planned is %v", k, i, plan)
+			t.Errorf("request %d is for chunk %d, the plan is %v", k, i, plan)
 		}
 	}
 	for _, i := range plan {
 		same(t, f, l, i)
 	}
-	f.Follow(slices.Values(plan)) // again: nothing is fetched that is there
+	f.Follow(slices.Values(plan)) // cached chunks are not fetched again
 	f.Close()
 	if len(asked) > 0 {
 		t.Errorf("chunk %d was asked for too", <-asked)
 	}
 }
 
-// While chunks are fetched ahead by all streams meant for that, one that is waited for has a stream of its own.
+// An urgent fetch gets its own stream even when all prefetch streams are busy.
 func TestUrgent(t *testing.T) {
 	var n network
 	l := text(t, 10)
@@ -516,12 +523,13 @@ func TestServerLimits(t *testing.T) {
 		}
 	}
 	if err := greeted(open("greedy")); err == nil {
-		t.Error("one stream more was served")
+		t.Error("a stream over the limit was served")
 	}
 	if err := greeted(open("modest")); err != nil {
 		t.Error(err)
 	}
-	for _, bad := range []request{{kindChunk, 2, 1}, {kindChunk, 0, 2}, {kindHashes, 0, 3}, {kindHashes, 0, 0}, {kindHave, 0, 1}, {0, 0, 1}} {
+	for _, bad := range []request{{kindChunk, 2, 1}, {kindChunk, 0, 2}, {kindHashes, 0, 3}, {kindHashes, 0, 0},
+		{kindHave, 0, 1}, {0, 0, 1}} {
 		conn := open(fmt.Sprint(bad))
 		if err := greeted(conn); err != nil {
 			t.Fatal(err)

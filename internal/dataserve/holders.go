@@ -12,37 +12,37 @@ import (
 )
 
 const (
-	streamsAhead  = 2 // streams to one peer for chunks that are fetched ahead
-	streamsUrgent = 3 // and for those that somebody waits for
+	streamsAhead  = 2 // streams per peer for prefetching
+	streamsUrgent = 3 // streams per peer when a reader is waiting
 	maxHolders    = 256
-	firstPause    = 100 * time.Millisecond // after a failure of a holder; twice as long after the next one
-	lastPause     = 5 * time.Second
-	haveLasts     = 2 * time.Second  // a peer that lacks a chunk may have it later
-	idleLasts     = 30 * time.Second // of a stream; less than serveIdle
+	minBackoff    = 100 * time.Millisecond // backoff after a holder fails; it doubles with each failure
+	maxBackoff    = 5 * time.Second
+	haveTTL       = 2 * time.Second  // how long a holder's bitmap is trusted; it may gain chunks
+	idleTTL       = 30 * time.Second // how long an idle stream is reused; less than serveIdle
 )
 
-// holder is a peer that may have chunks. All of it belongs to Fetcher.mu.
+// A holder is a peer that may have chunks. Its fields are guarded by Fetcher.mu.
 type holder struct {
 	Peer
-	busy   int       // requests under way
-	idle   []*stream // open, without a request
-	fails  int       // in a row
-	after  time.Time // it is not asked before
-	doubt  bool      // it has failed since it last gave something or said hello
-	banned bool      // it lied
-	why    string    // what was last wrong with it, for people
+	busy   int       // requests in progress
+	idle   []*stream // open streams without a request
+	fails  int       // consecutive failures
+	after  time.Time // end of the backoff
+	doubt  bool      // it has failed since its last good reply or hello
+	banned bool      // it sent bad data or refused us
+	why    string    // its last error, for messages
 
-	have   []byte    // a bit for each chunk that it had at haveAt; empty: all
+	have   []byte    // bitmap of its chunks at haveAt; empty means all
 	haveAt time.Time // zero: unknown
 }
 
-// may says whether h is worth asking for chunk i at that time; i below 0 stands for hashes, which everybody has.
-func (h *holder) may(i int, now time.Time) bool {
-	return i < 0 || h.haveAt.IsZero() || len(h.have) == 0 || hasBit(h.have, i) || now.Sub(h.haveAt) >= haveLasts
+// mayHave reports whether h is worth asking for chunk i. A negative i means the hashes, which every peer has.
+func (h *holder) mayHave(i int, now time.Time) bool {
+	return i < 0 || h.haveAt.IsZero() || len(h.have) == 0 || hasBit(h.have, i) || now.Sub(h.haveAt) >= haveTTL
 }
 
-// acquire waits for a holder that may have chunk i, and counts a request to it. It gives up at deadline, and at once when
-// there is nobody left who could be asked later; or else it says so and waits, see Persist.
+// acquire waits for a holder that may have chunk i, and counts a request against it. It gives up at deadline, or at
+// once if no holder is left to try. After Persist, an urgent request reports the problem and keeps waiting instead.
 func (f *Fetcher) acquire(ctx context.Context, i int, urgent *atomic.Bool, deadline time.Time) (*holder, error) {
 	for {
 		f.mu.Lock()
@@ -50,12 +50,12 @@ func (f *Fetcher) acquire(ctx context.Context, i int, urgent *atomic.Bool, deadl
 		change := f.change
 		var err error
 		if h == nil && (wait < 0 || !time.Now().Before(deadline)) {
-			err = f.nobody(i)
+			err = f.unavailable(i)
 		}
 		f.mu.Unlock()
-		if err != nil && i >= 0 && urgent.Load() && f.lack.miss(i, err) {
-			deadline, err = time.Now().Add(lastPause), nil // then others may be there
-			wait = lastPause
+		if err != nil && i >= 0 && urgent.Load() && f.missing.miss(i, err) {
+			deadline, err = time.Now().Add(maxBackoff), nil // new peers may have joined by then
+			wait = maxBackoff
 		}
 		if h != nil || err != nil {
 			return h, err
@@ -73,11 +73,11 @@ func (f *Fetcher) acquire(ctx context.Context, i int, urgent *atomic.Bool, deadl
 	}
 }
 
-// choose picks the least busy holder that may have chunk i. If there is none now, it says how long to wait, or -1 if none
-// will do. One that has failed is asked for no chunk while there are others: it may take seconds to fail again. It is called
-// with the lock held.
+// choose picks the least busy holder that may have chunk i. If none is available, it returns how long to wait, or -1 if
+// waiting won't help. Holders that have failed are a last resort, because they may take seconds to fail again. f.mu
+// must be held.
 func (f *Fetcher) choose(i int, urgent bool, now time.Time) (best *holder, wait time.Duration) {
-	f.meet()
+	f.updateHolders()
 	limit, wait, ties := streamsAhead, -1, 0
 	if urgent {
 		limit = streamsUrgent
@@ -93,8 +93,8 @@ func (f *Fetcher) choose(i int, urgent bool, now time.Time) (best *holder, wait 
 		case h.banned:
 		case now.Before(h.after):
 			later(h.after)
-		case !h.may(i, now):
-			later(h.haveAt.Add(haveLasts))
+		case !h.mayHave(i, now):
+			later(h.haveAt.Add(haveTTL))
 		case h.doubt:
 			doubtful = append(doubtful, h)
 		default:
@@ -109,7 +109,7 @@ func (f *Fetcher) choose(i int, urgent bool, now time.Time) (best *holder, wait 
 	for _, h := range good {
 		switch {
 		case h.busy >= limit:
-			later(now.Add(lastPause)) // or when a request is over
+			later(now.Add(maxBackoff)) // or sooner, when a request finishes
 		case best == nil || h.busy < best.busy:
 			best, ties = h, 1
 		case h.busy == best.busy:
@@ -124,8 +124,7 @@ func (f *Fetcher) choose(i int, urgent bool, now time.Time) (best *holder, wait 
 	return best, wait
 }
 
-// probe says hello to holders that have failed, if nobody does so already: whoever answers is asked for chunks again. It is
-// called with the lock held.
+// probe sends a hello to each idle holder in list. A holder that answers is used for chunks again. f.mu must be held.
 func (f *Fetcher) probe(list []*holder) {
 	for _, h := range list {
 		if h.busy > 0 || f.closed {
@@ -148,8 +147,8 @@ func (f *Fetcher) probe(list []*holder) {
 	}
 }
 
-// meet takes in peers that are new, and forgets those that have left, unless they lied.
-func (f *Fetcher) meet() {
+// updateHolders adds new peers and removes the ones that have left. It remembers banned peers.
+func (f *Fetcher) updateHolders() {
 	there := map[string]bool{}
 	for _, p := range f.cfg.Peers() {
 		there[p.ID] = true
@@ -169,8 +168,8 @@ func (f *Fetcher) meet() {
 	}
 }
 
-// nobody is the error when no holder gives a chunk.
-func (f *Fetcher) nobody(i int) error {
+// unavailable returns the error for a chunk that no holder delivers.
+func (f *Fetcher) unavailable(i int) error {
 	what := "the hashes of the run's data"
 	if i >= 0 {
 		file, offset, n := f.manifest.Place(i)
@@ -186,20 +185,21 @@ func (f *Fetcher) nobody(i int) error {
 	}
 	slices.Sort(whys)
 	if len(whys) == 0 {
-		return &nobodyError{fmt.Sprintf("data: %s are not here, and there is nobody to ask", what)}
+		return &unavailableError{fmt.Sprintf("data: %s are not here, and there is nobody to ask", what)}
 	}
-	const told = 4
+	const shown = 4
 	more := ""
-	if len(whys) > told {
-		whys, more = whys[:told], fmt.Sprintf("; and %d more", len(whys)-told)
+	if len(whys) > shown {
+		whys, more = whys[:shown], fmt.Sprintf("; and %d more", len(whys)-shown)
 	}
-	return &nobodyError{fmt.Sprintf("data: none of %d peers gave %s: %s%s", len(f.holders), what, strings.Join(whys, "; "), more)}
+	return &unavailableError{fmt.Sprintf("data: none of %d peers gave %s: %s%s",
+		len(f.holders), what, strings.Join(whys, "; "), more)}
 }
 
-// nobodyError says that no holder gives a chunk.
-type nobodyError struct{ text string }
+// unavailableError means that no holder delivered a chunk.
+type unavailableError struct{ text string }
 
-func (e *nobodyError) Error() string { return e.text }
+func (e *unavailableError) Error() string { return e.text }
 
 // release ends a request.
 func (f *Fetcher) release(h *holder) {
@@ -209,40 +209,40 @@ func (f *Fetcher) release(h *holder) {
 	f.signal()
 }
 
-// signal wakes those who wait for a holder. It is called with the lock held.
+// signal wakes all waiting goroutines. f.mu must be held.
 func (f *Fetcher) signal() {
 	close(f.change)
 	f.change = make(chan struct{})
 }
 
-// succeeded notes that h gave what it was asked for.
+// succeeded records a good reply from h.
 func (f *Fetcher) succeeded(h *holder) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h.fails, h.doubt, h.why = 0, false, ""
 }
 
-// learn notes what h has.
+// learn records which chunks h has.
 func (f *Fetcher) learn(h *holder, have []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h.have, h.haveAt, h.why = have, time.Now(), ""
 }
 
-// failed notes what went wrong with h. One that lied or refused is asked no more, others later.
+// failed records an error from h. It bans a holder that sent bad data or refused us, and otherwise backs off.
 func (f *Fetcher) failed(h *holder, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	h.doubt, h.why = true, err.Error()
-	if errors.Is(err, errLied) || errors.Is(err, errProtocol) || errors.Is(err, errRefused) {
+	if errors.Is(err, errWrongHash) || errors.Is(err, errProtocol) || errors.Is(err, errRefused) {
 		h.banned = true
-		f.cfg.Log.Warn("a peer is asked for no more data", "peer", h.ID, "err", err)
+		f.cfg.Log.Warn("no longer fetching data from a peer", "peer", h.ID, "err", err)
 	} else {
-		h.after = time.Now().Add(min(lastPause, firstPause<<min(h.fails, 10)))
+		h.after = time.Now().Add(min(maxBackoff, minBackoff<<min(h.fails, 10)))
 		h.fails++
-		f.cfg.Log.Debug("a peer did not give data", "peer", h.ID, "err", err)
+		f.cfg.Log.Debug("a peer failed to send data", "peer", h.ID, "err", err)
 	}
-	h.closeIdle() // its other streams are no better
+	h.closeIdle() // its other streams are probably broken too
 }
 
 func (h *holder) closeIdle() {
@@ -252,7 +252,7 @@ func (h *holder) closeIdle() {
 	h.idle = nil
 }
 
-// keep lets a stream be used again.
+// keep saves a stream for reuse.
 func (f *Fetcher) keep(h *holder, s *stream) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -264,15 +264,15 @@ func (f *Fetcher) keep(h *holder, s *stream) {
 	h.idle = append(h.idle, s)
 }
 
-// reuse takes an open stream to h, or tells where h can be dialled. Streams that were not used for long are closed: the
-// other side does so too.
+// reuse returns an idle stream to h, or else h's addresses. It closes streams that have been idle for long, because the
+// server closes them too.
 func (f *Fetcher) reuse(h *holder) (s *stream, addrs []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for len(h.idle) > 0 {
 		s := h.idle[len(h.idle)-1]
 		h.idle = h.idle[:len(h.idle)-1]
-		if time.Since(s.since) < idleLasts {
+		if time.Since(s.since) < idleTTL {
 			return s, nil
 		}
 		s.conn.Close()

@@ -5,14 +5,13 @@ import (
 	"sync"
 )
 
-// memory keeps the chunks that were used last. Chunks are never changed, so that those who read one don't care when it is
-// dropped.
+// memory is an LRU cache of chunks. Chunks are immutable, so a reader can keep using one after it is evicted.
 type memory struct {
 	limit int              // chunks
-	keep  func(i int) bool // chunks that are never dropped
+	keep  func(i int) bool // chunks that are never evicted
 
 	mu    sync.Mutex
-	order *list.List // of cell, the last used in front
+	order *list.List // cells, most recently used first
 	cells map[int]*list.Element
 }
 
@@ -25,7 +24,7 @@ func newMemory(limit int, keep func(i int) bool) *memory {
 	return &memory{limit: limit, keep: keep, order: list.New(), cells: map[int]*list.Element{}}
 }
 
-// get returns a chunk, nil if it is not there, and counts as use.
+// get returns a chunk and marks it as used. It returns nil if the chunk is not cached.
 func (m *memory) get(i int) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -37,7 +36,7 @@ func (m *memory) get(i int) []byte {
 	return e.Value.(cell).b
 }
 
-// peek returns a chunk, nil if it is not there.
+// peek is like get, but does not mark the chunk as used.
 func (m *memory) peek(i int) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -47,7 +46,7 @@ func (m *memory) peek(i int) []byte {
 	return nil
 }
 
-// put adds a chunk and drops the one that was not used for longest.
+// put adds a chunk. If the cache is full, it evicts the least recently used one.
 func (m *memory) put(i int, b []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

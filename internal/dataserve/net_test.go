@@ -13,7 +13,7 @@ import (
 	"shoal/internal/data"
 )
 
-// network joins hosts of this process by pipes.
+// network connects in-process hosts with pipes.
 type network struct {
 	mu    sync.Mutex
 	hosts map[string]*host
@@ -27,7 +27,7 @@ type host struct {
 	handle   func(peer string, stream net.Conn)
 	conns    []net.Conn // incoming
 	dead     bool
-	mute     bool // whoever dials it hears nothing
+	mute     bool // dials to it hang
 }
 
 func (n *network) host(name string) *host {
@@ -71,7 +71,7 @@ func (h *host) Open(ctx context.Context, peer string, addrs []string, protocol s
 	return a, nil
 }
 
-// kill ends all streams to h, and nobody can open others.
+// kill closes all streams to h and refuses new ones.
 func (h *host) kill() {
 	h.net.mu.Lock()
 	h.dead = true
@@ -82,7 +82,7 @@ func (h *host) kill() {
 	h.handlers.Wait()
 }
 
-// cut ends all streams to h, and who dials it hears nothing, or does again.
+// cut closes all streams to h. While mute is true, new dials hang.
 func (h *host) cut(mute bool) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -92,7 +92,7 @@ func (h *host) cut(mute bool) {
 	}
 }
 
-// text is a data set of n chunks and a bit, as a file.
+// text returns a data set of a little over n chunks.
 func text(t testing.TB, n int) *data.Local {
 	t.Helper()
 	b := make([]byte, n*data.ChunkSize+1000)
@@ -107,11 +107,11 @@ func text(t testing.TB, n int) *data.Local {
 	return l
 }
 
-// store is a Store whose chunks tests look at or spoil.
+// store is a Store that tests can observe and corrupt.
 type store struct {
 	data.ChunkSource
-	has   func(i int) bool            // nil: all
-	spoil func(i int, b []byte) error // nil: not
+	has   func(i int) bool            // nil means all chunks
+	spoil func(i int, b []byte) error // may be nil
 
 	mu    sync.Mutex
 	asked []int
@@ -133,7 +133,7 @@ func (s *store) Chunk(ctx context.Context, i int) ([]byte, error) {
 	return b, err
 }
 
-// serve has a host of that name serve st.
+// serve serves st on the named host.
 func (n *network) serve(t testing.TB, name string, m *data.Manifest, st Store) *Server {
 	t.Helper()
 	h := n.host(name)
@@ -145,7 +145,7 @@ func (n *network) serve(t testing.TB, name string, m *data.Manifest, st Store) *
 	return s
 }
 
-// config is that of a fetcher at a host of that name, which knows some peers.
+// config returns the Config of a fetcher on the named host that knows the given peers.
 func (n *network) config(name string, peers ...string) Config {
 	return Config{Transport: n.host(name), Run: "run", Secret: "secret", Peers: func() []Peer {
 		var list []Peer
@@ -166,7 +166,7 @@ func fetcher(t testing.TB, cfg Config, l *data.Local) *Fetcher {
 	return f
 }
 
-// same checks that chunk i comes whole.
+// same checks that chunk i arrives intact.
 func same(t testing.TB, f *Fetcher, l *data.Local, i int) {
 	t.Helper()
 	got, err := f.Chunk(t.Context(), i)
@@ -178,6 +178,6 @@ func same(t testing.TB, f *Fetcher, l *data.Local, i int) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("chunk %d is another one", i)
+		t.Fatalf("chunk %d has the wrong contents", i)
 	}
 }

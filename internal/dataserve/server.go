@@ -14,44 +14,44 @@ import (
 )
 
 const (
-	maxStreams    = 256              // that a Server serves at a time
-	maxPeerStream = 4                // of one peer
-	maxSending    = 16               // chunks that are in memory to be sent
+	maxStreams    = 256              // streams served at a time
+	maxPeerStream = 4                // streams per peer
+	maxSending    = 16               // chunks buffered for sending
 	helloTimeout  = 10 * time.Second // for a hello and its answer
 	serveIdle     = time.Minute      // between two requests
-	sendTimeout   = 30 * time.Second // for a reply to be taken
+	sendTimeout   = 30 * time.Second // for writing a reply
 )
 
-// Store has some chunks of a data set, or all. Methods may be called by several goroutines.
+// A Store holds some or all of a data set's chunks. It is safe for concurrent use.
 type Store interface {
 	data.ChunkSource
-	// Has says whether Chunk will find chunk i without asking others. If it has just gone, Chunk returns ErrMissing.
+	// Has reports whether chunk i is available locally. If it is evicted afterwards, Chunk returns ErrMissing.
 	Has(i int) bool
 }
 
-// ErrMissing is wrapped by the error of a Store that doesn't have a chunk any more.
+// ErrMissing is wrapped when a Store no longer has a chunk.
 var ErrMissing = errors.New("the chunk is not here")
 
-// Whole is a Store of a source that has all chunks.
+// Whole returns a Store for a source that has all chunks.
 func Whole(src data.ChunkSource) Store { return whole{src} }
 
 type whole struct{ data.ChunkSource }
 
 func (whole) Has(int) bool { return true }
 
-// ServerConfig is what a Server is made from.
+// ServerConfig configures a Server.
 type ServerConfig struct {
 	Transport   Transport
-	Run, Secret string // those who ask must know both
+	Run, Secret string // clients must know both
 	Manifest    *data.Manifest
 	Store       Store
 	Log         *slog.Logger
 }
 
-// Server gives chunks to other peers.
+// Server serves chunks to other peers.
 type Server struct {
 	cfg            ServerConfig
-	sending        chan []byte // buffers of a chunk
+	sending        chan []byte // pool of chunk buffers
 	sent, received atomic.Int64
 	ctx            context.Context // ends with Close
 	stop           context.CancelFunc
@@ -59,15 +59,15 @@ type Server struct {
 
 	mu      sync.Mutex
 	closed  bool
-	streams map[string]int // being served, by peer
+	streams map[string]int // open streams, by peer
 	total   int
 }
 
-// Serve begins to answer streams of Protocol.
+// Serve starts serving streams of Protocol.
 func Serve(cfg ServerConfig) *Server {
 	s := &Server{cfg: cfg, sending: make(chan []byte, maxSending), streams: map[string]int{}}
 	for range maxSending {
-		s.sending <- nil // made when it is first used
+		s.sending <- nil // allocated on first use
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	cfg.Transport.Handle(Protocol, s.handle)
@@ -84,10 +84,10 @@ func (s *Server) Close() {
 	s.handlers.Wait()
 }
 
-// Stats counts what was sent and received so far.
+// Stats returns the bytes sent and received so far.
 func (s *Server) Stats() Stats { return Stats{s.sent.Load(), s.received.Load()} }
 
-// begin counts a stream, unless there are too many or the server has ended.
+// begin registers a stream. It returns false if there are too many or the server is closed.
 func (s *Server) begin(peer string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +122,7 @@ func (s *Server) handle(peer string, conn net.Conn) {
 	}
 }
 
-// serve answers requests until the stream ends, and says why it did.
+// serve answers requests until the stream ends, and returns the reason.
 func (s *Server) serve(conn net.Conn) error {
 	if err := conn.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (s *Server) serve(conn net.Conn) error {
 		if err := s.reply(conn, kindRefused, 0, []byte(why)); err != nil {
 			return err
 		}
-		conn.Read(make([]byte, 1)) // until the other side closes, so that the answer isn't overtaken, or the deadline
+		conn.Read(make([]byte, 1)) // wait for the client to close, so that our close doesn't overtake the reply
 		return errors.New("refused: " + why)
 	}
 	if err := s.reply(conn, kindHave, 0, s.bitmap()); err != nil {
@@ -155,7 +155,7 @@ func (s *Server) serve(conn net.Conn) error {
 	}
 }
 
-// refuse says why a peer gets nothing, or "".
+// refuse returns the reason to refuse a client, or "" to accept it.
 func (s *Server) refuse(h hello) string {
 	switch {
 	case h.run != s.cfg.Run:
@@ -191,8 +191,8 @@ func (s *Server) answer(conn net.Conn, q request) error {
 	switch {
 	case errors.Is(err, ErrMissing):
 		return s.reply(conn, kindHave, q.first, s.bitmap())
-	case err != nil: // in words without paths: those are this machine's own
-		s.cfg.Log.Warn("a chunk of the data can't be given to others", "chunk", q.first, "err", err)
+	case err != nil: // don't send err itself, because it contains local paths
+		s.cfg.Log.Warn("can't serve a chunk of the data", "chunk", q.first, "err", err)
 		why := "it can't read its files"
 		if errors.Is(err, data.ErrChanged) {
 			why = "its files changed since the run began"
@@ -216,7 +216,7 @@ func (s *Server) reply(conn net.Conn, k kind, first int, body []byte) error {
 	return err
 }
 
-// bitmap has a bit for each chunk that can be had here, and is empty if all can.
+// bitmap returns a bitmap of the available chunks, or nil if all are available.
 func (s *Server) bitmap() []byte {
 	n := len(s.cfg.Manifest.Leaves)
 	bits, all := make([]byte, bitmapSize(n)), true

@@ -11,13 +11,13 @@ import (
 	"shoal/internal/data"
 )
 
-// pieceSize is how many bytes must come within Config.Wait.
+// pieceSize is how many bytes must arrive within Config.Wait.
 const pieceSize = 64 << 10
 
 var (
-	errLied    = errors.New("what it sent has another hash")
-	errRefused = errors.New("it refused this peer")
-	errMissing = errors.New("it does not have them") // now
+	errWrongHash = errors.New("it sent data with the wrong hash")
+	errRefused   = errors.New("it refused this peer")
+	errMissing   = errors.New("it does not have them") // it may get them later
 )
 
 // stream is an open stream to a holder, after the hello. It has one user at a time.
@@ -26,7 +26,7 @@ type stream struct {
 	since time.Time // when it was last used
 }
 
-// ask has h answer a request with want bytes. errMissing means that it can't, now.
+// ask sends h a request and reads a reply of want bytes. errMissing means that h doesn't have the data yet.
 func (f *Fetcher) ask(ctx context.Context, h *holder, q request, want int) (body []byte, err error) {
 	s, addrs := f.reuse(h)
 	if s == nil {
@@ -48,7 +48,7 @@ func (f *Fetcher) ask(ctx context.Context, h *holder, q request, want int) (body
 	return body, err
 }
 
-// open opens a stream to h and learns what it has.
+// open opens a stream to h and learns which chunks it has.
 func (f *Fetcher) open(ctx context.Context, h *holder, addrs []string) (*stream, error) {
 	b, err := appendHello(nil, hello{f.cfg.Run, f.cfg.Secret})
 	if err != nil {
@@ -80,8 +80,8 @@ func (f *Fetcher) greet(h *holder, conn net.Conn, hello []byte) error {
 	if _, err := conn.Write(hello); err != nil {
 		return err
 	}
-	_, err := f.hear(h, conn, request{}, 0)
-	if errors.Is(err, errMissing) { // which is all that there is to be said
+	_, err := f.receive(h, conn, request{}, 0)
+	if errors.Is(err, errMissing) { // a bitmap is the normal reply to a hello
 		return nil
 	}
 	return err
@@ -95,11 +95,11 @@ func (f *Fetcher) exchange(h *holder, conn net.Conn, q request, want int) ([]byt
 	if _, err := conn.Write(appendRequest(nil, q)); err != nil {
 		return nil, err
 	}
-	return f.hear(h, conn, q, want)
+	return f.receive(h, conn, q, want)
 }
 
-// hear reads the reply to a request. After a hello, and if h lacks what it was asked for, it learns what h has.
-func (f *Fetcher) hear(h *holder, conn net.Conn, q request, want int) ([]byte, error) {
+// receive reads the reply to a request or a hello. If it is a bitmap, receive records it and returns errMissing.
+func (f *Fetcher) receive(h *holder, conn net.Conn, q request, want int) ([]byte, error) {
 	r, err := readReply(conn, q, want, f.total)
 	if err != nil {
 		return nil, err
@@ -111,22 +111,22 @@ func (f *Fetcher) hear(h *holder, conn net.Conn, q request, want int) ([]byte, e
 	switch r.kind {
 	case kindHave:
 		f.learn(h, body)
-		if q.kind != 0 && (len(body) == 0 || hasBit(body, q.first)) { // perhaps since a moment ago
-			return nil, errors.New("it did not give what it says it has")
+		if q.kind != 0 && (len(body) == 0 || hasBit(body, q.first)) { // it may have just received the chunk
+			return nil, errors.New("it did not send data that it claims to have")
 		}
 		return nil, errMissing
 	case kindRefused:
 		if q.kind == 0 {
 			return nil, fmt.Errorf("%w: %q", errRefused, body)
 		}
-		return nil, fmt.Errorf("it gives nothing: %q", body)
+		return nil, fmt.Errorf("it refused the request: %q", body)
 	}
 	return body, nil
 }
 
-// body reads n bytes, of which some must come all the time, and all within a few times as long.
+// body reads n bytes. Each piece must arrive within Config.Wait, and the whole within waitsPerChunk times that.
 func (f *Fetcher) body(conn net.Conn, n int) ([]byte, error) {
-	end := time.Now().Add(slowest * f.cfg.Wait)
+	end := time.Now().Add(waitsPerChunk * f.cfg.Wait)
 	b := make([]byte, n)
 	for at := 0; at < n; {
 		piece := b[at:min(n, at+pieceSize)]
@@ -145,8 +145,8 @@ func (f *Fetcher) body(conn net.Conn, n int) ([]byte, error) {
 	return b, nil
 }
 
-// slowest is how many times Config.Wait a chunk may take.
-const slowest = 4
+// waitsPerChunk is the timeout for a whole chunk, as a multiple of Config.Wait.
+const waitsPerChunk = 4
 
 // chunkFrom asks h for chunk i and checks it.
 func (f *Fetcher) chunkFrom(ctx context.Context, h *holder, i int) ([]byte, error) {
@@ -156,7 +156,8 @@ func (f *Fetcher) chunkFrom(ctx context.Context, h *holder, i int) ([]byte, erro
 		return nil, err
 	}
 	if !f.manifest.Verify(i, b) {
-		return nil, fmt.Errorf("%w: bytes %d to %d of %s", errLied, offset, offset+int64(n)-1, f.manifest.Files[file].Name)
+		return nil, fmt.Errorf("%w: bytes %d to %d of %s",
+			errWrongHash, offset, offset+int64(n)-1, f.manifest.Files[file].Name)
 	}
 	return b, nil
 }
@@ -175,7 +176,7 @@ func (f *Fetcher) hashesFrom(ctx context.Context, h *holder, id data.Identity) (
 		}
 	}
 	if err := m.Validate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", errLied, err)
+		return nil, fmt.Errorf("%w: %w", errWrongHash, err)
 	}
 	return m, nil
 }

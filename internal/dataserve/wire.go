@@ -9,47 +9,48 @@ import (
 	"shoal/internal/data"
 )
 
-// On a stream of Protocol the side that opened it says a hello, which is answered by have or refused. Then it asks one
-// thing after another, and each request has one reply. Numbers are little endian:
+// The client opens a stream of Protocol and sends a hello. The server replies with kindHave or kindRefused. The client
+// then sends requests one at a time, and each gets one reply. Numbers are little endian:
 //
 //	hello    magic "SHOD", version u8, length of run u8, length of secret u8, 0 u8, run, secret
 //	request  kind u8, 0 u8 (3 times), first u32, count u32
 //	reply    kind u8, 0 u8 (3 times), first u32, length u32, body of that length
 //
-// There is no checksum: connections are authenticated, and what a reply says is checked by its hash.
+// There is no checksum, because connections are authenticated and the data is verified by its hash.
 
 const (
-	// Protocol is the protocol id of streams of chunks, Version the version in their hello.
+	// Protocol is the protocol id of chunk streams, and Version is the version in their hello.
 	Protocol = "/shoal/1/chunks"
 	Version  = 1
 
 	maxText   = 128     // bytes of a run id and of a secret
 	maxReason = 512     // bytes of a refusal
-	maxHashes = 1 << 15 // hashes of a reply
+	maxHashes = 1 << 15 // hashes per reply
 	hashSize  = len(data.Hash{})
-	headSize  = 8  // of a hello
-	frameSize = 12 // of a request, and of a reply without its body
+	headSize  = 8  // bytes in a hello's header
+	frameSize = 12 // bytes in a request, or in a reply's header
 	magic     = "SHOD"
 )
 
-// kind says what a request asks, and what a reply brings.
+// kind is the type of a request or a reply.
 type kind uint8
 
 const (
 	kindHashes  kind = 1 // the hashes of chunks first to first + count - 1
 	kindChunk   kind = 2 // chunk first; count is 1
-	kindHave    kind = 3 // reply: a bit for each chunk that this peer has; no bits: all
+	kindHave    kind = 3 // reply: a bitmap of the server's chunks; empty means all
 	kindRefused kind = 4 // reply: the reason as text
 )
 
-// errProtocol is wrapped by errors about messages that make no sense: whoever sends them is asked no more.
-var errProtocol = errors.New("a message that makes no sense")
+// errProtocol is wrapped by errors about malformed messages. Their sender is not asked again.
+var errProtocol = errors.New("malformed message")
 
 type hello struct{ run, secret string }
 
 func appendHello(b []byte, h hello) ([]byte, error) {
 	if len(h.run) > maxText || len(h.secret) > maxText {
-		return b, fmt.Errorf("dataserve: a run id of %d bytes and a secret of %d, at most %d are allowed", len(h.run), len(h.secret), maxText)
+		return b, fmt.Errorf("dataserve: a run id of %d bytes and a secret of %d, at most %d are allowed",
+			len(h.run), len(h.secret), maxText)
 	}
 	b = append(b, magic...)
 	b = append(b, Version, byte(len(h.run)), byte(len(h.secret)), 0)
@@ -67,9 +68,11 @@ func readHello(r io.Reader) (hello, error) {
 	case string(b[:4]) != magic || b[7] != 0:
 		return hello{}, fmt.Errorf("%w: a hello begins with %x", errProtocol, b[:headSize])
 	case b[4] != Version:
-		return hello{}, fmt.Errorf("%w: version %d of %s, not %d: use the same release on all peers", errProtocol, b[4], Protocol, Version)
+		return hello{}, fmt.Errorf("%w: version %d of %s, not %d: use the same release on all peers",
+			errProtocol, b[4], Protocol, Version)
 	case run > maxText || secret > maxText:
-		return hello{}, fmt.Errorf("%w: a run id of %d bytes and a secret of %d, at most %d are allowed", errProtocol, run, secret, maxText)
+		return hello{}, fmt.Errorf("%w: a run id of %d bytes and a secret of %d, at most %d are allowed",
+			errProtocol, run, secret, maxText)
 	}
 	text := b[headSize : headSize+run+secret]
 	if _, err := io.ReadFull(r, text); err != nil {
@@ -110,14 +113,14 @@ func appendReply(b []byte, k kind, first int, length int) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(length))
 }
 
-// reply is an answer without its body, which is still to be read.
+// reply is a reply's header. The body follows on the stream.
 type reply struct {
 	kind   kind
 	length int
 }
 
-// readReply reads the head of the reply to a request whose answer has want bytes, about a data set of total chunks. A
-// have or refused may come instead of any answer.
+// readReply reads the header of the reply to q, for a data set of total chunks. The body must have want bytes, unless
+// the reply is kindHave or kindRefused.
 func readReply(r io.Reader, q request, want, total int) (reply, error) {
 	var b [frameSize]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -139,12 +142,12 @@ func readReply(r io.Reader, q request, want, total int) (reply, error) {
 	return reply{k, int(length)}, nil
 }
 
-// bitmapSize is the length in bytes of the bits of n chunks.
+// bitmapSize returns the size in bytes of a bitmap of n chunks.
 func bitmapSize(n int) int { return (n + 7) / 8 }
 
 func hasBit(bits []byte, i int) bool { return bits[i/8]&(1<<(i%8)) != 0 }
 
-// noEOF turns the end of a stream in the middle of a message into the error that it is.
+// noEOF turns an EOF in the middle of a message into io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

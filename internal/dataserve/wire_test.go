@@ -78,7 +78,7 @@ func FuzzReply(f *testing.F) {
 			return
 		}
 		if r.length < 0 || r.length > max(want, bitmapSize(total), maxReason) {
-			t.Fatalf("%x is a reply of %d bytes, wanted were %d", b, r.length, want)
+			t.Fatalf("%x is a reply of %d bytes, want %d", b, r.length, want)
 		}
 		if r.kind != kindHave && r.kind != kindRefused && r.kind != kind(k) {
 			t.Fatalf("%x is a reply of kind %d to a request of kind %d", b, r.kind, k)
