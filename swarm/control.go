@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	maxHandshakes    = 64 // at a time, beyond members' streams
+	maxHandshakes    = 64 // concurrent handshakes; established streams don't count
 	handshakeTimeout = 10 * time.Second
-	idleTimeout      = 30 * time.Second // of a member's stream; beats come far more often
+	idleTimeout      = 30 * time.Second // read timeout on a member's stream; far above the heartbeat interval
 )
 
-// begin counts a goroutine that the transport has started, unless the node has ended.
+// begin adds the calling goroutine to n.tasks. It returns false if the node is closed.
 func (n *Node) begin() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -29,9 +29,9 @@ func (n *Node) begin() bool {
 	return true
 }
 
-// keep has an incoming stream reset when a member goes, or the node ends; false if that has happened already. drop must
-// follow.
-func (n *Node) keep(id uint64, conn net.Conn) bool {
+// track registers a stream to be reset when member id is removed. It returns false if the member is already gone or the
+// node is closed. Otherwise the caller must call untrack.
+func (n *Node) track(id uint64, conn net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, ok := n.known.Load().members[id]; !ok || n.closed {
@@ -44,8 +44,8 @@ func (n *Node) keep(id uint64, conn net.Conn) bool {
 	return true
 }
 
-// drop undoes keep.
-func (n *Node) drop(id uint64, conn net.Conn) {
+// untrack undoes track.
+func (n *Node) untrack(id uint64, conn net.Conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns[id], conn)
@@ -72,7 +72,8 @@ func (n *Node) handleControl(peer string, conn net.Conn) {
 	}
 }
 
-// shakeHands answers the first message of a stream, and returns it if a member is to go on with others.
+// shakeHands answers the first message of a stream. It returns the message if it is an accepted Hello, and nil if the
+// stream needs nothing more.
 func (n *Node) shakeHands(peer string, conn net.Conn) (hello *wire.Control, err error) {
 	m, done, err := n.firstMessage(peer, conn)
 	if err != nil {
@@ -81,22 +82,22 @@ func (n *Node) shakeHands(peer string, conn net.Conn) (hello *wire.Control, err 
 	defer done()
 	switch m.Kind {
 	case wire.ControlDescribe:
-		return nil, n.lastWord(conn, n.answerDescribe(m))
+		return nil, n.finalReply(conn, n.answerDescribe(m))
 	case wire.ControlJoin:
-		return nil, n.lastWord(conn, n.admit(peer, m))
+		return nil, n.finalReply(conn, n.admit(peer, m))
 	case wire.ControlHello:
 		answer := n.answerHello(peer, m)
 		if answer.Kind != wire.ControlAccept {
-			return nil, n.lastWord(conn, answer)
+			return nil, n.finalReply(conn, answer)
 		}
 		return m, n.reply(conn, answer)
 	case wire.ControlHistory, wire.ControlSnapshot, wire.ControlAdopt:
-		return nil, n.lastWord(conn, n.answerMember(peer, m))
+		return nil, n.finalReply(conn, n.answerMember(peer, m))
 	}
 	return nil, fmt.Errorf("a stream began with a message of kind %d", m.Kind)
 }
 
-// firstMessage reads a stream's first message, of which there are so many at a time until done is called.
+// firstMessage reads a stream's first message. It holds one of the maxHandshakes slots until done is called.
 func (n *Node) firstMessage(peer string, conn net.Conn) (m *wire.Control, done func(), err error) {
 	select {
 	case n.handshakes <- struct{}{}:
@@ -106,7 +107,7 @@ func (n *Node) firstMessage(peer string, conn net.Conn) (m *wire.Control, done f
 	}
 	limit := wire.MaxHandshake
 	for _, o := range n.known.Load().members {
-		if o.Peer == peer { // it may bring a snapshot
+		if o.Peer == peer { // a member may send a snapshot
 			limit = wire.MaxControl
 		}
 	}
@@ -128,12 +129,12 @@ func (n *Node) reply(conn net.Conn, m *wire.Control) error {
 	return n.write(conn, b)
 }
 
-// lastWord replies and lets the other side close the stream, since closing it here could overtake the reply.
-func (n *Node) lastWord(conn net.Conn, m *wire.Control) error {
+// finalReply replies and waits for the other side to close the stream. Closing it here could discard the reply.
+func (n *Node) finalReply(conn net.Conn, m *wire.Control) error {
 	if err := n.reply(conn, m); err != nil {
 		return err
 	}
-	conn.Read(make([]byte, 1)) // until it is closed, or its deadline
+	conn.Read(make([]byte, 1)) // blocks until the close or the deadline
 	return nil
 }
 
@@ -141,11 +142,12 @@ func refusal(reason string) *wire.Control {
 	return &wire.Control{Kind: wire.ControlRefused, Reason: reason}
 }
 
-// refuseInvited says why a peer's invitation isn't one to this run, or "".
+// refuseInvited returns why a peer's invitation is invalid for this run, or "".
 func (n *Node) refuseInvited(m *wire.Control) string {
 	switch {
 	case m.Version != wire.ControlVersion:
-		return fmt.Sprintf("it speaks version %d of the control protocol, the run speaks %d: use the same release on all peers", m.Version, wire.ControlVersion)
+		return fmt.Sprintf("it speaks version %d of the control protocol, the run speaks %d: "+
+			"use the same release on all peers", m.Version, wire.ControlVersion)
 	case m.Run != n.cfg.RunID:
 		return "the link is for another run"
 	case subtle.ConstantTimeCompare([]byte(m.Secret), []byte(n.cfg.Secret)) != 1:
@@ -154,8 +156,8 @@ func (n *Node) refuseInvited(m *wire.Control) string {
 	return ""
 }
 
-// answerHello accepts a member's stream. Who isn't a member any more is told so, which the log can't tell it
-// (PROTOCOL.md 16); who isn't one yet, as far as this member knows, will try again.
+// answerHello accepts a member's stream. A former member is told of its removal, since the log no longer reaches it
+// (docs/protocol.md, rule 16). A member whose admission isn't known here yet is refused, and will try again.
 func (n *Node) answerHello(peer string, m *wire.Control) *wire.Control {
 	now := n.known.Load()
 	if why := n.refuseMember(now, peer, m); why != "" {
@@ -167,26 +169,26 @@ func (n *Node) answerHello(peer string, m *wire.Control) *wire.Control {
 	return &wire.Control{Kind: wire.ControlAccept}
 }
 
-// gone tells somebody who was a member that it is none any more.
+// gone returns the message that tells a former member of its removal.
 func (r *roster) gone(id uint64) *wire.Control {
 	m := &wire.Control{Kind: wire.ControlGone, Index: r.applied, Generation: r.generation}
 	m.Reason, m.Have = member.WhyGone(r.bans, id, "the others went on without it")
 	return m
 }
 
-// removed says whether m is from somebody who was a member: this log knows all that its sender had applied when it wrote
-// m, its own admission too.
+// removed reports whether m is from a former member. An unknown sender must be one if this member's log is at least as
+// advanced as the sender's, because it then includes the sender's admission.
 func (r *roster) removed(m *wire.Control) bool {
 	_, ok := r.members[m.From]
 	return !ok && (m.Generation < r.generation || m.Generation == r.generation && m.Index <= r.applied)
 }
 
-// addressed says whether m is for this process and its run.
+// addressed reports whether m is for this process and its run.
 func (n *Node) addressed(m *wire.Control) bool {
 	return m.Version == wire.ControlVersion && m.Run == n.cfg.RunID && m.To == n.id
 }
 
-// refuseMember says why m isn't from a member that is in the same log, or "".
+// refuseMember returns a reason to refuse m, or "" if m is from a member in the same generation of the log.
 func (n *Node) refuseMember(now *roster, peer string, m *wire.Control) string {
 	from, ok := now.members[m.From]
 	switch {
@@ -194,7 +196,7 @@ func (n *Node) refuseMember(now *roster, peer string, m *wire.Control) string {
 		return fmt.Sprintf("control protocol version %d, want %d", m.Version, wire.ControlVersion)
 	case !n.addressed(m):
 		return "this is another run or process"
-	case !ok || from.Peer != peer: // perhaps not yet: it will try again
+	case !ok || from.Peer != peer: // if it was only just admitted, it will try again
 		return "not a member"
 	case m.Generation != now.generation:
 		return fmt.Sprintf("the log is in generation %d, not in %d", now.generation, m.Generation)
@@ -209,24 +211,25 @@ func (n *Node) answerDescribe(m *wire.Control) *wire.Control {
 	return &wire.Control{Kind: wire.ControlRun, Body: n.known.Load().run}
 }
 
-// admit asks the log to let a peer in, or says who can. A peer that has had no answer asks again, with the same id.
+// admit asks the log to admit a peer, or redirects it to the leader. A peer that gets no answer retries with the same
+// id.
 func (n *Node) admit(peer string, m *wire.Control) *wire.Control {
 	if why := n.refuseInvited(m); why != "" {
 		return refusal(why)
 	}
 	if m.Offer == nil {
-		return refusal("it offers nothing")
+		return refusal("the join request has no offer")
 	}
 	id, answer := m.From, make(chan *wire.Control, 1)
-	if id == 0 { // from a release that leaves the choice to the run
+	if id == 0 { // the first release leaves the choice of id to the run
 		id = newMemberID()
 	}
 	asked := false
 	n.call(func() {
-		n.joins[id] = answer // whoever has asked before under this id waits no more
+		n.joins[id] = answer // supersedes any earlier request with this id
 		var refused string
 		if refused, asked = n.core.Admit(Member{ID: id, Peer: peer, Addrs: m.Addrs, Offer: *m.Offer}); refused != "" {
-			n.answerJoin(id, n.noEntry(id, refused))
+			n.answerJoin(id, n.refuseJoin(id, refused))
 		}
 	})
 	defer n.call(func() {
@@ -251,9 +254,9 @@ func (n *Node) admit(peer string, m *wire.Control) *wire.Control {
 	return &wire.Control{Kind: wire.ControlRedirect, Peer: to.Peer, Addrs: to.Addrs}
 }
 
-// noEntry is the answer to a peer that isn't let in. One that was in, and was taken out before it knew, comes in under
-// another id. It runs in the loop, as answerJoin does.
-func (n *Node) noEntry(id uint64, reason string) *wire.Control {
+// refuseJoin returns the answer for a peer that isn't admitted. A peer that was admitted and removed without learning
+// of either gets Gone, and retries with a new id. Like answerJoin, it runs in the loop.
+func (n *Node) refuseJoin(id uint64, reason string) *wire.Control {
 	if n.core.Removed(id) {
 		return &wire.Control{Kind: wire.ControlGone, Index: n.core.Applied(), Reason: reason}
 	}
@@ -263,25 +266,25 @@ func (n *Node) noEntry(id uint64, reason string) *wire.Control {
 // answerJoin passes on the log's answer.
 func (n *Node) answerJoin(id uint64, answer *wire.Control) {
 	if c := n.joins[id]; c != nil {
-		c <- answer // has room for one, and gets one
+		c <- answer // buffered, so this never blocks
 		delete(n.joins, id)
 	}
 }
 
-// readMember takes in a member's messages until its stream ends, or it is a member no more, or the log begins anew: a
-// member that goes on with the old one is not to be listened to.
+// readMember passes a member's messages to the loop until the stream ends. Removing the member resets the stream. So
+// does a recovery, because members that still follow the old log must be ignored.
 func (n *Node) readMember(hello *wire.Control, conn net.Conn) error {
-	if !n.keep(hello.From, conn) {
+	if !n.track(hello.From, conn) {
 		return nil
 	}
-	defer n.drop(hello.From, conn)
+	defer n.untrack(hello.From, conn)
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
 	r := bufio.NewReader(countingReader{conn, n})
 	_, carried := conn.(carriedHere)
 	if !carried {
-		n.met(hello.From, false)
+		n.noteIncoming(hello.From, false)
 	}
 	for {
 		if err := conn.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
@@ -291,9 +294,9 @@ func (n *Node) readMember(hello *wire.Control, conn net.Conn) error {
 		if err != nil {
 			return err
 		}
-		if carried { // and in use
+		if carried { // the first message shows that the carried stream is in use
 			carried = false
-			n.met(hello.From, true)
+			n.noteIncoming(hello.From, true)
 		}
 		if m.Kind < wire.ControlRaft {
 			return fmt.Errorf("message of kind %d on a member's stream", m.Kind)

@@ -11,12 +11,14 @@ import (
 	"shoal/swarm/wire"
 )
 
-// noError is a member's no to what another one has asked.
-type noError struct{ peer, reason string }
+// memberRefusal is another member's refusal of a request.
+type memberRefusal struct{ peer, reason string }
 
-func (e *noError) Error() string { return fmt.Sprintf("peer %s says: %s", Short(e.peer), e.reason) }
+func (e *memberRefusal) Error() string {
+	return fmt.Sprintf("peer %s says: %s", Short(e.peer), e.reason)
+}
 
-// askMember opens a control stream to another member for one question and its answer.
+// askMember opens a control stream to another member for one request and its answer.
 func (n *Node) askMember(ctx context.Context, to Member, m *wire.Control) (*wire.Control, error) {
 	conn, err := n.open(ctx, exchangeMember{to.ID, to.Peer, to.Addrs}, wire.ControlProtocol)
 	if err != nil {
@@ -31,17 +33,17 @@ func (n *Node) askMember(ctx context.Context, to Member, m *wire.Control) (*wire
 	case err != nil:
 		return nil, unansweredError{fmt.Errorf("ask peer %s: %w", to.Short(), err)}
 	case answer.Kind == wire.ControlRefused:
-		return nil, &noError{to.Peer, answer.Reason}
+		return nil, &memberRefusal{to.Peer, answer.Reason}
 	}
 	return answer, nil
 }
 
-// answerMember answers what a member asks of another.
+// answerMember answers a request made with askMember.
 func (n *Node) answerMember(peer string, m *wire.Control) *wire.Control {
 	now := n.known.Load()
 	same := *m
 	if m.Kind != wire.ControlHistory {
-		same.Generation = now.generation // whoever begins the log anew is ahead, or behind
+		same.Generation = now.generation // generations differ during a recovery
 	}
 	if why := n.refuseMember(now, peer, &same); why != "" {
 		return refusal(why)
@@ -57,23 +59,23 @@ func (n *Node) answerMember(peer string, m *wire.Control) *wire.Control {
 		b = n.cfg.History(m.Body)
 	}
 	if len(b) == 0 || len(b) > wire.MaxHistory {
-		return refusal(fmt.Sprintf("its history has %d bytes, 1 to %d can be told", len(b), wire.MaxHistory))
+		return refusal(fmt.Sprintf("its history has %d bytes, must be 1 to %d", len(b), wire.MaxHistory))
 	}
 	return &wire.Control{Kind: wire.ControlAnswer, Body: b}
 }
 
-// askHead is how long a member that is asked has, before the next one is asked as well: one that is stopped breaks no
-// stream, and does not answer.
-const askHead = 500 * time.Millisecond
+// askHeadStart is how long History waits for one member before it also asks the next. A stopped process neither answers
+// nor breaks its stream.
+const askHeadStart = 500 * time.Millisecond
 
-// told is what one member has answered.
-type told struct {
+// historyReply is one member's answer to a History request.
+type historyReply struct {
 	body []byte
 	err  error
 }
 
-// History asks other members of the view, the leader first, what happened in the run before this member came. Their
-// Config.History gets ask.
+// History asks the other members, leader first, what happened before this member joined. ask is passed to their
+// Config.History.
 func (n *Node) History(ctx context.Context, ask []byte) ([]byte, error) {
 	if !n.begin() {
 		return nil, ErrClosed
@@ -83,9 +85,9 @@ func (n *Node) History(ctx context.Context, ask []byte) ([]byte, error) {
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(ErrClosed) })()
 	left := n.others()
-	answers := make(chan told, len(left)) // so that nobody waits for who has gone on
+	answers := make(chan historyReply, len(left)) // buffered, so that late answers don't block
 	err := errors.New("swarm: there is nobody else to ask")
-	head := time.NewTicker(askHead)
+	head := time.NewTicker(askHeadStart)
 	defer head.Stop()
 	for asked := 0; ; {
 		if len(left) > 0 {
@@ -111,17 +113,17 @@ func (n *Node) History(ctx context.Context, ask []byte) ([]byte, error) {
 	}
 }
 
-func (n *Node) askHistory(ctx context.Context, m Member, ask []byte) told {
+func (n *Node) askHistory(ctx context.Context, m Member, ask []byte) historyReply {
 	q := n.toMember(wire.ControlHistory, m.ID)
 	q.Body = ask
 	answer, err := n.askMember(ctx, m, q)
 	switch {
 	case err != nil:
-		return told{nil, err}
+		return historyReply{nil, err}
 	case answer.Kind != wire.ControlAnswer:
-		return told{nil, unexpected(answer)}
+		return historyReply{nil, unexpected(answer)}
 	}
-	return told{answer.Body, nil}
+	return historyReply{answer.Body, nil}
 }
 
 // others lists the other members, the leader first.
@@ -136,7 +138,7 @@ func (n *Node) others() (list []Member) {
 	return list
 }
 
-// leaderFirst sorts members, for asking one after another.
+// leaderFirst sorts members by id, with the leader first.
 func leaderFirst(list []Member, lead uint64) {
 	slices.SortFunc(list, func(a, b Member) int {
 		switch {

@@ -14,17 +14,17 @@ import (
 const (
 	joinPause = 500 * time.Millisecond // before asking again
 	joinTries = 60
-	lostTries = 3 // questions without an answer, before that is an error
+	lostTries = 3 // unanswered requests before giving up
 
-	// A peer that was taken out by mistake and joins again is in no run meanwhile. So long others wait for it.
+	// betweenRuns is how long to wait for a contact that is in no run. It may be rejoining after a mistaken removal.
 	betweenRuns = 5 * time.Second
 )
 
-// Describe asks a member for the run's description, which a joiner needs to build its model. A *RefusedError says why
-// it wasn't given.
+// Describe asks a member for the run's description, which a joiner needs to build its model. A refusal is returned as a
+// *RefusedError.
 func Describe(ctx context.Context, t Transport, c Contact, runID, secret string) (run []byte, err error) {
 	m := &wire.Control{Kind: wire.ControlDescribe, Version: wire.ControlVersion, Run: runID, Secret: secret}
-	answer, err := insist(ctx, func() (*wire.Control, error) { return request(ctx, t, c, m) })
+	answer, err := retryUnanswered(ctx, func() (*wire.Control, error) { return request(ctx, t, c, m) })
 	if err != nil {
 		return nil, err
 	}
@@ -34,9 +34,8 @@ func Describe(ctx context.Context, t Transport, c Contact, runID, secret string)
 	return answer.Body, nil
 }
 
-// join asks to be admitted: the contact, then whomever it names. It returns the member id and what the log starts from.
-// The id names this process: whoever is asked again, since an answer was late or lost, knows it by that, and that it is
-// no second one with the same peer id.
+// join asks the contact for admission and follows its redirects. It returns the member id and a snapshot of the log.
+// Retries use the same id, so that the leader can tell them from a second process with the same peer id.
 func join(ctx context.Context, cfg *Config) (id uint64, snapshot []byte, err error) {
 	m := &wire.Control{Kind: wire.ControlJoin, Version: wire.ControlVersion, Run: cfg.RunID, Secret: cfg.Secret,
 		From: newMemberID(), Addrs: addrsOf(cfg.Transport), Offer: &cfg.Offer}
@@ -50,12 +49,12 @@ func join(ctx context.Context, cfg *Config) (id uint64, snapshot []byte, err err
 		}
 		switch {
 		case err != nil && again && ctx.Err() == nil && !refused(err):
-			to = *cfg.Contact // whoever led can't be reached: who does now?
+			to = *cfg.Contact // the leader is unreachable: ask the contact who leads now
 		case err != nil:
 			return 0, nil, err
 		case answer.Kind == wire.ControlWelcome:
 			return answer.To, answer.Body, nil
-		case answer.Kind == wire.ControlGone: // it was in, but was silent for too long: the answer had not come
+		case answer.Kind == wire.ControlGone: // admitted earlier, but the answer was lost and the id has expired
 			m.From = newMemberID()
 			continue
 		case answer.Kind != wire.ControlRedirect:
@@ -101,7 +100,7 @@ func openControl(ctx context.Context, t Transport, to Contact) (net.Conn, error)
 	}
 }
 
-// unansweredError is why there is no answer to a question that was put. It may have been heard.
+// unansweredError marks a request that got no answer. The other side may still have received it.
 type unansweredError struct{ error }
 
 func (e unansweredError) Unwrap() error { return e.error }
@@ -111,9 +110,9 @@ func unanswered(err error) bool {
 	return errors.As(err, &u)
 }
 
-// insist puts a question, and puts it again if no answer comes: whoever is asked may have too much to do, or the stream
-// has broken. Every question may be put again.
-func insist(ctx context.Context, put func() (*wire.Control, error)) (answer *wire.Control, err error) {
+// retryUnanswered calls put until it gets an answer, at most lostTries times. The other side may be overloaded, or the
+// stream may have broken. All requests are safe to repeat.
+func retryUnanswered(ctx context.Context, put func() (*wire.Control, error)) (answer *wire.Control, err error) {
 	again := time.NewTicker(joinPause)
 	defer again.Stop()
 	for tries := lostTries; ; tries-- {
@@ -128,7 +127,7 @@ func insist(ctx context.Context, put func() (*wire.Control, error)) (answer *wir
 	}
 }
 
-// request opens a stream for one question and its answer. A refusal is a *RefusedError, or ErrDone.
+// request opens a stream for one request and its answer. A refusal is returned as a *RefusedError or ErrDone.
 func request(ctx context.Context, t Transport, to Contact, m *wire.Control) (*wire.Control, error) {
 	conn, err := openControl(ctx, t, to)
 	if err != nil {

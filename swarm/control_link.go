@@ -14,37 +14,37 @@ import (
 )
 
 const (
-	controlDial      = 5 * time.Second // by way of others, too
-	controlTimeout   = 5 * time.Second // of a write, and of the answer to a Hello
+	controlDial      = 5 * time.Second // dial timeout, including attempts through other members
+	controlTimeout   = 5 * time.Second // write timeout
 	redialFirst      = 100 * time.Millisecond
 	redialLast       = time.Second
 	lingerRemoved    = 2 * time.Second
 	maxQueueBytes    = 16 << 20
 	maxQueueMessages = 4096
-	maxJoined        = 16 << 10 // bytes of messages that leave in one write, and wake the other side once
+	maxBatch         = 16 << 10 // bytes of messages batched into one write, to wake the receiver less often
 )
 
-// controlLink sends control messages to one other member, on a stream that it opens and opens again. What can't be
-// sent is dropped: the core repeats whatever matters. The loop only puts messages into the queue and never waits.
+// controlLink sends control messages to one other member, and reopens its stream when it breaks. Messages that can't be
+// sent are dropped, since the core resends those that matter. The loop only queues messages and never blocks.
 type controlLink struct {
 	n    *Node
 	to   Member
 	done chan struct{} // closed when the sender has ended
-	up   atomic.Bool   // there is a stream, and nobody carries it
+	up   atomic.Bool   // a direct stream is open
 
-	asked int // the loop's: members that were to carry a stream there
+	asked int // position in the rotation of carriers; owned by the loop
 
 	mu      sync.Mutex
 	conn    net.Conn // nil while there is none
 	queue   [][]byte // encoded
 	bytes   int
-	since   time.Time     // when conn was opened, or the last look for a better way ended
-	seeking bool          // one is under way
-	due     bool          // one is to be begun
-	silent  bool          // conn was given up because nothing is heard through it
-	instead net.Conn      // what takes its place then, if there is something
+	since   time.Time     // when conn was opened, or the last search for a better path ended
+	seeking bool          // a search is running
+	due     bool          // a search should start
+	silent  bool          // the search closed conn on purpose
+	instead net.Conn      // the replacement that the search found, if any
 	ending  bool          // send what is queued, then end
-	linger  time.Duration // but leave the stream open for so long: closing it may overtake what was sent
+	linger  time.Duration // how long the stream stays open after that, since closing it may discard sent data
 	wake    chan struct{} // one token: queue or ending has changed
 }
 
@@ -57,7 +57,7 @@ func (n *Node) newControlLink(to Member) *controlLink {
 	return l
 }
 
-// push queues a message; false if it was dropped.
+// push queues a message. It returns false if the message was dropped.
 func (l *controlLink) push(m *wire.Control) bool {
 	b, err := wire.AppendControl(nil, m)
 	if err != nil {
@@ -82,7 +82,7 @@ func (l *controlLink) signal() {
 	}
 }
 
-// finish has the sender end once the queue is empty.
+// finish tells the sender to stop once the queue is empty.
 func (l *controlLink) finish(linger time.Duration) {
 	l.mu.Lock()
 	l.ending, l.linger = true, linger
@@ -90,7 +90,7 @@ func (l *controlLink) finish(linger time.Duration) {
 	l.mu.Unlock()
 }
 
-// take returns what is queued, and whether the sender is to end after it.
+// take empties the queue, and reports whether the sender should stop after sending it.
 func (l *controlLink) take() (queue [][]byte, ending bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,8 +104,8 @@ func (l *controlLink) isEnding() bool {
 	return l.ending
 }
 
-// run keeps a stream open until the node ends or finish is called. A stream that was reset is opened again at once: that
-// it is refused then is how a process that was killed is found.
+// run keeps a stream open until the node closes or finish is called. After a reset it redials at once, because a
+// refused redial is how a killed process is detected. The core decides what follows: see swarm/member/liveness.go.
 func (l *controlLink) run() {
 	pause, known := redialFirst, false
 	defer func() {
@@ -120,7 +120,7 @@ func (l *controlLink) run() {
 			return
 		}
 		l.n.cfg.Log.Debug("control stream ended", "peer", l.to.Peer, "err", err)
-		if _, ending := l.take(); ending { // what was queued is lost; nothing more will come
+		if _, ending := l.take(); ending { // drop the queued messages
 			return
 		}
 		silent := l.wasSilent()
@@ -149,7 +149,7 @@ func (l *controlLink) run() {
 	}
 }
 
-// session opens a stream and sends on it until it breaks. It returns nil when the sender is to end.
+// session opens a stream and sends on it until it breaks. It returns nil when the sender should stop.
 func (l *controlLink) session(begun func()) error {
 	conn := l.replacement()
 	if conn == nil {
@@ -165,7 +165,7 @@ func (l *controlLink) session(begun func()) error {
 	defer l.attach(nil)
 	l.n.call(func() { l.n.core.LinkUp(l.to.ID) })
 
-	broken := make(chan struct{}) // the other side says nothing here: any end of reading is the stream's end
+	broken := make(chan struct{}) // the other side never writes, so a read returns only when the stream ends
 	l.n.tasks.Go(func() {
 		defer close(broken)
 		io.CopyN(io.Discard, conn, 1)
@@ -175,7 +175,7 @@ func (l *controlLink) session(begun func()) error {
 		queue, ending := l.take()
 		for len(queue) > 0 {
 			b := queue[0]
-			for queue = queue[1:]; len(queue) > 0 && len(b)+len(queue[0]) <= maxJoined; queue = queue[1:] {
+			for queue = queue[1:]; len(queue) > 0 && len(b)+len(queue[0]) <= maxBatch; queue = queue[1:] {
 				b = append(b, queue[0]...)
 			}
 			if err := l.n.write(conn, b); err != nil {
@@ -183,7 +183,7 @@ func (l *controlLink) session(begun func()) error {
 			}
 		}
 		if ending {
-			l.rest(broken)
+			l.awaitClose(broken)
 			return nil
 		}
 		select {
@@ -196,7 +196,7 @@ func (l *controlLink) session(begun func()) error {
 	}
 }
 
-// attach makes conn the current stream, or none.
+// attach makes conn, which may be nil, the current stream.
 func (l *controlLink) attach(conn net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,8 +205,8 @@ func (l *controlLink) attach(conn net.Conn) {
 	l.up.Store(conn != nil && !carried)
 }
 
-// rest waits until the other side closes the stream, for as long as finish has said.
-func (l *controlLink) rest(broken chan struct{}) {
+// awaitClose waits up to l.linger for the other side to close the stream.
+func (l *controlLink) awaitClose(broken chan struct{}) {
 	l.mu.Lock()
 	timer := time.NewTimer(l.linger)
 	l.mu.Unlock()
@@ -218,8 +218,8 @@ func (l *controlLink) rest(broken chan struct{}) {
 	}
 }
 
-// dial opens a stream and introduces this member. A refusal by the other member says nothing about whether it lives: one
-// that was admitted a moment ago doesn't listen yet.
+// dial opens a stream and introduces this member. A rejected stream doesn't mean that the other member is dead: one
+// that was just admitted has no handler yet.
 func (l *controlLink) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.n.ctx, l.n.patience.limit(controlDial))
 	defer cancel()
@@ -236,7 +236,7 @@ func (l *controlLink) dial() (net.Conn, error) {
 
 func (l *controlLink) target() exchangeMember { return exchangeMember{l.to.ID, l.to.Peer, l.to.Addrs} }
 
-// greet introduces this member on a stream, which it closes if that fails or ctx ends meanwhile.
+// greet sends a Hello on conn. It closes conn if the handshake fails or ctx ends first.
 func (l *controlLink) greet(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	hello := l.n.toMember(wire.ControlHello, l.to.ID)
@@ -255,7 +255,7 @@ func (l *controlLink) greet(ctx context.Context, conn net.Conn) (net.Conn, error
 	return conn, nil
 }
 
-// refused takes an answer to a Hello that accepts nothing.
+// refused handles a rejected Hello.
 func (l *controlLink) refused(hello, answer *wire.Control) {
 	switch {
 	case answer.Kind == wire.ControlGone:
@@ -266,7 +266,7 @@ func (l *controlLink) refused(hello, answer *wire.Control) {
 	}
 }
 
-// toMember is what a stream to another member begins with.
+// toMember returns the first message for a stream to another member.
 func (n *Node) toMember(kind wire.ControlKind, id uint64) *wire.Control {
 	now := n.known.Load()
 	return &wire.Control{Kind: kind, Version: wire.ControlVersion, Run: n.cfg.RunID, From: n.id, To: id,
@@ -283,8 +283,8 @@ func (n *Node) write(conn net.Conn, b []byte) error {
 	return err
 }
 
-// meet makes links to new members. It runs in the loop, as part does.
-func (n *Node) meet() {
+// addLinks creates links to new members. It runs in the loop.
+func (n *Node) addLinks() {
 	for id, m := range n.known.Load().members {
 		if id != n.id && n.links[id] == nil {
 			n.links[id] = n.newControlLink(m)
@@ -293,21 +293,21 @@ func (n *Node) meet() {
 	}
 }
 
-// part ends everything that there is of those who aren't members any more.
-func (n *Node) part() {
+// removeLinks closes the links and streams of former members. It runs in the loop.
+func (n *Node) removeLinks() {
 	members := n.known.Load().members
 	for id, l := range n.links {
 		if _, ok := members[id]; ok {
 			continue
 		}
-		l.finish(lingerRemoved) // it is told so
+		l.finish(lingerRemoved) // leave time to deliver the Gone message
 		delete(n.links, id)
 		n.exchange.remove(id)
 		n.resetIncoming(id)
 	}
 }
 
-// resetIncoming resets what a member has opened, without waiting.
+// resetIncoming resets the streams tracked for a member, without blocking.
 func (n *Node) resetIncoming(id uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -316,7 +316,7 @@ func (n *Node) resetIncoming(id uint64) {
 	}
 }
 
-// resetStreams has all streams opened again, in another generation of the log. It runs in the loop.
+// resetStreams resets all streams, so that they are reopened under a new generation of the log. It runs in the loop.
 func (n *Node) resetStreams(generation uint64) {
 	n.exchange.setGeneration(generation)
 	for id, l := range n.links {
@@ -329,7 +329,7 @@ func (n *Node) resetStreams(generation uint64) {
 	}
 }
 
-// finishLinks has all senders end. It runs in the loop; awaitLinks waits for them, for a moment, outside of it.
+// finishLinks tells all senders to stop. It runs in the loop; awaitLinks then waits for them briefly, outside it.
 func (n *Node) finishLinks() {
 	for _, l := range n.links {
 		l.finish(0)

@@ -1,26 +1,38 @@
-// Package swarm joins peers into a run: the run's log, which says who takes part, who holds what and which steps are
-// final, and the collectives that move parameters, gradients and state between the members of the view.
+// Package swarm joins peers into a run. It drives the run's log, which records who takes part, who holds what and which
+// steps are final. It also provides the collectives that move parameters, gradients and state between members.
 //
-// A caller goes through a Node:
+// # Where a death is decided
+//
+// In swarm/member/liveness.go. This package only supplies the evidence: control_link.go reports broken control streams
+// and refused redials, and node_loop.go passes on heartbeats and ticks. The log then ends the attempt with a view that
+// omits the dead member, and the others repeat the step.
+//
+// A broken data stream is no evidence of death. It is simply reopened, through a third member if necessary. A member
+// that can't finish an attempt sends no Ready and waits for the log's decision. If the log has no quorum, the run waits
+// until the voters return or someone calls Node.Recover. The rules are in docs/protocol.md.
+//
+// # Using a Node
 //
 //	node, err := swarm.Start(ctx, cfg)      // creates the run, or returns when this peer is admitted to it
-//	entry, err := node.View(ctx)            // waits for the first view that this member is in
+//	entry, err := node.View(ctx)            // waits for the first view that includes this member
 //	for {
 //		attempt, err := node.Begin(ctx, entry.Fence, sink)
-//		... node.AllGather, node.Give ...   // until attempt ends; errors that wrap ErrAttempt end no more than that
+//		... node.AllGather, node.Give ...   // an error that wraps ErrAttempt ends only this attempt
 //		node.Ready(payload)                 // done with the attempt
-//		entry, err = node.Next(ctx)         // how it ended, the same for everybody; entry.Fence is the next attempt,
-//	}                                       // entry.View, if it is set, the view that begins
-//	node.Close()                            // after Leave(reason), if it is for a reason of one's own
+//		entry, err = node.Next(ctx)         // how it ended; entry.Fence names the next attempt,
+//	}                                       // and entry.View is set if a new view begins
+//	node.Close()                            // to quit early, call Leave first
 //
-// Start also is the loop's owner: one goroutine drives the log (node_loop.go), each other member has a goroutine that
-// dials it and sends (control_link.go), each incoming stream one that reads (control.go). Close ends and awaits them all.
+// One goroutine drives the log. There is one more for sending to each other member, and one for reading each incoming
+// stream. Close stops them all and waits for them.
 //
-// When a member dies, the log ends the attempt by a view without it, and the same step goes on among the others. Only
-// control streams decide that: a broken data stream is opened again, if need be by way of a third member (relay.go), also
-// where a path has broken without a word (detour.go). A
-// member that can't go on with an attempt says nothing, and waits for what the log makes of it. Where the log itself can't
-// go on, for lack of a majority, it waits, until that is back or Recover begins it anew (recover.go).
+// # Files
 //
-// The log itself is in swarm/member, bytes on the wire are in swarm/wire and swarm/codec.
+//	node*.go      Node, and the loop that drives the log
+//	control*.go   control streams: handshakes, joining, messages of the log
+//	exchange*.go  data streams: the collectives
+//	relay*.go     reaching a member through a third one
+//	recover.go    starting a new log after the quorum is lost
+//
+// The log itself is in swarm/member. The wire formats are in swarm/wire and swarm/codec.
 package swarm

@@ -13,13 +13,13 @@ import (
 	"shoal/swarm/wire"
 )
 
-// Kind says what a Give gives. Numbers are those of wire.Kind.
+// Kind is the kind of data that Give sends. Its values match wire.Kind.
 type Kind uint8
 
 const (
-	Gradient = Kind(wire.KindGradient) // summands of gradients, for owners; the tag is the unit
+	Gradient = Kind(wire.KindGradient) // partial gradients, for owners; the tag is the unit
 	Forward  = Kind(wire.KindForward)  // reduced gradients, for backups; the tag is the unit
-	State    = Kind(wire.KindState)    // an owner's state, for whoever is to hold it too; the tag is the range
+	State    = Kind(wire.KindState)    // an owner's state, for a new holder; the tag is the range
 )
 
 func (k Kind) String() string {
@@ -34,37 +34,38 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Sink takes what members give as it arrives. Calls may come from several goroutines at once. Add is called once per
-// (kind, tag, source, chunk) after its checksum was verified, Done once per (kind, tag, source) after the last Add. offset
-// counts elements of 4 bytes from the start of what the source gives; data is valid during the call only. source is a
-// rank of the attempt's view. No call is made after the attempt has ended. An error is held against the source, unless
-// it wraps ErrAttempt.
+// Sink receives the data that other members send with Give. Its methods may be called concurrently, but never after the
+// attempt has ended.
+//
+// Add is called once per (kind, tag, source, chunk), after the checksum is verified. Done is called once per (kind,
+// tag, source), after the last Add. source is the sender's rank, and offset counts 4-byte elements from the start of
+// its part. data is valid only during the call. An error is blamed on the source, unless it wraps ErrAttempt.
 type Sink interface {
 	Add(kind Kind, tag, source, offset int, data []byte) error
 	Done(kind Kind, tag, source, count int) error
 }
 
-// ErrAttempt is wrapped by what collectives return when their attempt has ended, here or for all: what comes next, Next
-// says.
+// ErrAttempt is wrapped by a collective's error when its attempt has ended, on this member or on all. Call Next to
+// learn how the run continues.
 var ErrAttempt = errors.New("swarm: the attempt has ended")
 
 // exchangeMember is another member.
 type exchangeMember struct {
 	ID    uint64 // member id, one per process
-	Peer  string // peer id, which the transport proves
+	Peer  string // peer id, authenticated by the transport
 	Addrs []string
 }
 
-// exchangeConfig is what an exchange needs; all of it stays unchanged.
+// exchangeConfig configures an exchange. It never changes afterwards.
 type exchangeConfig struct {
 	Transport Transport
 	Run       string // run id
-	Self      uint64 // own member id
+	Self      uint64 // this member's id
 	Packing   codec.Packing
 	Log       *slog.Logger // nil: silent
-	// Open opens a stream to a member; nil means by Transport.Open alone.
+	// Open opens a stream to a member. The default is Transport.Open.
 	Open func(ctx context.Context, to exchangeMember, protocol string) (net.Conn, error)
-	// Patience is how long answers take; nil: they come fast.
+	// Patience stretches timeouts when members answer slowly. If it is nil, they stay fixed.
 	Patience *patience
 }
 
@@ -89,29 +90,28 @@ func (c *exchangeConfig) validate() error {
 	return nil
 }
 
-// exchange does the collectives of all views by direct exchange: each member sends every other its piece. It has a link
-// per other member (exchange_link.go), whether that one is in a view yet or not; an attempt binds the ranks of a view to
-// links. For each ordered pair of members there are up to three long-lived streams, for parameters, gradients and state,
-// each with a sender goroutine here (exchange_send.go) and a reader goroutine there (exchange_receive.go).
+// exchange implements the collectives: each member sends its piece directly to every other. It keeps a link to each
+// other member, in the view or not (exchange_link.go), and an attempt maps the view's ranks to these links. Each
+// ordered pair of members has up to three long-lived streams, for parameters, gradients and state. A stream has a
+// sender goroutine at one end (exchange_send.go) and a reader at the other (exchange_receive.go).
 //
-// [Note: flow control] Nothing here holds tensor data but one chunk per busy stream. A sender's queue refers to its
-// caller's memory. A gradient is added on arrival, so its stream never waits. A parameter chunk whose all-gather the
-// receiver has not posted yet, and any chunk of a later attempt, waits unread in its stream, and the sender with it.
-// Every member posts its collectives in the same order and each pair has streams of its own; so whoever waits waits
-// for a post that will come, and for nobody else.
+// [Note: flow control] The exchange buffers only one chunk per busy stream; a sender's queue points into the caller's
+// memory. Gradients are added on arrival, so their stream never waits. A chunk stays unread, and blocks its sender, if
+// it belongs to a later attempt or to an all-gather that the receiver hasn't posted. This can't deadlock, because all
+// members post their collectives in the same order and each pair has its own streams (docs/protocol.md, rule 25).
 //
-// [Note: once] A part goes in chunks of ascending offsets; the receiver counts how far it got and acknowledges the
-// whole. When a stream breaks, the sender dials again and sends from their beginning those parts of the current attempt
-// that were not acknowledged; the receiver drops what it has. So a break neither loses a chunk nor adds it twice.
+// [Note: once] A part is sent as chunks in offset order. The receiver tracks its progress and acknowledges the complete
+// part. When a stream breaks, the sender redials and resends the attempt's unacknowledged parts from the start, and the
+// receiver drops the chunks that it already has. So no chunk is lost or added twice (docs/protocol.md, rule 4).
 //
-// [Note: borrowed memory] Senders read their caller's memory and readers write it only between enter and leave, which
-// count the goroutines inside an attempt. begin, close and failed waits end the attempt, so that nobody enters any
-// more, and return when its count is zero. What happens in between is copying, never I/O.
+// [Note: borrowed memory] Senders and readers touch the caller's memory only between enter and leave, which count the
+// goroutines inside an attempt. begin, close and a failed wait first end the attempt, so that no goroutine can enter,
+// and then wait for the count to reach zero. That is quick, because goroutines inside only copy and never do I/O.
 //
-// [Note: ends] An attempt ends when the log says so (advance), when its own caller gives up, or when something is wrong
-// with it here (fail). The caller then waits for what the log says. If a member's frame was wrong, the log is told.
+// [Note: ends] An attempt ends when the log moves on (advance), when the caller gives up, or on a local error (fail).
+// The caller then waits for the log's next entry. If the cause was a member's invalid frame, the log is told.
 //
-// All methods may be called from several goroutines; begin and the collectives are meant for one.
+// All methods are safe for concurrent use, but begin and the collectives are meant to be called from one goroutine.
 type exchange struct {
 	cfg   exchangeConfig
 	ctx   context.Context
@@ -123,28 +123,28 @@ type exchange struct {
 	change     sync.Cond // anything below, or in an attempt or a reader, has changed
 	closed     bool
 	links      map[uint64]*link // by member id
-	past       linkStats        // of links that were removed
-	generation uint64           // of the log
-	fence      uint64           // of the attempt that is current by the log
-	now        *attempt         // the caller's; nil before the first begin
+	past       linkStats        // totals of removed links
+	generation uint64           // the log's generation
+	fence      uint64           // the log's current attempt
+	now        *attempt         // the caller's current attempt; nil before the first begin
 	incoming   map[net.Conn]bool
 }
 
 // attempt is the state of one try at a step. The exchange's lock guards it.
 type attempt struct {
 	fence    uint64
-	links    []*link // by rank; nil for the own
+	links    []*link // by rank; nil for this member
 	sink     Sink
 	cancel   context.CancelCauseFunc
-	err      error // why it ended; nothing is sent or taken any more
+	err      error // why it ended; once set, nothing is sent or accepted
 	complete bool  // it ended because every member was done with it
 	busy     int   // goroutines inside, see [Note: borrowed memory]
 	gathers  map[uint32]*gather
 	sums     []map[sumKey]*summand // by source
 	faults   []int                 // broken frames, by source
-	waits    map[collective]int    // how many wait for each
+	waits    map[collective]int    // number of waiters for each collective
 	flights  []flight              // by receiver
-	offence  *offence              // that has ended it here
+	offence  *offence              // the invalid frame that ended it, if any
 }
 
 // offence is a frame that breaks the protocol.
@@ -165,9 +165,9 @@ func newExchange(cfg exchangeConfig) (*exchange, error) {
 	return x, nil
 }
 
-// begin enters the attempt that fence names, which must be later than the one before, among members (by rank), and gives
-// what arrives to sink. Collectives of the attempt before that are still waited for fail. When begin returns, their
-// memory is not used any more, nor is their sink. The context ends with the attempt, its cause wraps ErrAttempt.
+// begin enters the attempt at fence, which must be later than the previous one. members lists the view in rank order,
+// and sink receives incoming data. Pending collectives of the previous attempt fail, and once begin returns, their
+// memory and sink are no longer used. The returned context ends with the attempt, with a cause that wraps ErrAttempt.
 func (x *exchange) begin(ctx context.Context, fence uint64, members []uint64, sink Sink) (context.Context, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -176,9 +176,9 @@ func (x *exchange) begin(ctx context.Context, fence uint64, members []uint64, si
 	case x.closed:
 		return nil, ErrClosed
 	case sink == nil:
-		return nil, errors.New("swarm: an attempt needs a sink for what it is given")
+		return nil, errors.New("swarm: an attempt needs a sink for incoming data")
 	case !slices.Contains(members, x.cfg.Self):
-		return nil, fmt.Errorf("swarm: attempt %d is of a view without this member", fence)
+		return nil, fmt.Errorf("swarm: attempt %d belongs to a view without this member", fence)
 	case old != nil && fence <= old.fence:
 		return nil, fmt.Errorf("swarm: attempt %d can't follow attempt %d", fence, old.fence)
 	}
@@ -214,18 +214,18 @@ func (x *exchange) newAttempt(fence uint64, members []uint64, sink Sink) (*attem
 			continue
 		}
 		a.links[r] = x.links[id]
-		if a.links[r] == nil && fence >= x.fence { // later, it may have been removed
-			return nil, fmt.Errorf("swarm: attempt %d has a member %d of whom nothing is known", fence, id)
+		if a.links[r] == nil && fence >= x.fence { // if the log has moved on, the member may be gone already
+			return nil, fmt.Errorf("swarm: attempt %d has an unknown member %d", fence, id)
 		}
 	}
 	return a, nil
 }
 
-// rank is the place of a link in the attempt's view, or -1.
+// rank returns the rank of l's member in the attempt's view, or -1.
 func (a *attempt) rank(l *link) int { return slices.Index(a.links, l) }
 
-// advance tells that the log has begun the attempt fence, so that the one before it is over. complete says that this was
-// so because every member was done with it: then what this member gave has arrived, acknowledged or not.
+// advance reports that the log has begun the attempt at fence, which ends earlier attempts. complete means that every
+// member finished the previous attempt, so everything that this member sent has arrived, acknowledged or not.
 func (x *exchange) advance(fence uint64, complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -240,7 +240,7 @@ func (x *exchange) advance(fence uint64, complete bool) {
 	x.change.Broadcast()
 }
 
-// abort ends the current attempt for a reason of the caller's.
+// abort ends the current attempt with err.
 func (x *exchange) abort(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -267,15 +267,15 @@ func (x *exchange) end(a *attempt, err error) {
 	x.change.Broadcast()
 }
 
-// fail is end because something is wrong, with a member or here. The lock is held.
+// fail logs err and ends the attempt. The lock is held.
 func (x *exchange) fail(a *attempt, err error) {
 	if a.err == nil {
-		x.cfg.Log.Warn("an attempt can't go on here", "fence", a.fence, "error", err)
+		x.cfg.Log.Warn("the attempt failed on this peer", "fence", a.fence, "error", err)
 	}
 	x.end(a, err)
 }
 
-// accuse is fail because of what a rank has sent. The lock is held.
+// accuse fails the attempt and blames rank for it. The lock is held.
 func (x *exchange) accuse(a *attempt, rank int, does string, err error) {
 	if a.err == nil {
 		a.offence = &offence{a.fence, a.links[rank].to.ID, err.Error()}
@@ -283,7 +283,7 @@ func (x *exchange) accuse(a *attempt, rank int, does string, err error) {
 	x.fail(a, fmt.Errorf("%s %s: %w", a.name(rank), does, err))
 }
 
-// offence is the one that has ended the caller's attempt, or nil.
+// offence returns the invalid frame that ended the caller's attempt, or nil.
 func (x *exchange) offence() *offence {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -293,14 +293,14 @@ func (x *exchange) offence() *offence {
 	return x.now.offence
 }
 
-// drain waits until nobody is inside of a, which has ended. The lock is held, but not while waiting.
+// drain waits until all goroutines have left an ended attempt. The lock is held, and released while waiting.
 func (x *exchange) drain(a *attempt) {
 	for a.busy > 0 {
 		x.change.Wait()
 	}
 }
 
-// enter says whether a still goes on; if so, leave must follow. See [Note: borrowed memory].
+// enter reports whether the attempt is still running. If so, the caller must call leave. See [Note: borrowed memory].
 func (x *exchange) enter(a *attempt) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -319,7 +319,7 @@ func (x *exchange) leave(a *attempt) {
 	}
 }
 
-// wait blocks until nothing of c is missing, or the attempt has ended, which it does when ctx is done.
+// wait blocks until c is complete or the attempt has ended. If ctx ends first, wait ends the attempt.
 func (x *exchange) wait(ctx context.Context, a *attempt, what string, c collective) error {
 	defer context.AfterFunc(ctx, x.wake)()
 	x.mu.Lock()
@@ -351,8 +351,8 @@ func (x *exchange) wake() {
 	x.mu.Unlock()
 }
 
-// waiting lists the members for whom this one's caller waits in its attempt: in a collective, or, where unit is not
-// negative, for gradients of that unit. fence names the attempt.
+// waiting returns the caller's fence and the members that it waits for in a collective. If unit isn't negative, it
+// includes the members whose gradient for that unit is missing.
 func (x *exchange) waiting(unit int) (fence uint64, ids []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -368,7 +368,7 @@ func (x *exchange) waiting(unit int) (fence uint64, ids []uint64) {
 	return a.fence, ids
 }
 
-// owes says whether a collective that is waited for lacks rank r. The lock is held.
+// owes reports whether the caller is waiting for rank r in some collective. The lock is held.
 func (a *attempt) owes(r int) bool {
 	for c := range a.waits {
 		if c.lacks(r) {
@@ -378,7 +378,7 @@ func (a *attempt) owes(r int) bool {
 	return false
 }
 
-// gave says whether rank r's gradient of a unit is here. The lock is held.
+// gave reports whether rank r's gradient for a unit has arrived. The lock is held.
 func (a *attempt) gave(r, unit int) bool {
 	s := a.sums[r][sumKey{wire.KindGradient, uint32(unit)}]
 	return s != nil && s.got == s.part

@@ -13,8 +13,8 @@ import (
 	"shoal/swarm/codec"
 )
 
-// tcpHost is a Transport over loopback TCP, without security: the ceiling of what a real one reaches. A stream is a
-// connection that begins with a line of the opener's name.
+// tcpHost is a Transport over unencrypted loopback TCP, which gives an upper bound for a real one. Each stream is a
+// connection whose first line is the opener's name.
 type tcpHost struct {
 	name     string
 	listener net.Listener
@@ -119,7 +119,8 @@ func benchmarkExchange(b *testing.B, packing codec.Packing) {
 	for r := range n {
 		h := newTCPHost(b, peerName(r))
 		hosts = append(hosts, h)
-		members, view = append(members, exchangeMember{ID: uint64(r + 1), Peer: h.name, Addrs: h.Addrs()}), append(view, uint64(r+1))
+		members = append(members, exchangeMember{ID: uint64(r + 1), Peer: h.name, Addrs: h.Addrs()})
+		view = append(view, uint64(r+1))
 	}
 	m := &mesh{t: b, x: make([]*exchange, n)}
 	whole, give := make([][]byte, n), make([][]byte, n)

@@ -10,9 +10,9 @@ import (
 	"shoal/swarm/wire"
 )
 
-// collective is what a caller may wait for. The exchange's lock guards it.
+// collective is an operation that a caller can wait for. The exchange's lock guards it.
 type collective interface {
-	left() int        // members of whom something is missing
+	left() int        // number of members still outstanding
 	lacks(r int) bool // whether rank r is one of them
 }
 
@@ -21,19 +21,19 @@ type gather struct {
 	width   int
 	parts   [][]byte // by source
 	got     []uint64 // bytes that have arrived, by source
-	missing int      // sources whose part is not whole
+	missing int      // sources whose part is incomplete
 }
 
 func (g *gather) left() int        { return g.missing }
 func (g *gather) lacks(r int) bool { return g.got[r] < uint64(len(g.parts[r])) }
 
-// sumKey names what a source gives.
+// sumKey identifies one of the parts that a source sends with Give.
 type sumKey struct {
 	kind wire.Kind
 	tag  uint32
 }
 
-// summand is what has arrived of one thing that a source gives. The exchange's lock guards it.
+// summand tracks how much of such a part has arrived. The exchange's lock guards it.
 type summand struct {
 	part, got uint64 // bytes
 	count     uint32 // microbatches
@@ -42,16 +42,16 @@ type summand struct {
 // piece is one part on its way to one member. It refers to the caller's memory.
 type piece struct {
 	attempt *attempt
-	rank    int         // of the receiver
-	head    wire.Header // without offset and lengths of a chunk
+	rank    int         // the receiver's rank
+	head    wire.Header // header template, without the chunk's offset and lengths
 	data    []byte
 	width   int
 	packed  *packedChunks // all-gather: shared by the pieces for all members
-	sum     *scatter      // who waits for its acknowledgement
-	written bool          // all of it, on the current stream; the exchange's lock guards it
+	sum     *scatter      // the collective that waits for its acknowledgement
+	written bool          // fully written to the current stream; guarded by the exchange's lock
 }
 
-// scatter knows which pieces of a collective were not acknowledged.
+// scatter tracks the unacknowledged pieces of a collective.
 type scatter struct {
 	n    int
 	owed []bool // by rank
@@ -69,8 +69,8 @@ func (s *scatter) post(p *piece) {
 	p.attempt.links[p.rank].out[p.head.Kind.Class()-wire.Params].put(p)
 }
 
-// packedChunks keeps the packed form of what a member gives in an all-gather, so that it is made once for all peers. It
-// lives as long as a piece that refers to it.
+// packedChunks caches this member's packed part of an all-gather, so that it is packed once for all receivers. It lives
+// as long as a piece refers to it.
 type packedChunks struct {
 	mu     sync.Mutex
 	chunks []packedChunk
@@ -81,7 +81,7 @@ type packedChunk struct {
 	took  time.Duration
 }
 
-// get packs chunk i, whose tensor bytes are raw, unless that was done before. The result is only read.
+// get returns chunk i in packed form, packing raw on first use. The result is read-only.
 func (p *packedChunks) get(i int, raw []byte, width int) (packedChunk, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,7 +97,7 @@ func (p *packedChunks) get(i int, raw []byte, width int) (packedChunk, error) {
 	return *c, nil
 }
 
-// failed is the wait of a collective that could not begin.
+// failed returns the wait function for a collective that couldn't start.
 func failed(err error) func() error { return func() error { return err } }
 
 // posting returns the attempt to post a collective in. The lock is held.
@@ -115,18 +115,16 @@ func (x *exchange) posting(what string, parts [][]byte) (*attempt, error) {
 	return x.now, nil
 }
 
-// allGather gives mine to every other member r that takes[r] (nil: to all) and fills parts[r] with what member r gave, for each r but
-// the own rank. Lengths are in bytes and any may be 0; width is the size of one element. tag names the collective inside
-// its attempt; every member posts the same tags and takes in the same order. It returns at once; wait blocks until all
-// parts are here, which belong to the exchange until then; given blocks until all others that take have mine, which must
-// stay unchanged until then. An error of either means that the attempt has ended.
-func (x *exchange) allGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+// allGather implements Node.AllGather.
+func (x *exchange) allGather(
+	ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte,
+) (wait, given func() error) {
 	what := fmt.Sprintf("all-gather %d", tag)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a, err := x.posting(what, parts)
 	if err == nil && takes != nil && len(takes) != len(parts) {
-		err = fmt.Errorf("swarm: %s taken by some of %d members, of %d", what, len(takes), len(parts))
+		err = fmt.Errorf("swarm: %s: takes lists %d members, want %d", what, len(takes), len(parts))
 	}
 	if err == nil && a.gathers[tag] != nil {
 		err = fmt.Errorf("swarm: %s of attempt %d was posted twice", what, a.fence)
@@ -157,9 +155,7 @@ func (x *exchange) allGather(ctx context.Context, tag uint32, width int, mine []
 	return wait, given
 }
 
-// give gives parts[r] (elements of 4 bytes) to member r's sink, for each r but the own rank; empty parts are not sent.
-// count says how many microbatches are summed in them, at least 1. It returns at once; wait blocks until every member has
-// acknowledged its part, and parts must stay unchanged until then. An error of wait means that the attempt has ended.
+// give implements Node.Give.
 func (x *exchange) give(ctx context.Context, kind Kind, tag uint32, parts [][]byte, count int) (wait func() error) {
 	what := fmt.Sprintf("giving %s %d", kind, tag)
 	x.mu.Lock()
@@ -169,14 +165,16 @@ func (x *exchange) give(ctx context.Context, kind Kind, tag uint32, parts [][]by
 		return failed(err)
 	}
 	if !wire.Kind(kind).Counted() || tag >= maxTag || count < 1 || count > wire.MaxMicrobatches {
-		return failed(fmt.Errorf("swarm: %s with %d microbatches: tags are 0 to %d, microbatches 1 to %d", what, count, maxTag-1, wire.MaxMicrobatches))
+		return failed(fmt.Errorf("swarm: %s with %d microbatches: tags are 0 to %d, microbatches 1 to %d",
+			what, count, maxTag-1, wire.MaxMicrobatches))
 	}
 	s := &scatter{owed: make([]bool, len(parts))}
 	for r, l := range a.links {
 		if l == nil || len(parts[r]) == 0 {
 			continue
 		}
-		head := wire.Header{Kind: wire.Kind(kind), Tag: tag, Fence: a.fence, Part: uint64(len(parts[r])), Microbatches: uint32(count)}
+		head := wire.Header{Kind: wire.Kind(kind), Tag: tag, Fence: a.fence, Part: uint64(len(parts[r])),
+			Microbatches: uint32(count)}
 		s.post(&piece{attempt: a, rank: r, head: head, data: parts[r], width: sumWidth})
 	}
 	return func() error { return x.wait(ctx, a, what, s) }

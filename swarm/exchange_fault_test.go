@@ -19,7 +19,7 @@ import (
 
 var errInjected = errors.New("injected fault")
 
-// faults wraps the first so many streams that each member opens to each other.
+// faults applies wrap to the streams that each member opens to each other member, up to stream number first.
 func faults(first int, wrap func(stream int, c net.Conn) net.Conn) func(int, Transport) Transport {
 	return func(_ int, t Transport) Transport {
 		var mu sync.Mutex
@@ -59,7 +59,7 @@ func TestExchangeBrokenStreams(t *testing.T) {
 	}
 }
 
-// The parts arrive, their acknowledgements don't: all is sent once more and dropped.
+// The parts arrive but their acknowledgements don't. They are sent again, and the duplicates are dropped.
 func TestExchangeLostAcknowledgements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wrap := faults(4, func(_ int, c net.Conn) net.Conn {
@@ -74,7 +74,7 @@ func TestExchangeLostAcknowledgements(t *testing.T) {
 	})
 }
 
-// A member that is not there yet, or cut off for a while, delays the attempt and nothing else.
+// A member that starts late or is cut off for a while only delays the attempt.
 func TestExchangeLateAndCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{without: 1})
@@ -99,7 +99,7 @@ func TestExchangeLateAndCut(t *testing.T) {
 	})
 }
 
-// A damaged frame costs its stream and is sent again.
+// A damaged frame resets its stream and is sent again.
 func TestExchangeDamagedFrame(t *testing.T) {
 	for name, at := range map[string]int{"header": 20, "payload": wire.HeaderSize + 1000} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestExchangeDamagedFrame(t *testing.T) {
 	}
 }
 
-// A member whose every frame is damaged ends the attempt of those who wait for it.
+// If every frame from a member is damaged, the receiver's attempt fails.
 func TestExchangeDamageWithoutEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wrap := func(r int, tr Transport) Transport {
@@ -148,13 +148,14 @@ func TestExchangeDamageWithoutEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.post(1, b)
-		if err := a.wait(); !errors.Is(err, wire.ErrChecksum) || !strings.Contains(err.Error(), "member 101 (rank 1, peer peer-1)") {
+		if err := a.wait(); !errors.Is(err, wire.ErrChecksum) ||
+			!strings.Contains(err.Error(), "member 101 (rank 1, peer peer-1)") {
 			t.Errorf("%v, want an error about checksums that names member 101", err)
 		}
 	})
 }
 
-// byHand opens a data stream to rank 0 as rank 1 and says hello.
+// byHand opens a data stream from peer to rank 0 and sends the hello h.
 func (m *mesh) byHand(peer string, h wire.Hello) net.Conn {
 	m.t.Helper()
 	c, err := m.net.Host(peer).Open(m.t.Context(), peerName(0), nil, wire.DataProtocol)
@@ -212,14 +213,16 @@ func TestExchangeRefusesStrangers(t *testing.T) {
 	})
 }
 
-// TestExchangeProtocolFaults plays rank 1 by hand, in frames that are whole but make no sense for attempt 3, in which
-// rank 0 expects 8 bytes of parameters under tag 1 and owns 4 elements of each unit.
+// The test plays rank 1 and sends well-formed frames that are invalid for attempt 3. In that attempt, rank 0 expects 8
+// bytes of parameters under tag 1 and owns 4 elements of each unit.
 func TestExchangeProtocolFaults(t *testing.T) {
 	params := func(part, offset, raw int) wire.Header {
-		return wire.Header{Kind: wire.KindParams, Tag: 1, Fence: 3, Part: uint64(part), Offset: uint64(offset), Raw: uint32(raw)}
+		return wire.Header{Kind: wire.KindParams, Tag: 1, Fence: 3, Part: uint64(part), Offset: uint64(offset),
+			Raw: uint32(raw)}
 	}
 	gradient := func(unit, part, offset, raw, microbatches int) wire.Header {
-		return wire.Header{Kind: wire.KindGradient, Tag: uint32(unit), Fence: 3, Part: uint64(part), Offset: uint64(offset), Raw: uint32(raw), Microbatches: uint32(microbatches)}
+		return wire.Header{Kind: wire.KindGradient, Tag: uint32(unit), Fence: 3, Part: uint64(part), Offset: uint64(offset),
+			Raw: uint32(raw), Microbatches: uint32(microbatches)}
 	}
 	forward := func(part, offset, raw, microbatches int) wire.Header {
 		h := gradient(1, part, offset, raw, microbatches)
@@ -236,19 +239,24 @@ func TestExchangeProtocolFaults(t *testing.T) {
 		frames []wire.Header
 		says   string
 	}{
-		"part of another size":   {[]wire.Header{params(12, 0, 8)}, "gives 12 bytes, 8 were expected"},
-		"huge part":              {[]wire.Header{params(1<<30, 0, 8)}, "gives 1073741824 bytes"},
-		"gap":                    {[]wire.Header{params(8, 4, 4)}, "a chunk at 4 of 4 bytes, after 0 bytes"},
-		"overlap":                {[]wire.Header{params(8, 0, 4), params(8, 2, 6)}, "a chunk at 2 of 6 bytes, after 4 bytes"},
-		"not packed":             {[]wire.Header{packed(params(8, 0, 8))}, "corrupt packed bytes"},
-		"gradient not packed":    {[]wire.Header{packed(gradient(1, 16, 0, 16, 1))}, "corrupt packed bytes"},
-		"half an element":        {[]wire.Header{gradient(1, 16, 0, 6, 1)}, "not whole elements"},
-		"unit beyond all models": {[]wire.Header{gradient(maxTag, 16, 0, 16, 1)}, "not whole elements of a tag below 1048576"},
-		"state too long":         {[]wire.Header{state(16, 0, 16), state(20, 16, 4)}, "20 bytes of 1 microbatches, before that 16"},
-		"forwards that differ":   {[]wire.Header{forward(16, 0, 8, 1), forward(16, 8, 8, 2)}, "reduced gradient 1: 16 bytes of 2"},
-		"other microbatches":     {[]wire.Header{gradient(1, 16, 0, 8, 1), gradient(1, 16, 8, 8, 2)}, "16 bytes of 2 microbatches, before that 16 bytes of 1"},
-		"other size":             {[]wire.Header{gradient(1, 16, 0, 8, 1), gradient(1, 12, 8, 4, 1)}, "12 bytes of 1 microbatches, before that 16"},
-		"gradient too long":      {[]wire.Header{gradient(1, 20, 0, 20, 1)}, "Add of 20 bytes"},
+		"part of another size": {[]wire.Header{params(12, 0, 8)}, "gives 12 bytes, 8 were expected"},
+		"huge part":            {[]wire.Header{params(1<<30, 0, 8)}, "gives 1073741824 bytes"},
+		"gap":                  {[]wire.Header{params(8, 4, 4)}, "a chunk at 4 of 4 bytes, after 0 bytes"},
+		"overlap":              {[]wire.Header{params(8, 0, 4), params(8, 2, 6)}, "a chunk at 2 of 6 bytes, after 4 bytes"},
+		"not packed":           {[]wire.Header{packed(params(8, 0, 8))}, "corrupt packed bytes"},
+		"gradient not packed":  {[]wire.Header{packed(gradient(1, 16, 0, 16, 1))}, "corrupt packed bytes"},
+		"half an element":      {[]wire.Header{gradient(1, 16, 0, 6, 1)}, "not whole elements"},
+		"unit beyond all models": {[]wire.Header{gradient(maxTag, 16, 0, 16, 1)},
+			"not whole elements of a tag below 1048576"},
+		"state too long": {[]wire.Header{state(16, 0, 16), state(20, 16, 4)},
+			"20 bytes of 1 microbatches, before that 16"},
+		"forwards that differ": {[]wire.Header{forward(16, 0, 8, 1), forward(16, 8, 8, 2)},
+			"reduced gradient 1: 16 bytes of 2"},
+		"other microbatches": {[]wire.Header{gradient(1, 16, 0, 8, 1), gradient(1, 16, 8, 8, 2)},
+			"16 bytes of 2 microbatches, before that 16 bytes of 1"},
+		"other size": {[]wire.Header{gradient(1, 16, 0, 8, 1), gradient(1, 12, 8, 4, 1)},
+			"12 bytes of 1 microbatches, before that 16"},
+		"gradient too long": {[]wire.Header{gradient(1, 20, 0, 20, 1)}, "Add of 20 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -264,9 +272,10 @@ func TestExchangeProtocolFaults(t *testing.T) {
 				for _, h := range c.frames {
 					writeFrame(t, s, h)
 				}
-				<-attempt.Done() // whoever waits for gradients is not in a collective
+				<-attempt.Done() // the context must end too: a caller waiting for gradients is in no collective
 				err = wait()
-				if err == nil || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), "member 101 (rank 1, peer peer-1)") {
+				if err == nil || !strings.Contains(err.Error(), c.says) ||
+					!strings.Contains(err.Error(), "member 101 (rank 1, peer peer-1)") {
 					t.Errorf("%v, want an error that says %q and names member 101", err, c.says)
 				}
 				s.Close()
@@ -289,7 +298,7 @@ func writeFrame(t *testing.T, c net.Conn, h wire.Header) {
 	}
 }
 
-// A second stream of the same class takes the place of the first, and what came by the first counts.
+// A second stream of the same class replaces the first. Data received on the first still counts.
 func TestExchangeStreamReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{without: 1})
@@ -350,7 +359,7 @@ func TestExchangeSinkFails(t *testing.T) {
 		if err := a.wait(); !errors.Is(err, errInjected) || !strings.Contains(err.Error(), "member 101") {
 			t.Errorf("%v, want the sink's error and whose gradient it was", err)
 		}
-		m.attempts(units, 2) // the next attempt is not concerned
+		m.attempts(units, 2) // the next attempt is unaffected
 	})
 }
 
@@ -361,8 +370,8 @@ func (unreachableTransport) Open(context.Context, string, []string, string) (net
 	return nil, errInjected
 }
 
-// TestExchangeUnreachable: a member to whom no stream can be opened ends the attempt, by name, and not before others
-// would have been taken for lost.
+// If no stream can be opened to a member, the attempt fails with an error that names it. The failure detector has time
+// to act first.
 func TestExchangeUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{wrap: func(rank int, tr Transport) Transport {

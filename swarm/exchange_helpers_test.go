@@ -23,7 +23,7 @@ type mesh struct {
 	net     *memnet.Network
 	members []exchangeMember
 	view    []uint64    // member ids by rank
-	kinds   []Kind      // that are given in an attempt
+	kinds   []Kind      // the kinds that each attempt sends
 	x       []*exchange // nil where a test plays the member itself
 }
 
@@ -32,7 +32,7 @@ type meshConfig struct {
 	packing codec.Packing
 	wrap    func(rank int, t Transport) Transport
 	without int    // number of ranks, from the last, that the test plays itself
-	kinds   []Kind // that are given in an attempt; nil: all
+	kinds   []Kind // the kinds that each attempt sends; nil: all
 }
 
 func peerName(rank int) string { return fmt.Sprintf("peer-%d", rank) }
@@ -122,8 +122,8 @@ func layouts(n int, seed uint64, sizes ...int) []layout {
 	return units
 }
 
-// value is element i of what the member of rank source has for unit, numbers with some structure. By unit they need both
-// their halves, the lower one or the upper one.
+// value returns element i of rank source's test data for a unit. Depending on the unit, the values need all 4 bytes,
+// only the lower half or only the upper half.
 func value(fence uint64, unit, source, i int) int32 {
 	small := int32(fence)*31 + int32(unit)*17 + int32(source)*7 - int32(i%1000)
 	return small * [3]int32{1<<16 + 1, 1, 1 << 16}[unit%3]
@@ -137,16 +137,16 @@ func int32s(n int, f func(i int) int32) []byte {
 	return b
 }
 
-// given names what a source gives.
+// given identifies a part sent with Give.
 type given struct {
 	kind        Kind
 	tag, source int
 }
 
-// sumSink adds up what it is given and complains about everything that a Sink need not expect.
+// sumSink adds up what it receives, and returns an error for any call that breaks Sink's contract.
 type sumSink struct {
 	mu   sync.Mutex
-	sums map[given][]int32   // source is 0: of all sources
+	sums map[given][]int32   // summed over all sources; the key's source is 0
 	got  map[given]int       // elements
 	done map[given]int       // microbatches
 	fail func(tag int) error // if set
@@ -202,7 +202,7 @@ type attemptRun struct {
 	units []layout
 	kinds []Kind
 	sink  *sumSink
-	whole [][]byte // by unit: what was gathered, the own part included
+	whole [][]byte // the gathered data by unit, including this member's part
 	waits []func() error
 }
 
@@ -212,7 +212,7 @@ func (m *mesh) begin(r int, fence uint64, units []layout) (*attemptRun, error) {
 	return &attemptRun{ctx: ctx, fence: fence, units: units, sink: sink}, err
 }
 
-// kinds are all that can be given; the values differ by kind too.
+// kinds lists every Kind. The test data differs by kind.
 var kinds = []Kind{Gradient, Forward, State}
 
 func (m *mesh) post(r int, a *attemptRun) {
@@ -248,7 +248,7 @@ func (a *attemptRun) wait() error {
 	return nil
 }
 
-// check compares what arrived at rank r of n; all gradients must have arrived.
+// check verifies the data that rank r of n received. All gradients must have arrived.
 func (a *attemptRun) check(r, n int) error {
 	a.sink.mu.Lock()
 	defer a.sink.mu.Unlock()
@@ -267,7 +267,7 @@ func (a *attemptRun) check(r, n int) error {
 	return nil
 }
 
-// checkGiven compares what arrived of a kind and unit.
+// checkGiven verifies the data received for one kind and unit.
 func (a *attemptRun) checkGiven(kind Kind, u, r, n int) error {
 	l := a.units[u]
 	for s := range n {
@@ -293,8 +293,8 @@ func (a *attemptRun) checkGiven(kind Kind, u, r, n int) error {
 	return nil
 }
 
-// attempts runs whole attempts one after the other on all members and checks them. Between two of them is a barrier,
-// as the log's Commit is one.
+// attempts runs one attempt per fence on all members and checks the results. A barrier separates the attempts, as a
+// Commit would.
 func (m *mesh) attempts(units []layout, fences ...uint64) {
 	m.t.Helper()
 	for _, fence := range fences {
@@ -365,7 +365,7 @@ func (c *faultyConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// delays makes every write wait for up to most, by seed.
+// delays delays every write by a seeded random time of up to most.
 func delays(seed uint64, most time.Duration) func(rank int, t Transport) Transport {
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(seed, 2))
@@ -382,7 +382,7 @@ func delays(seed uint64, most time.Duration) func(rank int, t Transport) Transpo
 	}
 }
 
-// gathering is one wait for both ends of an all-gather: all parts are here, and all others have the own one.
+// gathering combines the two waits of an all-gather into one.
 func gathering(wait, given func() error) func() error {
 	return func() error {
 		if err := wait(); err != nil {

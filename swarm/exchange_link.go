@@ -8,7 +8,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// link is what there is per other member, as long as it is one.
+// link holds the data streams and counters for one other member.
 type link struct {
 	to    exchangeMember
 	ctx   context.Context // ends with the link
@@ -18,12 +18,11 @@ type link struct {
 
 	// Guarded by the exchange's lock.
 	gone    bool
-	reading [wire.Classes]*incoming // the stream in force of each class
-	noticed uint64                  // count.received, when the node's loop last looked
+	reading [wire.Classes]*incoming // the current incoming stream of each class
+	noticed uint64                  // count.received at the last call of heard
 }
 
-// add makes a link to a member, who may then send and be sent to; again, it does nothing. Streams are opened when there
-// is something to send.
+// add creates a link to a member unless there is one already. Streams are opened when there is something to send.
 func (x *exchange) add(m exchangeMember) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -40,8 +39,8 @@ func (x *exchange) add(m exchangeMember) {
 	x.links[m.ID] = l
 }
 
-// remove ends the link to a member: its streams are reset, later ones are refused, and what it still has to send never
-// reaches a sink. It doesn't wait.
+// remove closes the link to a member without blocking. Its streams are reset, new ones are refused, and no more of its
+// data reaches a sink.
 func (x *exchange) remove(id uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -54,7 +53,7 @@ func (x *exchange) remove(id uint64) {
 	x.closeLater(x.cutOff(l))
 }
 
-// cutOff has a link's goroutines end, and returns its streams, which are to be closed. The lock is held.
+// cutOff stops a link's goroutines, and returns its streams for the caller to close. The lock is held.
 func (x *exchange) cutOff(l *link) (open []net.Conn) {
 	l.gone = true
 	l.stop()
@@ -79,14 +78,14 @@ func (l *link) open() (open []net.Conn) {
 	return open
 }
 
-// clear forgets everything that was to be sent. The exchange's lock is held.
+// clear empties the send queues. The exchange's lock is held.
 func (l *link) clear() {
 	for _, o := range l.out {
 		o.queue, o.next = nil, 0
 	}
 }
 
-// closeLater closes streams where nobody is held up by it. The lock is held.
+// closeLater closes streams in the background. The lock is held.
 func (x *exchange) closeLater(open []net.Conn) {
 	if len(open) == 0 {
 		return
@@ -98,8 +97,8 @@ func (x *exchange) closeLater(open []net.Conn) {
 	})
 }
 
-// setGeneration tells which generation the log is in. Streams of another one are reset: a member that goes on with the old
-// log may use the same fences for other attempts.
+// setGeneration sets the log's generation and resets the streams of the previous one. A member that still follows the
+// old log may use the same fences for different attempts.
 func (x *exchange) setGeneration(g uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -120,8 +119,8 @@ func (x *exchange) setGeneration(g uint64) {
 	x.change.Broadcast()
 }
 
-// straighten resets the data streams to a member that others carry: they are opened again, directly if that works.
-func (x *exchange) straighten(id uint64) {
+// resetCarried resets the carried data streams to a member, so that they are reopened directly if possible.
+func (x *exchange) resetCarried(id uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	l := x.links[id]
@@ -137,7 +136,7 @@ func (x *exchange) straighten(id uint64) {
 	x.closeLater(carried)
 }
 
-// speed is how many bytes a second the links to other members have carried lately, all together; those that nothing was sent on don't count.
+// speed returns the sum of the links' recent speeds, in bytes per second. Unused links count as 0.
 func (x *exchange) speed() (sum float64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 
 const (
 	helloTimeout = 10 * time.Second
-	sumWidth     = 4       // bytes of an element that is given
-	maxTag       = 1 << 20 // units of a model, or ranges
-	// maxFaults is how many broken frames of one member an attempt survives, each by a new stream.
+	sumWidth     = 4       // bytes per element in Give
+	maxTag       = 1 << 20 // bound on unit and range numbers
+	// maxFaults is how many broken frames from one member an attempt survives. Each one resets the stream.
 	maxFaults = 8
 )
 
-// errReplaced is why a reader ends whose stream is of no use any more.
+// errReplaced ends the reader of a stream that has been superseded.
 var errReplaced = errors.New("another stream takes its place")
 
 // incoming reads one class of data from one member.
@@ -85,8 +85,8 @@ func (x *exchange) receive(peer string, conn net.Conn) error {
 	return err
 }
 
-// admit says which member a stream comes from, or why it is refused: then its sender tries again, which is right for
-// one of whose admission this member hasn't heard yet.
+// admit returns the link of the member that opened a stream, or the reason to refuse it. A refused sender tries again,
+// so a new member gets through once its admission is known here.
 func (x *exchange) admit(peer string, h wire.Hello) (*link, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -99,13 +99,13 @@ func (x *exchange) admit(peer string, h wire.Hello) (*link, error) {
 	case h.Generation != x.generation:
 		return nil, fmt.Errorf("it is for generation %d of the log, this member is in %d", h.Generation, x.generation)
 	case l == nil || l.to.Peer != peer:
-		return nil, fmt.Errorf("it comes from %d, which is no member under this peer id", h.From)
+		return nil, fmt.Errorf("it comes from %d, which is not a member under this peer id", h.From)
 	}
 	return l, nil
 }
 
-// replace makes in the stream in force for its member and class, once the reader of the one before has ended: so that a
-// part is never taken from two streams at once.
+// replace installs a new incoming stream for its member and class. It first waits for the previous reader to stop, so
+// that a part is never read from two streams at once.
 func (x *exchange) replace(in *incoming) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -128,13 +128,13 @@ func (x *exchange) replace(in *incoming) error {
 	return nil
 }
 
-// over says whether nothing more may be read. The lock is held.
+// over reports whether the exchange or the link is closed. The lock is held.
 func (in *incoming) over() bool { return in.x.closed || in.l.gone }
 
-// broken says whether a stream ended because what its sender wrote makes no sense.
+// broken reports whether err was caused by an invalid or damaged frame.
 func broken(err error) bool { return errors.Is(err, wire.ErrFrame) || errors.Is(err, wire.ErrChecksum) }
 
-// release undoes replace. A stream that ended by a broken frame is held against its sender.
+// release undoes replace. If a broken frame ended the stream, that counts against the sender.
 func (x *exchange) release(in *incoming, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -170,7 +170,7 @@ func (in *incoming) readAll() error {
 	}
 }
 
-// frame takes or drops the payload behind h.
+// frame delivers or discards the payload that follows h.
 func (in *incoming) frame(h *wire.Header) error {
 	a, rank, verdict, err := in.await(h)
 	if err != nil {
@@ -191,13 +191,13 @@ func (in *incoming) frame(h *wire.Header) error {
 type verdict int
 
 const (
-	take     verdict = iota // and add it
-	drop                    // too old, or here already
-	dropLast                // here already, and so is its whole part: say so once more
+	take     verdict = iota // deliver the chunk
+	drop                    // it is stale or a duplicate
+	dropLast                // it duplicates the part's last chunk: acknowledge the part again
 )
 
-// await blocks while h is ahead of this member, see [Note: flow control], and then says what to do with its chunk. Nothing
-// of an older attempt, or from a member outside of the attempt's view, is taken.
+// await blocks while h is ahead of this member (see [Note: flow control]), then decides what to do with its chunk. It
+// drops chunks from older attempts and from members outside the view.
 func (in *incoming) await(h *wire.Header) (a *attempt, rank int, v verdict, err error) {
 	x := in.x
 	x.mu.Lock()
@@ -232,7 +232,7 @@ func (in *incoming) await(h *wire.Header) (a *attempt, rank int, v verdict, err 
 	}
 }
 
-// judge compares a chunk with how many bytes of its part are here; progress has excluded gaps.
+// judge decides on a chunk, given that got bytes of its part have arrived. progress has already ruled out gaps.
 func judge(h *wire.Header, got uint64) verdict {
 	switch {
 	case h.Offset == got:
@@ -243,8 +243,8 @@ func judge(h *wire.Header, got uint64) verdict {
 	return drop
 }
 
-// progress says how many bytes of h's part are here; known is false while its all-gather has not been posted. An error
-// means that the chunk fits nothing that its sender may send. The lock is held.
+// progress returns how many bytes of h's part have arrived. known is false if its all-gather hasn't been posted yet. An
+// error means that the chunk violates the protocol. The lock is held.
 func (a *attempt) progress(rank int, h *wire.Header) (got uint64, known bool, err error) {
 	if h.Kind == wire.KindParams {
 		g := a.gathers[h.Tag]
@@ -268,10 +268,11 @@ func (a *attempt) progress(rank int, h *wire.Header) (got uint64, known bool, er
 	return got, true, nil
 }
 
-// summand finds or makes the record of what a source gives under a kind and tag. The lock is held.
+// summand finds or creates the record for h's part from rank. The lock is held.
 func (a *attempt) summand(rank int, h *wire.Header) (*summand, error) {
 	if h.Tag >= maxTag || h.Part%sumWidth != 0 || h.Offset%sumWidth != 0 || h.Raw%sumWidth != 0 {
-		return nil, fmt.Errorf("%s %d: %d bytes at %d of %d are not whole elements of a tag below %d", Kind(h.Kind), h.Tag, h.Raw, h.Offset, h.Part, maxTag)
+		return nil, fmt.Errorf("%s %d: %d bytes at %d of %d are not whole elements of a tag below %d",
+			Kind(h.Kind), h.Tag, h.Raw, h.Offset, h.Part, maxTag)
 	}
 	key := sumKey{h.Kind, h.Tag}
 	s := a.sums[rank][key]
@@ -280,12 +281,13 @@ func (a *attempt) summand(rank int, h *wire.Header) (*summand, error) {
 		a.sums[rank][key] = s
 	}
 	if s.part != h.Part || s.count != h.Microbatches {
-		return nil, fmt.Errorf("%s %d: %d bytes of %d microbatches, before that %d bytes of %d", Kind(h.Kind), h.Tag, h.Part, h.Microbatches, s.part, s.count)
+		return nil, fmt.Errorf("%s %d: %d bytes of %d microbatches, before that %d bytes of %d",
+			Kind(h.Kind), h.Tag, h.Part, h.Microbatches, s.part, s.count)
 	}
 	return s, nil
 }
 
-// take reads the payload behind h, gives its tensor bytes to where they belong, and acknowledges a part that is whole.
+// take reads and delivers the payload that follows h, and acknowledges the part if it is now complete.
 func (in *incoming) take(a *attempt, rank int, h *wire.Header) error {
 	buf := buffer(int(h.Wire))
 	defer buffers.Put(buf)
@@ -305,19 +307,19 @@ func (in *incoming) take(a *attempt, rank int, h *wire.Header) error {
 	case errors.Is(err, ErrAttempt):
 		in.x.end(a, err)
 	case err != nil:
-		in.x.accuse(a, rank, "sent what can't be used", err)
+		in.x.accuse(a, rank, "sent unusable data", err)
 	case a.err == nil:
 		in.advance(a, rank, h)
 	}
-	goesOn := a.err == nil
+	running := a.err == nil
 	in.x.mu.Unlock()
-	if goesOn && h.Last() {
+	if running && h.Last() {
 		return in.acknowledge(h)
 	}
 	return nil
 }
 
-// deliver unpacks payload into the part that it belongs to, or gives it to the sink. It runs inside of a.
+// deliver unpacks payload into its all-gather part, or passes it to the sink. It runs between enter and leave.
 func (in *incoming) deliver(a *attempt, rank int, h *wire.Header, payload []byte) error {
 	if h.Kind == wire.KindParams {
 		in.x.mu.Lock()
@@ -346,7 +348,7 @@ func (in *incoming) deliver(a *attempt, rank int, h *wire.Header, payload []byte
 	return nil
 }
 
-// unpack fills dst with elements of width bytes from payload, whose length was compared with the header.
+// unpack decodes payload into dst as elements of width bytes. The lengths have been checked against the header.
 func unpack(dst, payload []byte, c wire.Codec, width int) error {
 	some := dst
 	if c.Narrowed() {
@@ -382,7 +384,8 @@ func (in *incoming) advance(a *attempt, rank int, h *wire.Header) {
 // acknowledge tells the sender that the whole part of h is here.
 func (in *incoming) acknowledge(h *wire.Header) error {
 	frame := make([]byte, wire.HeaderSize)
-	if err := wire.Seal(frame, wire.Header{Kind: wire.KindAck, Of: h.Kind, Tag: h.Tag, Fence: h.Fence, Part: h.Part}); err != nil {
+	ack := wire.Header{Kind: wire.KindAck, Of: h.Kind, Tag: h.Tag, Fence: h.Fence, Part: h.Part}
+	if err := wire.Seal(frame, ack); err != nil {
 		return err
 	}
 	if _, err := in.conn.Write(frame); err != nil {

@@ -14,20 +14,21 @@ import (
 )
 
 const (
-	// sentChunk is the most tensor bytes in a frame that is sent. A frame that fits into a core's cache is copied, summed and
-	// encrypted there; larger ones, which may be received, cost a tenth more of the processor's time.
+	// sentChunk is the most tensor bytes that a sender puts in a frame. A frame of this size stays in a core's cache
+	// while it is copied, summed and encrypted. Receivers accept larger frames, but those cost about 10% more CPU time.
 	sentChunk = 256 << 10
 
 	dialTimeout = 10 * time.Second
-	minBackoff  = 20 * time.Millisecond // between two tries to open a stream; doubles
+	minBackoff  = 20 * time.Millisecond // first pause before reopening a stream; it doubles each time
 	maxBackoff  = time.Second
-	unreachable = 15 * time.Second // without a way to a member for which there is data: the attempt fails
+	unreachable = 15 * time.Second // the attempt fails if pending data can't reach a member for this long
 )
 
-// buffers hold one frame each, or what is in it.
+// buffers pools memory for frames and payloads.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// buffer is an empty one from buffers with room for n bytes: most parts of small models need far less than a whole chunk.
+// buffer returns an empty pooled buffer with room for n bytes. Buffers grow on demand, because the parts of small
+// models are mostly far smaller than a chunk.
 func buffer(n int) *[]byte {
 	const least = 4 << 10
 	b := buffers.Get().(*[]byte)
@@ -41,7 +42,7 @@ func buffer(n int) *[]byte {
 	return b
 }
 
-// frameSize is how long a frame of n tensor bytes can get.
+// frameSize returns the maximum size of a frame with n tensor bytes.
 func frameSize(n int) int { return wire.HeaderSize + codec.MaxPacked(n, sumWidth) }
 
 // outgoing sends one class of data to one member: a queue, a goroutine and, while there is something to send, a stream.
@@ -51,16 +52,16 @@ type outgoing struct {
 	class  wire.Class
 	speed  *codec.Link
 	choose *codec.Chooser
-	wake   sync.Cond // something below, or the link's end, concerns the sender
+	wake   sync.Cond // signalled when the guarded fields change or the link closes
 
-	carried int64         // bytes that the stream's connection had sent when that was looked at last
-	busy    time.Duration // how long it had been at that
+	carried int64         // bytes that the connection had sent at the last measurement
+	busy    time.Duration // time that it had spent sending by then
 
 	// Guarded by the exchange's lock.
 	queue  []*piece // not acknowledged, in the order of posting
 	next   int      // queue[:next] are being or have been written to conn
 	conn   net.Conn // nil while there is none
-	broken bool     // conn is of no use any more
+	broken bool     // conn can no longer be used
 	moved  bool     // something was acknowledged on conn
 }
 
@@ -79,14 +80,14 @@ func (o *outgoing) put(p *piece) {
 	o.wake.Broadcast()
 }
 
-// over says whether there is nothing to send any more, ever. The lock is held.
+// over reports whether the exchange or the link is closed. The lock is held.
 func (o *outgoing) over() bool { return o.x.closed || o.l.gone }
 
-// run opens a stream whenever there is something to send and sends until it breaks. A member to whom nothing gets
-// through, though its control stream lives, ends the attempt here.
+// run opens a stream whenever there is something to send, and sends until it breaks. If no data gets through for too
+// long, the attempt fails on this member, even if the control stream works.
 func (o *outgoing) run() {
 	backoff := minBackoff
-	var since time.Time // when the first of the tries failed that have moved nothing
+	var since time.Time // start of the current run of failures
 	for {
 		idle, ok := o.awaitWork()
 		if !ok {
@@ -115,7 +116,7 @@ func (o *outgoing) run() {
 	}
 }
 
-// fail ends the attempt because there is no way to the member.
+// fail ends the attempt because the member is unreachable.
 func (o *outgoing) fail(err error) {
 	o.x.mu.Lock()
 	defer o.x.mu.Unlock()
@@ -124,7 +125,7 @@ func (o *outgoing) fail(err error) {
 	}
 }
 
-// awaitWork blocks until the queue holds something, and says whether it was empty; ok is false once the link has ended.
+// awaitWork blocks until the queue isn't empty. idle reports whether it had to wait; ok is false if the link is closed.
 func (o *outgoing) awaitWork() (idle, ok bool) {
 	o.x.mu.Lock()
 	defer o.x.mu.Unlock()
@@ -146,7 +147,7 @@ func (o *outgoing) pause(d time.Duration) bool {
 	}
 }
 
-// session opens a stream and sends pieces until something breaks. moved says whether any part arrived.
+// session opens a stream and sends pieces until something breaks. moved reports whether any part arrived.
 func (o *outgoing) session() (moved bool, err error) {
 	conn, err := o.open()
 	if err != nil {
@@ -174,7 +175,8 @@ func (o *outgoing) open() (net.Conn, error) {
 		conn.Close()
 		return nil, ErrClosed
 	}
-	hello, err := wire.AppendHello(nil, wire.Hello{Run: x.cfg.Run, From: x.cfg.Self, To: o.l.to.ID, Generation: generation, Class: o.class})
+	hello, err := wire.AppendHello(nil,
+		wire.Hello{Run: x.cfg.Run, From: x.cfg.Self, To: o.l.to.ID, Generation: generation, Class: o.class})
 	if err == nil {
 		_, err = conn.Write(hello)
 	}
@@ -237,7 +239,7 @@ func (o *outgoing) take() *piece {
 	}
 }
 
-// send writes p chunk by chunk, and stops without an error where the attempt ends.
+// send writes p chunk by chunk. It stops without an error if the attempt ends.
 func (o *outgoing) send(conn net.Conn, p *piece) error {
 	buf := buffer(frameSize(min(len(p.data), sentChunk)))
 	defer buffers.Put(buf)
@@ -259,12 +261,12 @@ func (o *outgoing) send(conn net.Conn, p *piece) error {
 	return nil
 }
 
-// carrier is a stream that knows what the connection below it has sent, and for how long it was at that: see peer.Host.
+// carrier is a stream that reports how much its connection has sent, and how long that took. See peer.Host.
 type carrier interface {
 	Carried() (bytes int64, busy time.Duration)
 }
 
-// measure takes note of the link's speed, after n bytes were written to conn in took.
+// measure updates the link's speed after a write of n bytes.
 func (o *outgoing) measure(conn net.Conn, n int, took time.Duration) {
 	if c, ok := conn.(carrier); ok {
 		if bytes, busy := c.Carried(); bytes > 0 {
@@ -275,13 +277,13 @@ func (o *outgoing) measure(conn net.Conn, n int, took time.Duration) {
 			return
 		}
 	}
-	if o.class == wire.Gradients { // the receiver never lets these wait, so the time is the link's
+	if o.class == wire.Gradients { // the receiver reads these at once, so only the link limits the write
 		o.speed.Wrote(n, took)
 	}
 }
 
-// encode makes the frame for p's chunk at offset at, in buf if it has room, and counts the tensor bytes in it before
-// packing. No frame means that the attempt has ended.
+// encode builds the frame for p's chunk at offset at, in buf if it fits. n is the number of tensor bytes before
+// packing. A nil frame means that the attempt has ended.
 func (o *outgoing) encode(buf []byte, p *piece, at int) (frame []byte, n int, err error) {
 	if !o.x.enter(p.attempt) {
 		return nil, 0, nil
@@ -297,14 +299,14 @@ func (o *outgoing) encode(buf []byte, p *piece, at int) (frame []byte, n int, er
 	defer o.x.mu.Unlock()
 	p.written = err == nil && at+len(raw) == len(p.data)
 	o.x.leave(p.attempt)
-	if err != nil { // the caller gave what can't be sent: trying again would not help
+	if err != nil { // the caller's data can't be encoded, so a retry wouldn't help
 		o.x.fail(p.attempt, err)
 		return nil, 0, nil
 	}
 	return frame, int(h.Bytes()), nil
 }
 
-// payload appends raw to frame, narrowed where that is possible, and packed where that is wanted and makes it shorter.
+// payload appends raw to frame. It narrows the data if possible, and packs it if packing is on and makes it shorter.
 func (o *outgoing) payload(frame []byte, p *piece, at int, raw []byte) (_ []byte, c wire.Codec, err error) {
 	width := p.width
 	if width == 4 {
@@ -339,7 +341,7 @@ func (o *outgoing) payload(frame []byte, p *piece, at int, raw []byte) (_ []byte
 	return frame, c | wire.CodecPlanes, nil
 }
 
-// readAcks takes acknowledgements until the stream ends, which it then declares broken.
+// readAcks reads acknowledgements until the stream ends, then marks the stream as broken.
 func (o *outgoing) readAcks(conn net.Conn) error {
 	defer func() {
 		conn.Close()
@@ -370,7 +372,7 @@ func (o *outgoing) acknowledge(h *wire.Header) {
 		return p.written && p.head.Fence == h.Fence && p.head.Kind == h.Of && p.head.Tag == h.Tag && p.head.Part == h.Part
 	})
 	if i < 0 {
-		return // of an attempt that has ended
+		return // its attempt has ended
 	}
 	p := o.queue[i]
 	o.queue = slices.Delete(o.queue, i, i+1)

@@ -8,12 +8,12 @@ import (
 	"shoal/swarm/wire"
 )
 
-// linkStats counts bytes to and from other members, of all attempts and all tries.
+// linkStats counts bytes to and from other members over all attempts, including resends.
 type linkStats struct {
 	RawSent, WireSent         uint64               // tensor bytes, and the payload bytes that carried them
-	RawReceived, WireReceived uint64               // the same of what was not dropped
+	RawReceived, WireReceived uint64               // the same for received frames, except dropped ones
 	BytesSent, BytesReceived  uint64               // everything, with headers, acknowledgements and dropped frames
-	ClassSent                 [wire.Classes]uint64 // of BytesSent: frames by what their streams carry
+	ClassSent                 [wire.Classes]uint64 // bytes of the frames sent, by stream class
 }
 
 // linkCounters are the live counters of one member's linkStats.
@@ -47,7 +47,7 @@ func (s *linkStats) add(t linkStats) {
 	}
 }
 
-// stats reads the counters of all members together, also those that are gone; it may be called at any time.
+// stats returns the totals over all current and former members. It may be called at any time.
 func (x *exchange) stats() linkStats {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -58,10 +58,10 @@ func (x *exchange) stats() linkStats {
 	return s
 }
 
-// flight is for how long gradients were on their way to one member in an attempt: posted, and not acknowledged.
+// flight measures how long gradients for one member were posted but unacknowledged during an attempt.
 type flight struct {
 	before time.Duration
-	since  time.Time // zero while none is
+	since  time.Time // zero while nothing is in flight
 }
 
 func (f flight) total() time.Duration {
@@ -71,7 +71,7 @@ func (f flight) total() time.Duration {
 	return f.before + time.Since(f.since)
 }
 
-// inFlight is that time in the caller's attempt, by rank.
+// inFlight returns the flight times of the caller's attempt, by rank.
 func (x *exchange) inFlight() (times []time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

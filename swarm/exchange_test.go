@@ -52,8 +52,8 @@ func TestExchangeCountsBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		head, h := uint64(wire.HeaderSize), uint64(len(hello))
-		// Rank 0 gives its 400 bytes of parameters to both, and rank 1's 800 bytes of each kind to rank 1, who gives back
-		// 800 bytes of parameters and 400 of each kind.
+		// Rank 0 sends rank 1 400 bytes of parameters and 800 bytes of each kind. Rank 1 sends back 800 bytes of
+		// parameters and 400 of each kind.
 		want := linkStats{RawSent: 400 + 3*800, WireSent: 400 + 3*800, RawReceived: 800 + 3*400, WireReceived: 800 + 3*400}
 		want.BytesSent = 3*h + 4*head + 400 + 3*800 + 4*head // and four acknowledgements
 		want.BytesReceived = 4*head + 800 + 3*400 + 4*head
@@ -78,7 +78,7 @@ func TestExchangeCountsBytes(t *testing.T) {
 	})
 }
 
-// Elements that fit in half of their bytes travel so, whether packed or not; see value for which units do.
+// Elements that fit in 2 bytes are narrowed, whether packing is on or off. See value for which units fit.
 func TestExchangeNarrows(t *testing.T) {
 	for _, packing := range []codec.Packing{codec.Off, codec.On} {
 		synctest.Test(t, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestExchangePackingShrinks(t *testing.T) {
 	})
 }
 
-// TestExchangeOneOnlyGives: the last member takes nothing of an all-gather, and gives its part to the others.
+// The last member sends its part of an all-gather but receives nothing.
 func TestExchangeOneOnlyGives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 3
@@ -190,7 +190,7 @@ func TestExchangeBeginRefuses(t *testing.T) {
 		wrong("same fence", begin(5, sink), "attempt 5 can't follow attempt 5")
 		wrong("older fence", begin(4, sink), "attempt 4 can't follow attempt 5")
 		wrong("parts", gathered(x.allGather(t.Context(), 1, 4, nil, nil, [][]byte{nil, nil})), "2 parts among 1 members")
-		wrong("takes", gathered(x.allGather(t.Context(), 1, 4, nil, []bool{true, true}, one)), "2 members, of 1")
+		wrong("takes", gathered(x.allGather(t.Context(), 1, 4, nil, []bool{true, true}, one)), "2 members, want 1")
 		if err := gathered(x.allGather(t.Context(), 1, 4, nil, nil, one)); err != nil {
 			t.Error(err)
 		}
@@ -207,7 +207,8 @@ func TestExchangeBeginRefuses(t *testing.T) {
 		_, err = x.begin(t.Context(), 6, []uint64{100, 55}, sink)
 		wrong("a view with a stranger", err, "member 55")
 		x.close()
-		for _, err := range []error{begin(9, sink), gathered(x.allGather(t.Context(), 2, 4, nil, nil, one)), x.give(t.Context(), Gradient, 2, one, 1)()} {
+		for _, err := range []error{begin(9, sink), gathered(x.allGather(t.Context(), 2, 4, nil, nil, one)),
+			x.give(t.Context(), Gradient, 2, one, 1)()} {
 			if !errors.Is(err, ErrClosed) {
 				t.Errorf("after close: %v", err)
 			}
@@ -229,7 +230,7 @@ func TestExchangeConfig(t *testing.T) {
 	}
 }
 
-// A member that is ahead fills the streams and waits; nothing is lost and nothing is taken before its time.
+// A member that is an attempt ahead fills the streams and blocks. Nothing is lost or delivered early.
 func TestExchangeFutureFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{})
@@ -240,7 +241,7 @@ func TestExchangeFutureFence(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.post(0, ahead)
-		synctest.Wait() // rank 0 has sent what the streams take
+		synctest.Wait() // rank 0 has filled the streams
 		before := m.x[1].stats()
 		if before.RawReceived != 4*4*50000 {
 			t.Errorf("%d tensor bytes taken, want those of attempt 1 alone", before.RawReceived)
@@ -254,7 +255,7 @@ func TestExchangeFutureFence(t *testing.T) {
 	})
 }
 
-// What a member that is behind sends is dropped, and it can follow.
+// Frames from a member that is an attempt behind are dropped, and the member can catch up.
 func TestExchangeOldFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{packing: codec.Off})
@@ -287,7 +288,7 @@ func TestExchangeOldFence(t *testing.T) {
 	})
 }
 
-// Parameters wait for the receiver's post; what is given in the same attempt overtakes them.
+// Parameters wait until the receiver posts the all-gather. Data sent with Give overtakes them.
 func TestExchangePostIsCredit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{})
@@ -315,7 +316,7 @@ func TestExchangePostIsCredit(t *testing.T) {
 	})
 }
 
-// However a wait ends, its memory is the caller's again.
+// No matter how a wait ends, the caller may reuse the memory afterwards.
 func TestExchangeWaitsEnd(t *testing.T) {
 	type setup struct {
 		x      *exchange
@@ -369,7 +370,7 @@ func TestExchangeWaitsEnd(t *testing.T) {
 				if err := context.Cause(attempt); !errors.Is(err, c.want) || !errors.Is(err, ErrAttempt) {
 					t.Errorf("the attempt's context ended by %v, want %v, and ErrAttempt", err, c.want)
 				}
-				copy(part, bytes.Repeat([]byte{1}, 32)) // the race detector watches
+				copy(part, bytes.Repeat([]byte{1}, 32)) // the race detector catches any remaining access
 			})
 		})
 	}

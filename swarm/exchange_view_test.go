@@ -13,14 +13,14 @@ import (
 	"shoal/swarm/wire"
 )
 
-// goroutines is how many there are in a bubble that is at rest, give or take those of the runtime.
+// goroutines waits until the bubble is idle and counts the goroutines, including a few of the runtime's.
 func goroutines() int {
 	synctest.Wait()
 	return runtime.NumGoroutine()
 }
 
-// A death ends the attempt while gathers, gradients, forwards and fills are on their way; the others go on in a view
-// without the dead one, over the streams that they have.
+// A death ends the attempt while every kind of data is in flight. The survivors continue in a new view and keep their
+// streams.
 func TestExchangeDeathEndsAttempt(t *testing.T) {
 	for _, packing := range []codec.Packing{codec.Off, codec.On} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,13 +77,13 @@ func TestExchangeDeathEndsAttempt(t *testing.T) {
 			m.view, m.members, m.x = m.view[:2], m.members[:2], m.x[:2]
 			m.attempts([]layout{{[]int{0, 20_000, 40_000}}}, 3, 4)
 			if got := m.net.Streams(); got != streams {
-				t.Errorf("%d streams, before that %d: the survivors' are to stay", got, streams)
+				t.Errorf("%d streams, want the survivors to keep their %d", got, streams)
 			}
 		})
 	}
 }
 
-// A newcomer's streams are open before it is in a view, and what it sends for its first attempt waits for the others.
+// A newcomer may open streams before it is in the view. Its first frames wait until the others reach that attempt.
 func TestExchangeJoinerComesEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{packing: codec.Off})
@@ -95,8 +95,9 @@ func TestExchangeJoinerComesEarly(t *testing.T) {
 			both[r], err = m.begin(r, 2, []layout{unit})
 			return err
 		})
-		// All learn of the newcomer in the middle of attempt 2; it hears first that attempt 3 has begun.
-		m.members, m.view, m.x = append(m.members, exchangeMember{ID: 102, Peer: peerName(2)}), append(m.view, 102), append(m.x, nil)
+		// Everybody learns of the newcomer during attempt 2. The newcomer is the first to hear of attempt 3.
+		m.members = append(m.members, exchangeMember{ID: 102, Peer: peerName(2)})
+		m.view, m.x = append(m.view, 102), append(m.x, nil)
 		m.start(2, meshConfig{packing: codec.Off})
 		for _, x := range m.x[:2] {
 			x.add(m.members[2])
@@ -138,7 +139,7 @@ func TestExchangeJoinerComesEarly(t *testing.T) {
 	})
 }
 
-// A member that is not in the attempt's view can't give anything to it.
+// Frames from a member outside the attempt's view are dropped.
 func TestExchangeOutsideTheView(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 3, meshConfig{without: 2})
@@ -157,7 +158,7 @@ func TestExchangeOutsideTheView(t *testing.T) {
 	})
 }
 
-// What a removed member sends, on streams old or new, reaches nobody.
+// No data from a removed member is delivered, on old streams or new ones.
 func TestExchangeRemovedMemberIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 3, meshConfig{without: 2})
@@ -202,7 +203,7 @@ func TestExchangeRemovedMemberIsRefused(t *testing.T) {
 	})
 }
 
-// In another generation of the log, streams of the old one end, and new ones are opened by themselves.
+// A new generation of the log resets all streams, and they reopen automatically.
 func TestExchangeGenerations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{})
@@ -228,7 +229,7 @@ func TestExchangeGenerations(t *testing.T) {
 	})
 }
 
-// When everybody was done with an attempt, what was given has arrived, though its acknowledgement hasn't.
+// If every member finished an attempt, sending counts as successful even without an acknowledgement.
 func TestExchangeCompleteAttempt(t *testing.T) {
 	for _, complete := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -271,13 +272,14 @@ func TestExchangeBeginsTooLate(t *testing.T) {
 		if err != nil || !errors.Is(context.Cause(ctx), ErrAttempt) {
 			t.Errorf("%v, context: %v", err, context.Cause(ctx))
 		}
-		if err := gathered(x.allGather(t.Context(), 0, 4, make([]byte, 8), nil, [][]byte{nil, nil})); !errors.Is(err, ErrAttempt) {
+		err = gathered(x.allGather(t.Context(), 0, 4, make([]byte, 8), nil, [][]byte{nil, nil}))
+		if !errors.Is(err, ErrAttempt) {
 			t.Error(err)
 		}
 	})
 }
 
-// Whom one waits for: in collectives, and in phase reduce for gradients.
+// waiting lists the members missing from a collective and, in the reduce phase, those whose gradients are missing.
 func TestExchangeWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 3, meshConfig{})
@@ -347,7 +349,7 @@ func TestExchangeAbortedAttempts(t *testing.T) {
 					return err
 				})
 				if fence%5 == 0 {
-					synctest.Wait() // it is all on its way
+					synctest.Wait() // let the data get in flight
 				}
 			}
 			running = goroutines()
@@ -359,7 +361,8 @@ func TestExchangeAbortedAttempts(t *testing.T) {
 		heap, running, streams := abort(100)
 		heap2, running2, streams2 := abort(1000)
 		if running2 > running+2 || streams2 > streams || heap2 > heap+heap/4+1<<20 {
-			t.Errorf("after 100: %d bytes, %d goroutines, %d streams; after 1,100: %d, %d, %d", heap, running, streams, heap2, running2, streams2)
+			t.Errorf("after 100: %d bytes, %d goroutines, %d streams; after 1,100: %d, %d, %d",
+				heap, running, streams, heap2, running2, streams2)
 		}
 		m.attempts([]layout{{[]int{0, 100, 200}}}, fence+1)
 	})
@@ -415,7 +418,8 @@ func TestExchangeJoinsAndRemovals(t *testing.T) {
 			}
 		}
 		if r, s := goroutines(), m.net.Streams(); r > running+2 || s > streams || len(m.x[0].links) != 1 {
-			t.Errorf("%d goroutines and %d streams after 10 guests, %d and %d after 200; %d links", running, streams, r, s, len(m.x[0].links))
+			t.Errorf("%d goroutines and %d streams after 10 guests, %d and %d after 200; %d links",
+				running, streams, r, s, len(m.x[0].links))
 		}
 	})
 }

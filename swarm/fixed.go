@@ -8,15 +8,15 @@ import (
 	"shoal/swarm/codec"
 )
 
-// Fixed does a Node's collectives among members that are known from the start and never change, without a log: for
-// measurements. What a Node learns from the log, its callers say: which attempt goes on, and that it is over.
+// Fixed runs a Node's collectives among a fixed set of members, for benchmarks. It has no log, so its callers decide
+// when an attempt begins.
 type Fixed struct {
 	x       *exchange
 	members []uint64 // by rank
 }
 
-// NewFixed makes member rank of those that members name by rank, at least 2; run is a name that all of them give. Close ends
-// it.
+// NewFixed starts the member with the given rank. members lists at least 2 members in rank order, and all of them must
+// pass the same run. Call Close when done.
 func NewFixed(t Transport, run string, rank int, members []Contact, packing codec.Packing) (*Fixed, error) {
 	switch {
 	case len(members) < 2:
@@ -39,20 +39,22 @@ func NewFixed(t Transport, run string, rank int, members []Contact, packing code
 	return f, nil
 }
 
-// Begin enters an attempt, numbered from 1 and upwards, in which what arrives is given to sink; see Node.Begin.
+// Begin enters an attempt, like Node.Begin. Attempt numbers start at 1 and must increase.
 func (f *Fixed) Begin(ctx context.Context, attempt uint64, sink Sink) (context.Context, error) {
 	return f.x.begin(ctx, attempt, f.members, sink)
 }
 
-// AllGather is Node.AllGather.
-func (f *Fixed) AllGather(ctx context.Context, tag uint32, width int, mine []byte, parts [][]byte) (wait, given func() error) {
+// AllGather is like Node.AllGather, with every member receiving.
+func (f *Fixed) AllGather(
+	ctx context.Context, tag uint32, width int, mine []byte, parts [][]byte,
+) (wait, given func() error) {
 	return f.x.allGather(ctx, tag, width, mine, nil, parts)
 }
 
-// Give is Node.Give.
+// Give is like Node.Give.
 func (f *Fixed) Give(ctx context.Context, kind Kind, tag uint32, parts [][]byte, count int) (wait func() error) {
 	return f.x.give(ctx, kind, tag, parts, count)
 }
 
-// Close ends all streams and waits for what works here.
+// Close closes all streams and waits for their goroutines.
 func (f *Fixed) Close() { f.x.close() }

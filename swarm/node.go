@@ -18,7 +18,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// What the log speaks of; see package member.
+// Types used by the log; see packages member and wire.
 type (
 	Offer     = wire.Offer
 	Heir      = wire.Heir
@@ -58,63 +58,64 @@ type Contact struct {
 	Addrs []string
 }
 
-// Config is what a Node is made from. It must not be changed afterwards.
+// Config configures a Node. It must not be modified after Start.
 type Config struct {
 	Transport Transport
 	Log       *slog.Logger // nil: silent
 
-	RunID, Secret string   // from the link; the creator makes them up
+	RunID, Secret string   // from the link; the creator generates them
 	Offer         Offer    // what this peer brings
-	Contact       *Contact // whom a joiner asks first; nil for the creator
+	Contact       *Contact // the member that a joiner asks first; nil for the creator
 
 	Peers   int           // creator: members that the first view waits for, itself included
 	Exact   bool          // creator: admit only peers with the same kernel fingerprint
 	Run     []byte        // creator: the run's description, for Describe; at most 1 MiB
 	Ranges  []place.Range // creator: what the model is cut into
-	Backups int           // creator: of each range; place.All: everybody holds everything
-	Saved   *Saved        // creator: the checkpoint that the run goes on from, if it does
+	Backups int           // creator: backups per range, or place.All
+	Saved   *Saved        // creator: the checkpoint to resume from, or nil
 
-	// Decide says on the leader how an attempt ends; see member.Config. It must be a pure function.
+	// Decide runs on the leader and decides how an attempt ends; see member.Config. It must be a pure function.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
-	// Judge, Standby and Room are those of member.Config.
+	// Judge, Standby and Room are passed on to member.Config.
 	Judge   func(Attempt) Decision
 	Standby bool
 	Room    place.Room
-	// History, if set, is what this member tells others of the steps that they have missed, as they ask (see Node.History);
-	// at most 8 MiB. It may be called from any goroutine.
+	// History, if set, answers other members' calls of Node.History with at most 8 MiB. It may be called from any
+	// goroutine.
 	History func(ask []byte) []byte
-	// OnWait, if set, is told how many members there are and how many the first view waits for, whenever that changes.
-	// It must not block.
+	// OnWait, if set, is called when the members change, with their number and the number that the first view needs. It
+	// must not block.
 	OnWait func(have, want int)
-	// OnStuck, if set, is told in one line why the run can't go on for now, and "" when it goes on. It must not block.
+	// OnStuck, if set, is called with a one-line reason when the run gets stuck, and with "" when it resumes. It must
+	// not block.
 	OnStuck func(reason string)
-	// OnStalled, if set, is told in one line what the run waits for while it could go on, once there has been no step for
-	// 20 s, and again whenever that has lasted twice as long. It must not block.
+	// OnStalled, if set, is called with a one-line reason when a run that isn't stuck has made no step for 20 s, and
+	// again each time the delay doubles. It must not block.
 	OnStalled func(reason string)
 
-	Packing string        // of data: "auto" (default), "on" or "off"
-	Tick    time.Duration // of the log; default Tick
+	Packing string        // compression of tensor data: "auto" (default), "on" or "off"
+	Tick    time.Duration // length of the log's tick; default Tick
 	Timing  member.Timing // in ticks; default member.LAN()
-	// LastResort is what a user can do once nobody is left who holds some part of the model.
+	// LastResort is advice for the user, added to messages when part of the model has no holder left.
 	LastResort string
 }
 
-// Short is a peer id as people see it, here and in every message of this package.
+// Short abbreviates a peer id the way this package's messages do.
 func Short(peer string) string { return member.Short(peer) }
 
-// RefusedError says why the run doesn't take this peer in.
+// RefusedError says why the run didn't admit this peer.
 type RefusedError struct{ Reason string }
 
 func (e *RefusedError) Error() string { return "the run refused this peer: " + e.Reason }
 
-// StoppedError says why the run has ended for this peer before it was done.
+// StoppedError says why the run ended early for this peer.
 type StoppedError struct {
-	Peer   string // whom it is about, or ""
-	Rank   int    // that one's rank, or -1
-	Reason string // one line that names it
+	Peer   string // the peer concerned, or ""
+	Rank   int    // that peer's rank, or -1
+	Reason string // one line for the user
 	Local  bool   // this peer gave up by itself, for example because it can't reach anybody
-	Gone   bool   // the others have gone on without this peer; it may join again
-	Banned bool   // unless this is set: it was at fault
+	Gone   bool   // this peer was removed, and the run continues without it
+	Banned bool   // this peer was at fault and may not join again
 }
 
 func (e *StoppedError) Error() string { return e.Reason }
@@ -127,40 +128,41 @@ var (
 	ErrClosed = errors.New("swarm: the node is closed")
 )
 
-// Tick is that of the log, unless Config says otherwise.
+// Tick is the default for Config.Tick.
 const Tick = 100 * time.Millisecond
 
 const (
 	closeWait = 4 * time.Second        // for the others to take over, when this member leaves
-	doneWait  = 8 * time.Second        // for the others to know that the run is done; whoever is lost is so earlier
-	flushWait = 500 * time.Millisecond // for what is queued to be sent
-	inboxSize = 256                    // messages received and not yet taken in
+	doneWait  = 8 * time.Second        // for the others to learn that the run is done; outlasts the failure detector
+	flushWait = 500 * time.Millisecond // for queued messages to be sent
+	inboxSize = 256                    // messages received but not yet handled
 )
 
-// Node is this peer's part in a run. Its methods may be called from any goroutine, though Begin, the collectives, Ready
-// and Next of one attempt after another are meant for one.
+// Node is this peer's part in a run. Its methods are safe for concurrent use, but the cycle of Begin, collectives,
+// Ready and Next is meant to run in one goroutine.
 type Node struct {
 	cfg      Config
 	id       uint64 // member id
 	exchange *exchange
 
-	core   *member.Core                  // the loop's
-	links  map[uint64]*controlLink       // the loop's
-	joins  map[uint64]chan *wire.Control // the loop's: who waits for the log's word on an admission
-	stuck  string                        // the loop's: why the run can't go on, or ""
-	stall  stall                         // the loop's
-	ballot ballot                        // the loop's: see Recover
-	ticks  uint64                        // the loop's
+	// Owned by the loop.
+	core   *member.Core
+	links  map[uint64]*controlLink
+	joins  map[uint64]chan *wire.Control // pending admissions, by member id
+	stuck  string                        // why the run can't continue, or ""
+	stall  stall
+	ballot ballot // see Recover
+	ticks  uint64
 
-	inbox      chan *wire.Control // from members, From checked
+	inbox      chan *wire.Control // messages from members, with From verified
 	calls      chan func()        // to run in the loop
-	handshakes chan struct{}      // limits those in progress
+	handshakes chan struct{}      // limits concurrent handshakes
 	relays     chan struct{}      // limits the streams carried for others
-	asking     chan struct{}      // limits the streams that others are asked to carry, at a time
+	asking     chan struct{}      // limits concurrent searches for a carrier
 	patience   patience
-	ctx        context.Context // ends when the goroutines are to end
+	ctx        context.Context // cancelled to stop all goroutines
 	stop       context.CancelFunc
-	tasks      sync.WaitGroup  // all goroutines; Add by begin, in one of them, or before Start returns
+	tasks      sync.WaitGroup  // all goroutines; add to it only through begin, from a task, or during Start
 	life       context.Context // see Context
 	end        context.CancelCauseFunc
 	close      sync.Once
@@ -175,18 +177,18 @@ type Node struct {
 	mu       sync.Mutex
 	closed   bool
 	change   chan struct{}                // closed and replaced when anything below changes
-	view     *View                        // the caller's: of the last View or Next
+	view     *View                        // the last view returned by View or Next
 	entries  []Entry                      // not yet returned by View or Next
-	fence    uint64                       // of the attempt that the caller is in
+	fence    uint64                       // the caller's current attempt
 	done     bool                         // Done was returned or waits in entries
 	away     bool                         // this member has left
-	deserted bool                         // and nobody stayed
+	deserted bool                         // this member has left, and nobody stayed
 	err      error                        // StoppedError, or why the node can't go on
 	leaving  time.Time                    // when Leave was first called
-	conns    map[uint64]map[net.Conn]bool // incoming streams that end with a member, by its id
+	conns    map[uint64]map[net.Conn]bool // streams to reset when a member is removed, by member id
 }
 
-// roster is what the loop tells the other goroutines.
+// roster is an immutable summary of the log, which the loop publishes for other goroutines.
 type roster struct {
 	members    map[uint64]Member
 	bans       []Ban
@@ -202,8 +204,8 @@ type phase struct {
 	unit int
 }
 
-// Start creates a run, or joins one and returns when this peer is admitted; a *RefusedError says why it wasn't,
-// and ErrDone that the run is over.
+// Start creates a run, or joins one and returns once this peer is admitted. It returns a *RefusedError if the peer is
+// refused, and ErrDone if the run is over.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -217,7 +219,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Contact == nil {
 		mc.ID = newMemberID()
 		self := Member{ID: mc.ID, Peer: cfg.Transport.Self(), Addrs: addrsOf(cfg.Transport), Offer: cfg.Offer}
-		mc.Genesis = member.Genesis{Self: self, Peers: cfg.Peers, Exact: cfg.Exact, Run: cfg.Run, Ranges: cfg.Ranges, Backups: cfg.Backups, Saved: cfg.Saved}
+		mc.Genesis = member.Genesis{Self: self, Peers: cfg.Peers, Exact: cfg.Exact, Run: cfg.Run, Ranges: cfg.Ranges,
+			Backups: cfg.Backups, Saved: cfg.Saved}
 	} else if mc.ID, mc.Snapshot, err = join(ctx, &cfg); err != nil {
 		return nil, err
 	}
@@ -229,14 +232,16 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		cfg: cfg, id: mc.ID, core: core,
 		links: map[uint64]*controlLink{}, joins: map[uint64]chan *wire.Control{},
 		inbox: make(chan *wire.Control, inboxSize), calls: make(chan func()),
-		handshakes: make(chan struct{}, maxHandshakes), relays: make(chan struct{}, maxRelays), asking: make(chan struct{}, maxAsking),
+		handshakes: make(chan struct{}, maxHandshakes), relays: make(chan struct{}, maxRelays),
+		asking:   make(chan struct{}, maxAsking),
 		finished: make(chan struct{}), left: make(chan struct{}), change: make(chan struct{}),
 		conns: map[uint64]map[net.Conn]bool{},
 	}
 	n.doing.Store(&phase{unit: -1})
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.life, n.end = context.WithCancelCause(n.ctx)
-	n.exchange, err = newExchange(exchangeConfig{Transport: cfg.Transport, Run: cfg.RunID, Self: n.id, Packing: packing, Log: cfg.Log, Open: n.open, Patience: &n.patience})
+	n.exchange, err = newExchange(exchangeConfig{Transport: cfg.Transport, Run: cfg.RunID, Self: n.id, Packing: packing,
+		Log: cfg.Log, Open: n.open, Patience: &n.patience})
 	if err != nil {
 		return nil, err
 	}
@@ -286,8 +291,8 @@ func addrsOf(t Transport) []string {
 	return addrs[:min(len(addrs), wire.MaxAddrs)]
 }
 
-// View waits for the next view that this member is in, and returns the entry that began it: Entry.View is set. It is for the
-// first one, and for a member that a Restore has left outside.
+// View waits for the next view that includes this member, and returns the entry that began it, with Entry.View set.
+// Call it after Start, and after a Restore that left this member out of the view.
 func (n *Node) View(ctx context.Context) (Entry, error) {
 	for {
 		e, err := n.take(ctx)
@@ -297,8 +302,8 @@ func (n *Node) View(ctx context.Context) (Entry, error) {
 	}
 }
 
-// Ready tells the leader that this member is done with the attempt that View or the last Next began. payload has at
-// most 4 MiB and must not be changed any more.
+// Ready tells the leader that this member has finished its current attempt. payload may be up to 4 MiB and must not be
+// modified afterwards.
 func (n *Node) Ready(payload []byte) error {
 	n.mu.Lock()
 	fence, err := n.fence, n.err
@@ -315,8 +320,8 @@ func (n *Node) Ready(payload []byte) error {
 	return err
 }
 
-// Next waits for the entry that ends the current attempt. It returns each once, in the log's order; after the last, a
-// *StoppedError, ErrDone or ErrLeft. The caller must not change anything in it.
+// Next waits for the entry that ends the current attempt. It returns each entry once, in log order. After the last one
+// it returns a *StoppedError, ErrDone or ErrLeft. The entry is read-only.
 func (n *Node) Next(ctx context.Context) (Entry, error) {
 	n.mu.Lock()
 	viewed := n.view != nil
@@ -327,7 +332,7 @@ func (n *Node) Next(ctx context.Context) (Entry, error) {
 	return n.take(ctx)
 }
 
-// take waits for the next entry that concerns this member, which is the caller's from then on.
+// take waits for this member's next entry and makes it the caller's current one.
 func (n *Node) take(ctx context.Context) (e Entry, err error) {
 	err = n.await(ctx, func() bool {
 		if len(n.entries) == 0 {
@@ -343,7 +348,7 @@ func (n *Node) take(ctx context.Context) (e Entry, err error) {
 	return e, err
 }
 
-// await waits until got, which is called with the lock held, or nothing more is to come.
+// await waits until got returns true or the run ends for this member. It calls got with the lock held.
 func (n *Node) await(ctx context.Context, got func() bool) error {
 	for {
 		n.mu.Lock()
@@ -372,7 +377,7 @@ func (n *Node) await(ctx context.Context, got func() bool) error {
 	}
 }
 
-// update changes what await waits for.
+// update runs f with the lock held and wakes await.
 func (n *Node) update(f func()) {
 	n.mu.Lock()
 	f()
@@ -381,17 +386,17 @@ func (n *Node) update(f func()) {
 	n.mu.Unlock()
 }
 
-// Context ends when the run has ended before it was done, with Err as its cause, or when the node is closed.
+// Context returns a context that ends when the node is closed, or when the run fails, with Err as the cause.
 func (n *Node) Context() context.Context { return n.life }
 
-// Err is why the run has ended before it was done, or nil.
+// Err returns why the run ended early, or nil.
 func (n *Node) Err() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.err
 }
 
-// Members are those that the log has admitted so far, this one included, in no order.
+// Members returns all current members, including this one, in no particular order.
 func (n *Node) Members() []Member {
 	var list []Member
 	for _, m := range n.known.Load().members {
@@ -400,20 +405,20 @@ func (n *Node) Members() []Member {
 	return list
 }
 
-// SetSaved says which is the newest checkpoint of the run that this member can read, all by itself, or "": the run can go
-// back to it when nobody is left who holds some part of the model.
+// SetSaved names the newest checkpoint that this member can read in full, or "" for none. The run can go back to it if
+// part of the model has no holder left.
 func (n *Node) SetSaved(name string) { n.call(func() { n.core.SetSaved(name) }) }
 
-// SetPhase tells what the caller is doing, for the others to see whom the run waits for; cheap. In phase "reduce" it
-// waits for gradients of unit.
+// SetPhase records what the caller is doing, so that the others can see what delays the run. The phase "reduce" means
+// waiting for the gradients of unit. The call is cheap.
 func (n *Node) SetPhase(name string, unit int) { n.doing.Store(&phase{name, unit}) }
 
-// Untimed says that the caller gets on with work that no step has, such as the evaluation: it may take as long as it
-// takes, while this is called now and then. It costs next to nothing.
+// Untimed reports progress on work outside the steps, such as the evaluation. Such work has no deadline as long as
+// Untimed is called regularly. The call is cheap.
 func (n *Node) Untimed() { n.untimed.Add(1) }
 
-// Leave asks the others to take over what this member holds, and to go on without it; reason is for them to read. It
-// returns at once, Left tells when this member is out.
+// Leave asks the others to take over this member's ranges and continue without it. They show reason to their users.
+// Leave returns at once; wait on Left for the result.
 func (n *Node) Leave(reason string) {
 	n.mu.Lock()
 	if n.leaving.IsZero() {
@@ -423,20 +428,21 @@ func (n *Node) Leave(reason string) {
 	n.call(func() { n.core.Leave(reason) })
 }
 
-// Left is closed when this member has left: nothing depends on it any more.
+// Left returns a channel that is closed once this member has left and nothing depends on it.
 func (n *Node) Left() <-chan struct{} { return n.left }
 
-// Deserted says that this member has left and that nobody stayed: all others left or ended, too.
+// Deserted reports whether this member has left and all the others have left or died too.
 func (n *Node) Deserted() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.deserted
 }
 
-// Close ends this peer's part. If the run is done it waits up to 8 s for the others to know that it is over, so that nobody
-// is missed who should still hear it; before the first view it waits up to 4 s for the others to take note. In a run that
-// is under way it goes at once, and is missed, unless it has left before. It returns when all goroutines have ended, and
-// may be called twice.
+// Close shuts the node down and waits for its goroutines. It may be called twice.
+//
+// If the run is done, Close waits up to 8 s for the others to learn that. Before the first view it waits up to 4 s for
+// them to remove this member. In the middle of a run it doesn't wait, and the others treat this member as dead unless
+// it has already left.
 func (n *Node) Close() error {
 	n.close.Do(func() {
 		n.mu.Lock()

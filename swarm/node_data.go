@@ -10,7 +10,7 @@ import (
 // Stats counts bytes since Start.
 type Stats struct {
 	BytesSent, BytesReceived             int64 // on data streams, headers included
-	ParamsSent, GradientsSent, StateSent int64 // of these: frames by what their streams carry
+	ParamsSent, GradientsSent, StateSent int64 // frames in BytesSent, by stream class
 	PayloadRaw, PayloadWire              int64 // tensor bytes sent, and the payload bytes that carried them
 	ControlSent, ControlReceived         int64 // on control streams
 	Classes                              []Traffic
@@ -31,9 +31,9 @@ func (n *Node) Stats() Stats {
 
 var errNoView = errors.New("swarm: there is no view yet: call View first")
 
-// Begin enters the attempt that View or the last Next has begun, whose fence it is given, and discards what belongs to
-// older ones. What arrives for it is given to sink. The context ends as soon as the log has what ends the attempt, or
-// when it can't go on here; its cause wraps ErrAttempt, and so do the errors of the attempt's collectives from then on.
+// Begin enters the attempt at fence, which must come from the latest View or Next, and discards the data of older
+// attempts. sink receives the incoming data. The returned context ends when the log ends the attempt or the attempt
+// fails on this member. Its cause wraps ErrAttempt, as do all later errors of the attempt's collectives.
 func (n *Node) Begin(ctx context.Context, fence uint64, sink Sink) (context.Context, error) {
 	n.mu.Lock()
 	view, now, err := n.view, n.fence, n.err
@@ -53,23 +53,30 @@ func (n *Node) Begin(ctx context.Context, fence uint64, sink Sink) (context.Cont
 	return n.exchange.begin(ctx, fence, ids, sink)
 }
 
-// AllGather gives mine to every other member r of the view that takes[r] (nil: to all) and fills parts[r] with what member r gave, but
-// for the own rank; parts are empty for a member that only gives. width is the size of an element in bytes. All members
-// call it with the same tags and takes in the same order. wait blocks until all parts are here, given until all others
-// that take have mine, which must stay as it is until then.
-func (n *Node) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+// AllGather sends mine to each other rank r for which takes[r] is true, or to all if takes is nil. It fills parts[r]
+// with the data from each other rank r. Any part may be empty, and a member that only sends passes empty parts. width
+// is the element size in bytes. tag identifies the collective within the attempt. All members must make the same calls,
+// with the same tag and takes, in the same order.
+//
+// AllGather returns at once. wait blocks until all parts have arrived; don't touch parts until then. given blocks until
+// all receivers have mine; don't modify mine until then. An error from either means that the attempt has ended.
+func (n *Node) AllGather(
+	ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte,
+) (wait, given func() error) {
 	return n.exchange.allGather(ctx, tag, width, mine, takes, parts)
 }
 
-// Speed is how many bytes a second this member can send, as far as was measured, to all others together; 0 is unknown.
+// Speed returns this member's measured sending rate to all others combined, in bytes per second, or 0 if unknown.
 func (n *Node) Speed() float64 { return n.exchange.speed() }
 
-// InFlight is, by rank, for how long gradients were on their way to that member in the current attempt.
+// InFlight returns, by rank, how long gradients were in transit to each member during the current attempt.
 func (n *Node) InFlight() []time.Duration { return n.exchange.inFlight() }
 
-// Give gives parts[r] (elements of 4 bytes) to member r's sink, but for the own rank; empty parts are not sent. count, at
-// least 1, says how many microbatches are summed in them. wait blocks until everybody has what it was given; until then
-// parts must stay as they are.
+// Give sends parts[r] to the sink of each other rank r, skipping empty parts. Elements are 4 bytes wide. count is the
+// number of microbatches summed in them, at least 1.
+//
+// Give returns at once. wait blocks until every receiver has its part; don't modify parts until then. An error from
+// wait means that the attempt has ended.
 func (n *Node) Give(ctx context.Context, kind Kind, tag uint32, parts [][]byte, count int) (wait func() error) {
 	return n.exchange.give(ctx, kind, tag, parts, count)
 }

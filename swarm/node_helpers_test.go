@@ -16,7 +16,7 @@ import (
 	"shoal/swarm/internal/memnet"
 )
 
-// refusing is a memnet host as package shoal would give it to a Node.
+// refusing adapts a memnet host for a Node by translating its ErrRefused.
 type refusing struct {
 	*memnet.Host
 	opening func(protocol string) // called before a stream is opened, if set
@@ -33,7 +33,7 @@ func (h refusing) Open(ctx context.Context, peer string, addrs []string, protoco
 	return c, err
 }
 
-// cluster is several Nodes over one memnet, inside a synctest bubble: its seconds cost nothing.
+// cluster is several Nodes on one memnet. It runs in a synctest bubble, so waiting takes no real time.
 type cluster struct {
 	t       *testing.T
 	net     *memnet.Network
@@ -51,10 +51,12 @@ func newCluster(t *testing.T, want int) *cluster {
 }
 
 // ranges are what the clusters' models are cut into.
-var ranges = []place.Range{{Group: 0, Size: 1000}, {Group: 0, Size: 1000}, {Group: 1, Size: 500}, {Group: 1, Size: 700}, {Group: 1, Size: 300}}
+var ranges = []place.Range{{Group: 0, Size: 1000}, {Group: 0, Size: 1000}, {Group: 1, Size: 500},
+	{Group: 1, Size: 700}, {Group: 1, Size: 300}}
 
 func (c *cluster) config(i int) Config {
-	cfg := Config{Transport: refusing{Host: c.net.Host(peerName(i)), opening: c.opening}, RunID: "run", Secret: "secret", Run: []byte("description"), Peers: c.want,
+	cfg := Config{Transport: refusing{Host: c.net.Host(peerName(i)), opening: c.opening}, RunID: "run", Secret: "secret",
+		Run: []byte("description"), Peers: c.want,
 		Ranges: ranges, Backups: c.backups, Exact: true, Decide: c.decide,
 		Offer: Offer{Kind: "daemon", Weight: 10, Cores: i + 1, ModelHash: "model", Fingerprint: "kernels"}}
 	if i > 0 {
@@ -83,7 +85,7 @@ func (c *cluster) decide(_, prev []byte, _ []int64, readies [][]byte) Decision {
 	}
 }
 
-// add starts node i, by way of one that is there.
+// add starts node i. Node 0 creates the run, and the others join through it.
 func (c *cluster) add(i int) *Node {
 	c.t.Helper()
 	return c.addWith(i, func(*Config) {})
@@ -112,7 +114,8 @@ func (c *cluster) start() []*trainee {
 	all := make([]*trainee, c.want)
 	c.each(func(i int, n *Node) (err error) {
 		all[i], err = enter(c.t.Context(), n)
-		if v := all[i].view; err == nil && (v.Rank != i || len(v.Members) != c.want || v.Number != 1 || v.Members[i].Offer.Cores != i+1) {
+		if v := all[i].view; err == nil &&
+			(v.Rank != i || len(v.Members) != c.want || v.Number != 1 || v.Members[i].Offer.Cores != i+1) {
 			err = fmt.Errorf("view %+v", v)
 		}
 		return err
@@ -143,7 +146,7 @@ func (c *cluster) close() {
 	c.net.Wait()
 }
 
-// train has trainees train in the background; at the end all must have done the same.
+// train runs trainees in the background.
 func (c *cluster) train(all ...*trainee) {
 	for _, tr := range all {
 		tr.done = make(chan struct{})
@@ -154,7 +157,7 @@ func (c *cluster) train(all ...*trainee) {
 	}
 }
 
-// same complains unless all trainees came to the end by the same commits, whenever each of them came.
+// same checks that all trainees finished, and saw the same entries from the moment each one joined.
 func (c *cluster) same(all ...*trainee) {
 	c.t.Helper()
 	for i, tr := range all {
@@ -168,7 +171,55 @@ func (c *cluster) same(all ...*trainee) {
 	}
 }
 
-// trainee is a member's caller, as the engine is one: it gathers, gives, fills, and says Ready with the step's number.
+// kill ends node i as SIGKILL would: its streams are reset, and its machine refuses new ones.
+func (c *cluster) kill(i int) {
+	c.hosts[i].Close()
+}
+
+// leads returns the index of the leader's node.
+func (c *cluster) leads() int {
+	lead := c.nodes[0].Status().Leader
+	return slices.IndexFunc(c.nodes, func(n *Node) bool { return n.cfg.Transport.Self() == lead })
+}
+
+// waitFor waits up to a minute for f to return true.
+func (c *cluster) waitFor(what string, f func() bool) {
+	c.t.Helper()
+	for range 6000 {
+		if f() {
+			return
+		}
+		<-time.After(10 * time.Millisecond)
+	}
+	c.t.Fatalf("%s: not within a minute", what)
+}
+
+// warmUp waits until tr has trained a few steps.
+func (c *cluster) warmUp(tr *trainee) {
+	c.t.Helper()
+	c.waitFor("some steps", func() bool { step, _ := tr.now(); return step >= 5 })
+}
+
+// awaitRemoval checks that witness moves on to its second view within 4 s. Call it right after silencing a member.
+func (c *cluster) awaitRemoval(witness *trainee) {
+	c.t.Helper()
+	begin := time.Now()
+	c.waitFor("a view without the silent member", func() bool { return witness.views() == 2 })
+	if took := time.Since(begin); took > 4*time.Second {
+		c.t.Errorf("the next view began after %v", took)
+	}
+}
+
+// finish waits for the survivors to reach the end of the run, and checks that they agree.
+func (c *cluster) finish(survivors ...*trainee) {
+	c.t.Helper()
+	for _, tr := range survivors {
+		<-tr.done
+	}
+	c.same(survivors...)
+}
+
+// trainee stands in for the engine. It runs the collectives and fills, and sends the step number as its Ready.
 type trainee struct {
 	n     *Node
 	entry Entry
@@ -178,7 +229,7 @@ type trainee struct {
 	err   error
 
 	mu      sync.Mutex
-	at      []string // what the log said, by entry
+	at      []string // the entries seen so far
 	pace    time.Duration
 	commits int
 	viewed  []time.Time
@@ -196,7 +247,7 @@ func enter(ctx context.Context, n *Node) (*trainee, error) {
 	return tr, nil
 }
 
-// take goes on to where an entry leads.
+// take applies an entry.
 func (tr *trainee) take(e Entry) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -264,7 +315,7 @@ func (tr *trainee) run(ctx context.Context, end int) error {
 	}
 }
 
-// attempt does what is done in one: the others' parts are here, and what it gives has been taken.
+// attempt runs one attempt's collectives and waits for them to complete.
 func (tr *trainee) attempt(ctx context.Context, v *View) error {
 	n, fence := len(v.Members), tr.entry.Fence
 	sink := &counting{want: n - 1, whole: make(chan struct{})}

@@ -8,7 +8,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// maxGap is how many ticks late a tick may be; later, the process is taken to have been stopped meanwhile.
+// maxGap is the longest normal time between two ticks, in ticks. A longer gap means that the process was stopped.
 const maxGap = 5
 
 // loop owns the core: nobody else touches it.
@@ -33,7 +33,7 @@ func (n *Node) loop() {
 	}
 }
 
-// step takes a member's message, unless it is of another log, or of one that is about to begin anew (see Recover).
+// step passes a message to the core. It drops messages of other generations, and Raft messages during a recovery.
 func (n *Node) step(m *wire.Control) {
 	if m.Generation != n.core.Generation() || m.Kind == wire.ControlRaft && n.ballot.open() {
 		return
@@ -41,8 +41,8 @@ func (n *Node) step(m *wire.Control) {
 	n.core.Step(m)
 }
 
-// tick lets a tick pass. After a gap, what has been received meanwhile comes first, and nobody is blamed for it
-// (PROTOCOL.md 14).
+// tick advances the core's clock. After a gap it first handles the waiting messages and restarts the deadlines, so that
+// no other member is blamed for the silence (docs/protocol.md, rule 14).
 func (n *Node) tick(since time.Duration) {
 	if since > maxGap*n.cfg.Tick {
 		for len(n.inbox) > 0 {
@@ -65,11 +65,11 @@ func (n *Node) tick(since time.Duration) {
 	if n.core.Untimed() {
 		n.stall.untimed(time.Now())
 	}
-	n.look()
+	n.checkPaths()
 	n.tellStalled()
 }
 
-// reducing is the unit for whose gradients the caller waits, or -1.
+// reducing returns the unit whose gradients the caller is waiting for, or -1.
 func (p *phase) reducing() int {
 	if p.name == "reduce" {
 		return p.unit
@@ -77,7 +77,7 @@ func (p *phase) reducing() int {
 	return -1
 }
 
-// call runs f in the loop and waits for it; false if the loop has ended.
+// call runs f in the loop and waits for it. It returns false if the loop has ended.
 func (n *Node) call(f func()) bool {
 	done := make(chan struct{})
 	select {
@@ -89,8 +89,8 @@ func (n *Node) call(f func()) bool {
 	}
 }
 
-// flush does what the core asks for. New members have links before an attempt can have them in its view, and who is gone
-// keeps its link until the attempt with it in its view is over.
+// flush sends the core's messages and handles its events. It adds links before the events and removes links after them,
+// so that every member of a running attempt has one.
 func (n *Node) flush() {
 	for {
 		out := n.core.Take()
@@ -98,7 +98,7 @@ func (n *Node) flush() {
 			break
 		}
 		n.publish()
-		n.meet()
+		n.addLinks()
 		for _, m := range out.Messages {
 			if l := n.links[m.To]; l != nil && !l.push(m) && m.Kind == wire.ControlRaft {
 				n.core.Unreachable(m.To)
@@ -109,7 +109,7 @@ func (n *Node) flush() {
 		}
 	}
 	n.publish()
-	n.part()
+	n.removeLinks()
 	if n.core.Finished() {
 		closeOnce(n.finished)
 	}
@@ -118,7 +118,7 @@ func (n *Node) flush() {
 	}
 }
 
-// closeOnce is for the loop alone. It says whether c was open.
+// closeOnce closes c if it is open, and reports whether it was. Only the loop may call it.
 func closeOnce(c chan struct{}) bool {
 	select {
 	case <-c:
@@ -141,7 +141,7 @@ func (n *Node) handle(e member.Event) {
 	case member.Admitted:
 		n.answerJoin(e.ID, &wire.Control{Kind: wire.ControlWelcome, To: e.ID, Body: e.Snapshot})
 	case member.Refused:
-		n.answerJoin(e.ID, n.noEntry(e.ID, e.Reason))
+		n.answerJoin(e.ID, n.refuseJoin(e.ID, e.Reason))
 	case member.Ended:
 		n.enter(e.Entry)
 	case member.Stuck:
@@ -162,14 +162,14 @@ func (n *Node) enter(e Entry) {
 	}
 	n.exchange.advance(e.Fence, e.Kind == EntryCommit || e.Kind == EntryRetry || e.Kind == EntryDone)
 	n.update(func() {
-		if !n.away { // whoever was told that it has left hears nothing more
+		if !n.away { // no more entries after ErrLeft
 			n.entries = append(n.entries, e)
 		}
 		n.done = n.done || e.Kind == EntryDone
 	})
 }
 
-// fail ends the run on this peer: whoever waits is told.
+// fail ends the run on this peer and wakes all waiters.
 func (n *Node) fail(err error) {
 	n.update(func() {
 		if n.err == nil {
@@ -180,14 +180,15 @@ func (n *Node) fail(err error) {
 	n.exchange.abort(err)
 }
 
-// publish tells the other goroutines what they need to know of the log.
+// publish updates the roster that the other goroutines read.
 func (n *Node) publish() {
 	old, lead := n.known.Load(), n.core.Leader()
 	if old != nil && old.applied == n.core.Applied() && old.generation == n.core.Generation() && old.leader.ID == lead {
 		return
 	}
 	members := n.core.Members()
-	r := &roster{run: n.core.Run(), applied: n.core.Applied(), generation: n.core.Generation(), members: make(map[uint64]Member, len(members))}
+	r := &roster{run: n.core.Run(), applied: n.core.Applied(), generation: n.core.Generation(),
+		members: make(map[uint64]Member, len(members))}
 	for _, m := range members {
 		r.members[m.ID] = m
 	}

@@ -100,10 +100,10 @@ func TestOnWaitAndDescribe(t *testing.T) {
 	})
 }
 
-// absentTransport finds nobody in a run at first.
+// absentTransport fails its first calls of Open with ErrNoRun.
 type absentTransport struct {
 	Transport
-	absent int // times
+	absent int // calls left to fail
 }
 
 func (a *absentTransport) Open(ctx context.Context, peer string, addrs []string, protocol string) (net.Conn, error) {
@@ -114,7 +114,7 @@ func (a *absentTransport) Open(ctx context.Context, peer string, addrs []string,
 	return a.Transport.Open(ctx, peer, addrs, protocol)
 }
 
-// A peer that joins again is in no run for a moment: who asks it waits, but not for long.
+// A rejoining peer is briefly in no run. A request to it is retried, but not for long.
 func TestAskBetweenTwoRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -163,7 +163,8 @@ func TestRefused(t *testing.T) {
 			}
 		}
 		_, err := request(t.Context(), c.net.Host("x"), Contact{Peer: peerName(0)},
-			&wire.Control{Kind: wire.ControlJoin, Version: wire.ControlVersion + 1, Run: "run", Secret: "secret", Offer: &Offer{}})
+			&wire.Control{Kind: wire.ControlJoin, Version: wire.ControlVersion + 1, Run: "run", Secret: "secret",
+				Offer: &Offer{}})
 		if err == nil || !strings.Contains(err.Error(), "use the same release") {
 			t.Errorf("version: %v", err)
 		}
@@ -200,7 +201,7 @@ func TestBadConfig(t *testing.T) {
 	}
 }
 
-// A joiner that goes before the start makes room for another one.
+// A joiner that leaves before the start makes room for another.
 func TestLeaveBeforeStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -247,7 +248,7 @@ func TestDecideStops(t *testing.T) {
 	})
 }
 
-// A megabyte of Ready from each and as much in the Commit, and one that is too long.
+// Ready and Commit payloads of the maximum size get through. A longer one is refused.
 func TestLargePayloads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -272,7 +273,7 @@ func TestLargePayloads(t *testing.T) {
 	})
 }
 
-// Broken control streams are opened again; nothing is lost by it.
+// Broken control streams are reopened, and nothing is lost.
 func TestBrokenStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -307,7 +308,7 @@ func TestBrokenStreams(t *testing.T) {
 	})
 }
 
-// A stream that says nothing, or nonsense, ends by itself and disturbs nobody.
+// A stream that sends nothing or garbage is closed and doesn't disturb the run.
 func TestStrangeStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -317,7 +318,8 @@ func TestStrangeStreams(t *testing.T) {
 			"nonsense": []byte("GET / HTTP/1.1\r\n\r\n"),
 			"length":   {255, 255, 255, 255},
 			"raft":     mustControl(t, &wire.Control{Kind: wire.ControlRaft, From: 1}),
-			"hello":    mustControl(t, &wire.Control{Kind: wire.ControlHello, Version: wire.ControlVersion, Run: "run", From: 1, To: c.nodes[0].id}),
+			"hello": mustControl(t,
+				&wire.Control{Kind: wire.ControlHello, Version: wire.ControlVersion, Run: "run", From: 1, To: c.nodes[0].id}),
 		} {
 			s, err := c.net.Host("x").Open(t.Context(), peerName(0), nil, wire.ControlProtocol)
 			if err != nil {

@@ -13,30 +13,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// kill ends node i as SIGKILL would: its streams are reset, and its machine refuses new ones.
-func (c *cluster) kill(i int) {
-	c.hosts[i].Close()
-}
-
-// leads is the place of the node that leads.
-func (c *cluster) leads() int {
-	lead := c.nodes[0].Status().Leader
-	return slices.IndexFunc(c.nodes, func(n *Node) bool { return n.cfg.Transport.Self() == lead })
-}
-
-// waitFor lets time pass until f, for a minute at most.
-func (c *cluster) waitFor(what string, f func() bool) {
-	c.t.Helper()
-	for range 6000 {
-		if f() {
-			return
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-	c.t.Fatalf("%s: not within a minute", what)
-}
-
-// Whoever is killed, the leader too, the others go on in a view without it, within a few ticks.
+// When any node is killed, even the leader, the others continue without it within a few ticks.
 func TestNodeKilled(t *testing.T) {
 	for victim := range 5 {
 		t.Run(fmt.Sprint("node ", victim), func(t *testing.T) {
@@ -44,7 +21,7 @@ func TestNodeKilled(t *testing.T) {
 				c := newCluster(t, 5)
 				all := c.start()
 				c.train(all...)
-				c.waitFor("some steps", func() bool { step, _ := all[victim].now(); return step >= 5 })
+				c.warmUp(all[victim])
 				leader := c.leads() == victim
 				c.kill(victim)
 				killed := time.Now()
@@ -64,10 +41,7 @@ func TestNodeKilled(t *testing.T) {
 						t.Errorf("view %+v", v)
 					}
 				}
-				for _, tr := range others {
-					<-tr.done
-				}
-				c.same(others...)
+				c.finish(others...)
 				s := others[0].n.Status()
 				if len(s.Faults) != 1 || s.Faults[0].Peer != peerName(victim) || s.Redundancy != 1 || s.Promise < 1 {
 					t.Errorf("status %+v", s)
@@ -86,14 +60,11 @@ func TestNodeTwoKilled(t *testing.T) {
 		c.backups = 2
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+		c.warmUp(all[0])
 		c.kill(0)
 		c.kill(3)
 		others := []*trainee{all[1], all[2], all[4]}
-		for _, tr := range others {
-			<-tr.done
-		}
-		c.same(others...)
+		c.finish(others...)
 		if s := others[0].n.Status(); len(s.Members) != 3 || s.Redundancy != 2 {
 			t.Errorf("status %+v", s)
 		}
@@ -102,7 +73,7 @@ func TestNodeTwoKilled(t *testing.T) {
 	})
 }
 
-// Newcomers enter by the next commit, without an aborted attempt, and hold something in the end.
+// Newcomers enter with the next Commit, abort no attempt, and end up owning part of the model.
 func TestNodeJoinsAfterTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
@@ -133,7 +104,8 @@ func TestNodeJoinsAfterTheStart(t *testing.T) {
 			}
 		}
 		for _, entry := range all[0].at[1:] {
-			if !strings.Contains(entry, fmt.Sprintf(" %d ", EntryCommit)) && !strings.Contains(entry, "30 first") && !strings.Contains(entry, "end") {
+			if !strings.Contains(entry, fmt.Sprintf(" %d ", EntryCommit)) && !strings.Contains(entry, "30 first") &&
+				!strings.Contains(entry, "end") {
 				t.Errorf("an attempt was aborted: %s", entry)
 			}
 		}
@@ -141,7 +113,7 @@ func TestNodeJoinsAfterTheStart(t *testing.T) {
 	})
 }
 
-// Whoever leaves hands over what it holds, and is out within seconds; the others lose no attempt. The leader too.
+// A leaving member, even the leader, hands over its ranges and is gone within seconds. No attempt is aborted.
 func TestNodeLeaves(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		for who := range n {
@@ -150,7 +122,7 @@ func TestNodeLeaves(t *testing.T) {
 					c := newCluster(t, n)
 					all := c.start()
 					c.train(all...)
-					c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+					c.warmUp(all[0])
 					begin := time.Now()
 					all[who].n.Leave("interrupted")
 					<-all[who].n.Left()
@@ -164,10 +136,7 @@ func TestNodeLeaves(t *testing.T) {
 					c.hosts[who].Close()
 					<-all[who].done
 					others := slices.Concat(all[:who], all[who+1:])
-					for _, tr := range others {
-						<-tr.done
-					}
-					c.same(others...)
+					c.finish(others...)
 					for _, entry := range others[0].at[1:] {
 						if strings.Contains(entry, fmt.Sprintf(" %d ", EntryView)) {
 							t.Errorf("an attempt was aborted: %s", entry)
@@ -189,23 +158,19 @@ func TestNodeLeaves(t *testing.T) {
 	}
 }
 
-// One that was stopped for so long that the others went on without it is told so when it wakes, and may join again.
+// A member that was removed while it was stopped learns that when it wakes, and may join again.
 func TestNodeStoppedAndGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.end = 300
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[2].now(); return step >= 5 })
+		c.warmUp(all[2])
 		release := make(chan struct{})
 		go all[2].n.call(func() { <-release })
-		stopped := time.Now()
-		c.waitFor("a view without it", func() bool { return all[0].views() == 2 })
-		if took := time.Since(stopped); took > 4*time.Second {
-			t.Errorf("the next view began after %v", took)
-		}
+		c.awaitRemoval(all[0])
 		close(release)
-		<-all[2].done // perhaps by the log, which it hears first
+		<-all[2].done // the log may end its training before Gone arrives
 		<-all[2].n.Context().Done()
 		var gone *StoppedError
 		if err := all[2].n.Err(); !errors.As(err, &gone) || !gone.Gone {
@@ -225,8 +190,7 @@ func TestNodeStoppedAndGone(t *testing.T) {
 	})
 }
 
-// The voter of two dies: the other stops, says so, and goes on once it is told to recover. So does one of a cluster that
-// has lost most of its voters.
+// When the quorum dies in a run of two or three, the survivor reports that it is stuck. It continues after Recover.
 func TestNodeRecovers(t *testing.T) {
 	for _, n := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -244,7 +208,7 @@ func TestNodeRecovers(t *testing.T) {
 				node.mu.Unlock()
 			}
 			c.train(all...)
-			c.waitFor("some steps", func() bool { step, _ := all[n-1].now(); return step >= 5 })
+			c.warmUp(all[n-1])
 			if err := last.Recover(t.Context()); err == nil || !strings.Contains(err.Error(), "isn't stuck") {
 				t.Errorf("recovering a run that isn't stuck: %v", err)
 			}
@@ -271,14 +235,14 @@ func TestNodeRecovers(t *testing.T) {
 	}
 }
 
-// Three of five die; two survivors recover at the same time, and there is one log with both.
+// Three of five members die. Both survivors call Recover at the same time and end up in one log.
 func TestNodeTwoRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
 		c.backups = 4
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+		c.warmUp(all[0])
 		for i := range 3 {
 			c.kill(i)
 		}
@@ -289,11 +253,9 @@ func TestNodeTwoRecover(t *testing.T) {
 		go func() { results <- b.Recover(t.Context()) }()
 		one, two := <-results, <-results
 		if (one == nil) == (two == nil) {
-			t.Errorf("of two recoveries one is to succeed: %v, %v", one, two)
+			t.Errorf("want exactly one recovery to succeed: %v, %v", one, two)
 		}
-		<-all[3].done
-		<-all[4].done
-		c.same(all[3], all[4])
+		c.finish(all[3], all[4])
 		for _, n := range []*Node{a, b} {
 			if s := n.Status(); s.Generation != 1 || len(s.Members) != 2 {
 				t.Errorf("status %+v", s)
@@ -304,7 +266,7 @@ func TestNodeTwoRecover(t *testing.T) {
 	})
 }
 
-// A member that couldn't be reached when the others recovered is told, when it can, that it is none any more.
+// A member that was unreachable during a recovery learns of its removal when it reconnects.
 func TestNodeRecoveredWithout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -312,7 +274,7 @@ func TestNodeRecoveredWithout(t *testing.T) {
 		c.end = 500
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+		c.warmUp(all[0])
 		c.net.Cut(peerName(1), peerName(2)) // first, or the two might agree on a log with one voter
 		c.kill(0)
 		a := c.nodes[1]
@@ -325,16 +287,16 @@ func TestNodeRecoveredWithout(t *testing.T) {
 		<-all[2].done
 		var gone *StoppedError
 		if !errors.As(all[2].err, &gone) || !gone.Gone {
-			t.Errorf("the other ended with %v, Err %v after %q in view %+v", all[2].err, all[2].n.Err(), all[2].at[max(0, len(all[2].at)-3):], all[2].view)
+			t.Errorf("the other ended with %v, Err %v after %q in view %+v",
+				all[2].err, all[2].n.Err(), all[2].at[max(0, len(all[2].at)-3):], all[2].view)
 		}
-		<-all[1].done
-		c.same(all[1])
+		c.finish(all[1])
 		c.close()
 		c.running.Wait()
 	})
 }
 
-// A newcomer asks for what happened before; so long a history as fits is told, by whoever can.
+// History skips a member whose answer is too long, and asks the next.
 func TestNodeHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -349,7 +311,7 @@ func TestNodeHistory(t *testing.T) {
 			t.Errorf("%q, %v", b, err)
 		}
 		if _, err := c.nodes[1].History(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "bytes") {
-			t.Errorf("nobody can tell: %v", err)
+			t.Errorf("when no member can answer: %v", err)
 		}
 		c.close()
 		if _, err := c.nodes[2].History(t.Context(), []byte("once")); !errors.Is(err, ErrClosed) {
@@ -394,7 +356,7 @@ func TestNodeFlat(t *testing.T) {
 	})
 }
 
-// The log says of one that is late what it was worth before; the status says just that it gets no work.
+// The log keeps a late member's earlier cost as a negative value. The status shows just -1.
 func TestStatusOfLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	answersKept = 8                // by which the next one is judged
-	maxPatience = 20 * time.Second // for one answer, however slow the others were
+	answersKept = 8                // response times remembered
+	maxPatience = 20 * time.Second // upper bound on a stretched timeout
 )
 
-// patience is how long this member waits for answers. Where all machines are idle, an answer that takes a second means
-// that something is broken. Where they have far more to do than they can, all answers take that long, and whoever gives
-// up and tries another way adds to the load. So time limits follow what answers have taken lately.
+// patience adapts timeouts to recent response times. Among idle machines, an answer that takes a second means that
+// something is broken. Among overloaded ones every answer takes that long, and giving up to try another path would only
+// add load.
 type patience struct {
 	mu   sync.Mutex
-	took []time.Duration // the last answers, the newest last
+	took []time.Duration // the latest response times, newest last
 }
 
-// answered takes note of how long a member has taken to answer.
+// answered records a response time.
 func (p *patience) answered(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -27,7 +27,7 @@ func (p *patience) answered(took time.Duration) {
 	p.took = p.took[max(0, len(p.took)-answersKept):]
 }
 
-// typical is the median of the last answers; 0 before the first.
+// typical returns the median response time, or 0 before the first answer.
 func (p *patience) typical() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,7 +37,7 @@ func (p *patience) typical() time.Duration {
 	return slices.Sorted(slices.Values(p.took))[(len(p.took)-1)/2]
 }
 
-// limit is a time limit that is least where answers come fast.
+// limit returns least, or a longer timeout if recent answers were slow.
 func (p *patience) limit(least time.Duration) time.Duration {
 	const times = 4
 	return max(least, min(times*p.typical(), maxPatience))

@@ -14,7 +14,7 @@ func TestPatience(t *testing.T) {
 	for _, x := range []struct {
 		name string
 		took []time.Duration
-		want time.Duration // of at least 2 s
+		want time.Duration // the result of limit(2 s)
 	}{
 		{"nobody has answered yet", nil, 2 * s},
 		{"answers are fast", []time.Duration{s / 100, s / 100}, 2 * s},
@@ -33,7 +33,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// Where all machines are slow, nobody asks others to carry streams: all of them would only have more to do.
+// When all machines are slow, members don't turn to carriers, which would only add load.
 func TestNoRelayWhereAllAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 8)

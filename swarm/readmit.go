@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Readmit lifts the ban of a peer, and returns once the log has that.
+// Readmit lifts a peer's ban, and returns once the log has recorded that.
 func (n *Node) Readmit(ctx context.Context, peer string) error {
 	again := time.NewTicker(n.cfg.Tick)
 	defer again.Stop()

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	askWait    = 3 * time.Second // for a member's part in a recovery
-	ballotWait = 6 * time.Second // a member that gave its log waits so long for the new one
+	askWait    = 3 * time.Second // timeout for one member's answer during a recovery
+	ballotWait = 6 * time.Second // how long a member that has promised its log waits for the new one
 )
 
-// ballot is whom this member has promised its log to, for a while. The loop owns it.
+// ballot records to whom this member has promised its log, and until when. The loop owns it.
 type ballot struct {
 	generation, id uint64
 	until          time.Time
@@ -25,28 +25,30 @@ type ballot struct {
 
 func (b *ballot) open() bool { return time.Now().Before(b.until) }
 
-// below says whether b must give way to another one, or has passed.
+// below reports whether b has expired or ranks no higher than (generation, id).
 func (b *ballot) below(generation, id uint64) bool {
 	return !b.open() || b.generation < generation || b.generation == generation && b.id <= id
 }
 
-// Recover begins the run's log anew, under the next generation, with this member as its only voter, from the highest log
-// among the members that it reaches (PROTOCOL.md 19); where these don't hold all of the model, from the newest checkpoint that
-// one of them can read. It works only while the run is stuck; who isn't reached is taken to
-// be dead, is told so when it comes back, and may join again.
+// Recover starts a new generation of the run's log, with this member as the only voter (docs/protocol.md, rule 19). It
+// works only while the run is stuck. It continues from the most advanced log among the reachable members. If they don't
+// hold the whole model, it goes back to the newest checkpoint that one of them can read. Unreachable members count as
+// dead. If they return, they are told so and may join again.
 //
-// Two who recover at the same time don't make two logs among members that reach each other. Whoever gives its log (first
-// round) is stuck itself, and promises not to go on with it, nor to follow anybody but the asker or one with a higher
-// (generation, member id); so of two askers one is told no, and gives up. The one that is left adopts the new log itself
-// (second round), and then has the others adopt it: whoever isn't bound by a higher promise does so at once, others when a
-// link finds that they are a generation behind. Whoever is in a log that goes on gives nothing to
-// anybody, so that a log with commits is never replaced by an older one.
+// Two rounds ensure that concurrent recoveries among connected members produce one log. In the first, each member hands
+// over its log, stops extending it, and promises to follow only this caller or one with a higher (generation, member
+// id). So one of two callers is refused and gives up. A member whose log is making progress always refuses, so a live
+// log is never replaced by an older one.
+//
+// In the second round, the winner adopts the new log and offers it to the others. They adopt it at once unless a higher
+// promise binds them. In that case it is offered again when a handshake shows that they are a generation behind.
 func (n *Node) Recover(ctx context.Context) error {
 	if !n.begin() {
 		return ErrClosed
 	}
 	defer n.tasks.Done()
-	ctx, cancel := context.WithTimeoutCause(ctx, ballotWait-time.Second, errors.New("swarm: recover: it took too long, try again"))
+	ctx, cancel := context.WithTimeoutCause(ctx, ballotWait-time.Second,
+		errors.New("swarm: recover: it took too long, try again"))
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
 
@@ -89,8 +91,11 @@ func (n *Node) Recover(ctx context.Context) error {
 	return nil
 }
 
-// collect asks all other members for their logs, and what checkpoint they can read. Those who don't answer are taken for dead; a no ends the recovery.
-func (n *Node) collect(ctx context.Context, generation uint64) (snapshots [][]byte, alive []uint64, reads map[uint64]string, err error) {
+// collect asks every other member for its log and its newest readable checkpoint. Members that don't answer count as
+// dead. A refusal ends the recovery.
+func (n *Node) collect(
+	ctx context.Context, generation uint64,
+) (snapshots [][]byte, alive []uint64, reads map[uint64]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
 	reads = map[uint64]string{}
@@ -101,10 +106,10 @@ func (n *Node) collect(ctx context.Context, generation uint64) (snapshots [][]by
 		all.Go(func() {
 			q := n.toMember(wire.ControlSnapshot, m.ID)
 			q.Generation = generation
-			answer, why := insist(ctx, func() (*wire.Control, error) { return n.askMember(ctx, m, q) })
+			answer, why := retryUnanswered(ctx, func() (*wire.Control, error) { return n.askMember(ctx, m, q) })
 			mu.Lock()
 			defer mu.Unlock()
-			var no *noError
+			var no *memberRefusal
 			switch {
 			case why == nil && answer.Kind == wire.ControlAnswer:
 				snapshots, alive = append(snapshots, answer.Body), append(alive, m.ID)
@@ -119,7 +124,7 @@ func (n *Node) collect(ctx context.Context, generation uint64) (snapshots [][]by
 	return snapshots, alive, reads, err
 }
 
-// offerAll gives this member's log to those who are to follow it.
+// offerAll sends this member's log to the survivors.
 func (n *Node) offerAll(ctx context.Context, alive []uint64) {
 	var all sync.WaitGroup
 	for _, m := range n.others() {
@@ -130,7 +135,7 @@ func (n *Node) offerAll(ctx context.Context, alive []uint64) {
 	all.Wait()
 }
 
-// offer gives this member's log to a member that is a generation behind.
+// offer sends this member's log to a member that is a generation behind.
 func (n *Node) offer(to Member) { n.offerIn(n.ctx, to) }
 
 func (n *Node) offerIn(ctx context.Context, to Member) {
@@ -146,7 +151,7 @@ func (n *Node) offerIn(ctx context.Context, to Member) {
 	}
 }
 
-// answerSnapshot gives the own log to a member that wants to begin it anew.
+// answerSnapshot answers the first round of another member's recovery.
 func (n *Node) answerSnapshot(m *wire.Control) *wire.Control {
 	answer := refusal(ErrClosed.Error())
 	n.call(func() {
@@ -160,7 +165,7 @@ func (n *Node) answerSnapshot(m *wire.Control) *wire.Control {
 	return answer
 }
 
-// answerAdopt takes over the log of a member that has begun it anew.
+// answerAdopt answers the second round of another member's recovery.
 func (n *Node) answerAdopt(m *wire.Control) *wire.Control {
 	answer := refusal(ErrClosed.Error())
 	n.call(func() {
@@ -173,18 +178,18 @@ func (n *Node) answerAdopt(m *wire.Control) *wire.Control {
 	return answer
 }
 
-// goesOn says why this member's log needs no new beginning, or "". A leader that was stopped stays one for who follows it;
-// so it counts only while it is heard. It runs in the loop.
-func (n *Node) goesOn() string {
+// whyNotRecover returns why this member's log needs no recovery, or "". Knowing a leader isn't enough, because
+// followers keep naming a leader that has stopped. It runs in the loop.
+func (n *Node) whyNotRecover() string {
 	if n.core.Leader() != 0 && n.stuck == "" && !n.core.CutOff() {
 		return "the run isn't stuck"
 	}
 	return ""
 }
 
-// promise gives this member's log for a recovery, and lets nothing be added to it meanwhile. It runs in the loop.
+// promise returns this member's log for a recovery and freezes it for ballotWait. It runs in the loop.
 func (n *Node) promise(generation, id uint64) ([]byte, error) {
-	if why := n.goesOn(); why != "" {
+	if why := n.whyNotRecover(); why != "" {
 		return nil, errors.New(why)
 	}
 	if !n.ballot.below(generation, id) {
@@ -201,14 +206,14 @@ func (n *Node) withdraw(generation uint64) {
 	}
 }
 
-// adopt goes on with a log that was begun anew by member id. It runs in the loop.
+// adopt switches to the log that member id has recovered. It runs in the loop.
 func (n *Node) adopt(generation, id uint64, snapshot []byte) error {
-	why := n.goesOn()
+	why := n.whyNotRecover()
 	switch {
-	case generation == n.core.Generation() && id != n.id: // it has it: whoever asks has had no answer
+	case generation == n.core.Generation() && id != n.id: // already adopted; the sender missed the answer
 		return nil
 	case generation < n.core.Generation() && id != n.id:
-		return fmt.Errorf("its log is of generation %d, this member's of %d", generation, n.core.Generation())
+		return fmt.Errorf("the offered log has generation %d, but this member's has %d", generation, n.core.Generation())
 	case !n.ballot.below(generation, id):
 		return errors.New("another member is recovering the run")
 	case why != "":

@@ -12,14 +12,29 @@ import (
 	"shoal/swarm/wire"
 )
 
+// [Note: two relays] A member that can't reach another asks a third member, the carrier, to forward the stream. This
+// file asks, relay_carry.go forwards, and relay_seek.go switches between direct and carried paths.
+//
+// Package peer also relays, with libp2p circuits (peer/circuit.go), to solve a different problem. A circuit gives an
+// address to a browser, which can't listen. It needs a reservation that the target made in advance, and only browsers
+// make one, so no circuit leads to a daemon. This relay covers any two members whose path is missing or has failed,
+// such as two daemons behind NAT. It lives in swarm because it works with the failure detector:
+//
+//   - Missing heartbeats reveal a silent path while the transport still considers the connection open. The stream moves
+//     to a carrier before the member is declared dead.
+//   - The carrier passes ErrRefused back, so a death behind a carrier is still detected at once.
+//   - When the log removes a frozen carrier, its streams are reset and find another path.
+//
+// Unlike a circuit, a carried stream is encrypted per hop, and the target trusts the carrier to name the sender.
+
 const (
-	controlHead  = 300 * time.Millisecond  // for the direct way to a member, before others are asked to carry the stream
-	maxAsking    = 4                       // streams that this member is having carried at a time
-	mostCarriers = 3                       // that are asked for one
-	relayDial    = 1200 * time.Millisecond // for one relay, the rest of the way included
+	directHeadStart = 300 * time.Millisecond  // how long to try the direct path before asking for a carrier
+	maxAsking       = 4                       // concurrent searches for a carrier
+	maxCarriers     = 3                       // members asked in one search
+	relayDial       = 1200 * time.Millisecond // timeout for the whole path through one carrier
 )
 
-// carriedConn is a stream that another member carries, for as long as that is one.
+// carriedConn is a stream that member via carries. It is reset if that member is removed.
 type carriedConn struct {
 	net.Conn
 	n   *Node
@@ -28,34 +43,32 @@ type carriedConn struct {
 
 // Close implements net.Conn.
 func (c *carriedConn) Close() error {
-	c.n.drop(c.via, c.Conn)
+	c.n.untrack(c.via, c.Conn)
 	return c.Conn.Close()
 }
 
-// opened is what came of opening a stream.
+// opened is the result of opening a stream.
 type opened struct {
 	conn net.Conn
 	err  error
 }
 
-// final says whether no other way need be tried: a process that is dead for one is dead for all, and one that answers
-// is reached.
+// final reports whether trying another path is pointless, because the peer has answered or is known to be dead.
 func (o opened) final() bool {
 	return o.err == nil || errors.Is(o.err, ErrRefused) || errors.Is(o.err, ErrNoRun)
 }
 
-// open opens a stream to a member. Where that fails, other members are asked one after another to carry it, the leader
-// first: each opens a stream to the target and copies both ways (relay_carry.go). When a carried stream breaks, the direct
-// way is tried again.
+// open opens a stream to a member. If the direct path fails or is slow, it asks other members in turn to carry the
+// stream. Every call tries the direct path first.
 func (n *Node) open(ctx context.Context, to exchangeMember, protocol string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	failed := make(chan struct{}) // the direct way has
+	failed := make(chan struct{}) // closed when the direct path has failed
 	direct := n.race(ctx, func() (net.Conn, error) {
 		return n.cfg.Transport.Open(ctx, to.Peer, to.Addrs, protocol)
 	})
 	carried := n.race(ctx, func() (net.Conn, error) {
-		if err := n.giveHead(ctx, failed); err != nil {
+		if err := n.awaitDirect(ctx, failed); err != nil {
 			return nil, err
 		}
 		if protocol == wire.DataProtocol && n.reaches(to.ID) {
@@ -84,11 +97,11 @@ func (n *Node) open(ctx context.Context, to exchangeMember, protocol string) (ne
 	return nil, err
 }
 
-// giveHead waits until the direct way has failed, or has taken much longer than answers take.
-func (n *Node) giveHead(ctx context.Context, failed <-chan struct{}) error {
+// awaitDirect waits until the direct path has failed or has used up its head start.
+func (n *Node) awaitDirect(ctx context.Context, failed <-chan struct{}) error {
 	begin := time.Now()
 	for {
-		left := n.patience.limit(controlHead) - time.Since(begin) // it may have grown meanwhile
+		left := n.patience.limit(directHeadStart) - time.Since(begin) // the limit may have grown
 		if left <= 0 {
 			return nil
 		}
@@ -104,7 +117,7 @@ func (n *Node) giveHead(ctx context.Context, failed <-chan struct{}) error {
 	}
 }
 
-// race opens a stream in the background; once ctx has ended, it closes what nobody has taken.
+// race opens a stream in the background. If ctx ends before the result is received, it closes the stream.
 func (n *Node) race(ctx context.Context, open func() (net.Conn, error)) <-chan opened {
 	result := make(chan opened)
 	n.tasks.Go(func() {
@@ -120,7 +133,7 @@ func (n *Node) race(ctx context.Context, open func() (net.Conn, error)) <-chan o
 	return result
 }
 
-// openCarried asks those members for a stream to another one whom this one reaches itself, a few each time.
+// openCarried asks a few directly reachable members, one at a time, to carry a stream.
 func (n *Node) openCarried(ctx context.Context, to exchangeMember, protocol string) (conn net.Conn, err error) {
 	select {
 	case n.asking <- struct{}{}:
@@ -128,18 +141,18 @@ func (n *Node) openCarried(ctx context.Context, to exchangeMember, protocol stri
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	err = fmt.Errorf("no way to peer %s, and nobody to carry a stream", Short(to.Peer))
+	err = fmt.Errorf("peer %s is unreachable, and no member can carry a stream to it", Short(to.Peer))
 	for _, via := range n.carriers(to.ID) {
 		if conn, err = n.openVia(ctx, via, to, protocol); err == nil || errors.Is(err, ErrRefused) || ctx.Err() != nil {
 			break
 		}
-		n.cfg.Log.Debug("could not have a stream carried", "to", to.Peer, "by", via.Peer, "err", err)
+		n.cfg.Log.Debug("a carrier failed to open a stream", "to", to.Peer, "by", via.Peer, "err", err)
 	}
 	return conn, err
 }
 
-// carriers are some of the members to whom there is a stream of one's own, for a stream to another one: the leader
-// first, and others the next time.
+// carriers picks up to maxCarriers directly reachable members to carry a stream. It starts with the leader, and later
+// calls for the same target rotate through the rest.
 func (n *Node) carriers(to uint64) (list []Member) {
 	lead, asked := n.known.Load().leader.ID, 0
 	n.call(func() {
@@ -150,7 +163,7 @@ func (n *Node) carriers(to uint64) (list []Member) {
 		}
 		if l := n.links[to]; l != nil {
 			asked = l.asked
-			l.asked += mostCarriers
+			l.asked += maxCarriers
 		}
 	})
 	if len(list) == 0 {
@@ -158,10 +171,10 @@ func (n *Node) carriers(to uint64) (list []Member) {
 	}
 	leaderFirst(list, lead)
 	first := asked % len(list)
-	return slices.Concat(list[first:], list[:first])[:min(mostCarriers, len(list))]
+	return slices.Concat(list[first:], list[:first])[:min(maxCarriers, len(list))]
 }
 
-// openVia has one member carry a stream to another.
+// openVia opens a stream through one carrier.
 func (n *Node) openVia(ctx context.Context, via Member, to exchangeMember, protocol string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.patience.limit(relayDial))
 	defer cancel()
@@ -176,9 +189,9 @@ func (n *Node) openVia(ctx context.Context, via Member, to exchangeMember, proto
 		return nil, refusedRelay(via.Peer, answer)
 	}
 	n.cfg.Log.Info("a stream is carried by another member", "to", to.Peer, "by", via.Peer, "protocol", protocol)
-	if !n.keep(via.ID, conn) { // a process that is stopped breaks nothing: the stream must not stay silent with it
+	if !n.track(via.ID, conn) { // a stopped carrier resets nothing, so its removal must reset the stream
 		conn.Close()
-		return nil, fmt.Errorf("peer %s carries no stream: it is no member any more", Short(via.Peer))
+		return nil, fmt.Errorf("peer %s can't carry the stream: it is no longer a member", Short(via.Peer))
 	}
 	return &carriedConn{conn, n, via.ID}, nil
 }
@@ -187,16 +200,17 @@ func refusedRelay(by string, answer *wire.Control) error {
 	if answer.Have {
 		return fmt.Errorf("%w, says peer %s", ErrRefused, Short(by))
 	}
-	return fmt.Errorf("peer %s carries no stream: %s", Short(by), answer.Reason)
+	return fmt.Errorf("peer %s can't carry the stream: %s", Short(by), answer.Reason)
 }
 
-// openRelay opens a relay stream to a member and says m on it.
+// openRelay opens a relay stream to a member, sends m and reads the answer.
 func (n *Node) openRelay(ctx context.Context, to Member, m *wire.Control) (net.Conn, *wire.Control, error) {
 	conn, err := n.cfg.Transport.Open(ctx, to.Peer, to.Addrs, wire.RelayProtocol)
 	if err != nil {
 		return nil, nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() }) // not a named result: it may run after the return
+	// conn must not be a named result: this may run after the return
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	answer, err := ask(conn, m)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	carryDial  = time.Second // for the second half of the way
-	carryBytes = 64 << 10    // under way in each direction of a stream
+	carryDial  = time.Second // timeout for the hop from carrier to target
+	carryBytes = 64 << 10    // copy buffer for each direction of a stream
 
-	// maxRelays is how many streams one member carries for others: all, where none of these reaches another one. Of
-	// each to each there is one for control and one for each class of data.
+	// maxRelays is the most streams that one member carries. It is enough even if no two other members reach each
+	// other: each ordered pair needs one control stream and one stream per class of data.
 	maxRelays = (member.MaxMembers - 1) * (member.MaxMembers - 2) * (1 + wire.Classes)
 )
 
-// handleRelay serves a relay stream: as the one in the middle, who carries it, or as its target.
+// handleRelay serves a relay stream, either as its carrier or as its target.
 func (n *Node) handleRelay(peer string, conn net.Conn) {
 	defer conn.Close()
 	if !n.begin() {
@@ -52,8 +52,8 @@ func (n *Node) relay(peer string, conn net.Conn) error {
 	return fmt.Errorf("a relay stream began with a message of kind %d", m.Kind)
 }
 
-// carry carries a stream from peer to the member that m names, for members of the run only, until either side or either
-// membership ends.
+// carry forwards a stream from peer to the target that m names. Both must be members. It runs until either one closes
+// the stream or is removed.
 func (n *Node) carry(peer string, conn net.Conn, m *wire.Control) error {
 	now := n.known.Load()
 	to, ok := now.members[m.To]
@@ -61,31 +61,31 @@ func (n *Node) carry(peer string, conn net.Conn, m *wire.Control) error {
 	toMe.To = n.id
 	switch why := n.refuseMember(now, peer, &toMe); {
 	case why != "":
-		return n.lastWord(conn, refusal(why))
+		return n.finalReply(conn, refusal(why))
 	case !ok || to.ID == n.id || to.ID == m.From || !relayed(m.Protocol):
-		return n.lastWord(conn, refusal("there is nobody to carry this to"))
+		return n.finalReply(conn, refusal("there is nobody to carry this to"))
 	}
 	select {
 	case n.relays <- struct{}{}:
 		defer func() { <-n.relays }()
 	default:
-		return n.lastWord(conn, refusal("it carries too much already"))
+		return n.finalReply(conn, refusal("it already carries too many streams"))
 	}
 	onward, err := n.carryOn(peer, to, m.Protocol)
 	if err != nil {
 		no := refusal("it can't reach the target either")
 		no.Have = errors.Is(err, ErrRefused)
-		return errors.Join(err, n.lastWord(conn, no))
+		return errors.Join(err, n.finalReply(conn, no))
 	}
 	defer onward.Close()
-	if !n.keep(m.From, conn) {
+	if !n.track(m.From, conn) {
 		return nil
 	}
-	defer n.drop(m.From, conn)
-	if !n.keep(to.ID, onward) {
+	defer n.untrack(m.From, conn)
+	if !n.track(to.ID, onward) {
 		return nil
 	}
-	defer n.drop(to.ID, onward)
+	defer n.untrack(to.ID, onward)
 	if err := n.reply(conn, &wire.Control{Kind: wire.ControlAccept}); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func relayed(protocol string) bool {
 	return protocol == wire.ControlProtocol || protocol == wire.DataProtocol
 }
 
-// carryOn opens the second half of the way and tells the target whose stream it is.
+// carryOn opens the hop to the target and tells it where the stream comes from.
 func (n *Node) carryOn(origin string, to Member, protocol string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, n.patience.limit(carryDial))
 	defer cancel()
@@ -134,19 +134,19 @@ func (n *Node) copyBoth(a, b net.Conn) error {
 	return errors.Join(errs[:]...)
 }
 
-// carried serves a stream that another member carries, as if it came from the peer that it names: members of a run are
-// trusted.
+// carried serves a carried stream as if it came directly from m.Peer. It takes the carrier's word for that, since
+// members of a run are trusted.
 func (n *Node) carried(peer string, conn net.Conn, m *wire.Control) error {
 	if why := n.refuseMember(n.known.Load(), peer, m); why != "" {
-		return n.lastWord(conn, refusal(why))
+		return n.finalReply(conn, refusal(why))
 	}
 	if !relayed(m.Protocol) {
-		return n.lastWord(conn, refusal("no such protocol"))
+		return n.finalReply(conn, refusal("no such protocol"))
 	}
-	if !n.keep(m.From, conn) { // whoever carries it must stay a member
+	if !n.track(m.From, conn) { // reset the stream if the carrier is removed
 		return nil
 	}
-	defer n.drop(m.From, conn)
+	defer n.untrack(m.From, conn)
 	if err := n.reply(conn, &wire.Control{Kind: wire.ControlAccept}); err != nil {
 		return err
 	}

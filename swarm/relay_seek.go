@@ -10,26 +10,26 @@ import (
 )
 
 const (
-	seekPause     = 500 * time.Millisecond // a stream's least age, and the least time after the last try, before a better way is sought
-	straightDial  = time.Second            // for the direct way, where there is another one
-	straightEvery = 50                     // ticks between two looks at what is carried
+	seekPause   = 500 * time.Millisecond // minimum wait before a search, after a dial or another search
+	directDial  = time.Second            // timeout for probing the direct path
+	directEvery = 50                     // ticks between tries to replace a carried stream with a direct one
 )
 
-// look has members look for better ways: where nothing is heard, and now and then where a stream is carried. It runs in the
-// loop, once a tick.
-func (n *Node) look() {
+// checkPaths looks for a better path to members that have gone quiet, and periodically to members that are reached
+// through a carrier. It runs in the loop, once per tick.
+func (n *Node) checkPaths() {
 	n.ticks++
 	for id, l := range n.links {
-		l.look(n.core.Quiet(id), n.ticks%straightEvery == 0 && !l.up.Load())
+		l.checkPath(n.core.Quiet(id), n.ticks%directEvery == 0 && !l.up.Load())
 	}
 }
 
-// look seeks a better way than the stream there is, if it is quiet or there is another occasion. Quiet: it may be broken
-// without a word, as where a cable was pulled: nothing is reset then, and nothing arrives.
-func (l *controlLink) look(quiet, occasion bool) {
+// checkPath starts a search for a better path if the member is quiet or a search is due. A path can fail silently: when
+// a cable is pulled, nothing arrives and nothing is reset.
+func (l *controlLink) checkPath(quiet, due bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !quiet && !occasion && !l.due || l.seeking || l.conn == nil || l.ending || time.Since(l.since) < seekPause {
+	if !quiet && !due && !l.due || l.seeking || l.conn == nil || l.ending || time.Since(l.since) < seekPause {
 		return
 	}
 	l.seeking, l.due = true, false
@@ -37,30 +37,30 @@ func (l *controlLink) look(quiet, occasion bool) {
 	l.n.tasks.Go(func() { l.seek(conn, quiet) })
 }
 
-// seek replaces the stream conn by a better one if there is one.
+// seek replaces conn with a better stream if it finds one.
 func (l *controlLink) seek(conn net.Conn, quiet bool) {
 	_, carried := conn.(*carriedConn)
-	way := l.detour
+	way := l.dialCarried
 	if carried {
-		way = l.straight
+		way = l.dialDirect
 	}
 	better, err := way(l.n.ctx)
 
 	l.mu.Lock()
 	l.seeking, l.since = false, time.Now()
-	replace := l.conn == conn && (err == nil || carried && quiet) // of several carriers another one may do
+	replace := l.conn == conn && (err == nil || carried && quiet) // if a carrier is silent, another may work
 	if replace {
 		l.silent, l.instead = true, better
 	}
 	l.mu.Unlock()
-	if carried && err != nil { // what there may be of direct streams for data is dead, too
+	if carried && err != nil { // any direct data streams are dead too
 		l.n.cfg.Transport.Drop(l.to.Peer)
 	}
 	switch {
 	case !replace && better != nil:
 		better.Close()
 	case replace && carried:
-		l.n.exchange.straighten(l.to.ID)
+		l.n.exchange.resetCarried(l.to.ID)
 		conn.Close()
 	case replace:
 		l.n.cfg.Log.Info("the path to a peer is silent, and another member reaches it", "peer", l.to.Peer)
@@ -69,7 +69,7 @@ func (l *controlLink) seek(conn net.Conn, quiet bool) {
 	}
 }
 
-// replacement takes what replaces the last stream, nil if there is nothing.
+// replacement returns and clears the stream that seek found, if any.
 func (l *controlLink) replacement() net.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +78,7 @@ func (l *controlLink) replacement() net.Conn {
 	return conn
 }
 
-// wasSilent says whether the last stream was given up here: that says nothing of the member.
+// wasSilent reports whether seek closed the last stream. Such a close is no sign that the member is dead.
 func (l *controlLink) wasSilent() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,19 +87,19 @@ func (l *controlLink) wasSilent() bool {
 	return silent
 }
 
-// detour is a stream that another member carries, if the target answers that way and not directly: it lives, and the path
-// to it is broken. Nobody is asked to carry anything before the direct way has had its time.
-func (l *controlLink) detour(ctx context.Context) (net.Conn, error) {
+// dialCarried returns a carried stream if the target answers through a carrier but not directly, which means that it is
+// alive and the path is broken. The direct path gets a head start.
+func (l *controlLink) dialCarried(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	direct := l.n.race(ctx, func() (net.Conn, error) { return l.straight(ctx) })
-	timer := time.NewTimer(l.n.patience.limit(controlHead))
+	direct := l.n.race(ctx, func() (net.Conn, error) { return l.dialDirect(ctx) })
+	timer := time.NewTimer(l.n.patience.limit(directHeadStart))
 	defer timer.Stop()
 	select {
 	case r := <-direct:
 		if r.err == nil {
 			r.conn.Close()
-			return nil, errors.New("the direct path is as good")
+			return nil, errors.New("the direct path works")
 		}
 	case <-timer.C:
 	}
@@ -110,9 +110,9 @@ func (l *controlLink) detour(ctx context.Context) (net.Conn, error) {
 	return l.greet(ctx, conn)
 }
 
-// straight is a stream that nobody carries.
-func (l *controlLink) straight(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.n.patience.limit(straightDial))
+// dialDirect opens a control stream without a carrier.
+func (l *controlLink) dialDirect(ctx context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.n.patience.limit(directDial))
 	defer cancel()
 	begin := time.Now()
 	conn, err := l.n.cfg.Transport.Open(ctx, l.to.Peer, l.to.Addrs, wire.ControlProtocol)
@@ -128,9 +128,9 @@ func (l *controlLink) straight(ctx context.Context) (net.Conn, error) {
 // carriedHere is a stream that a third member has carried to this one.
 type carriedHere struct{ net.Conn }
 
-// met takes in that a member has opened a control stream, or has it carried here. If one's own stream to that member is
-// carried, the next tick looks whether it still should be; if that member's is, whether there is a direct path at all.
-func (n *Node) met(id uint64, carried bool) {
+// noteIncoming is called when a member opens a control stream to this one. If the stream in either direction is
+// carried, the direct path may have changed, so the next tick probes it.
+func (n *Node) noteIncoming(id uint64, carried bool) {
 	n.call(func() {
 		if l := n.links[id]; l != nil && (carried || !l.up.Load()) {
 			l.mu.Lock()
@@ -140,7 +140,7 @@ func (n *Node) met(id uint64, carried bool) {
 	})
 }
 
-// reaches says whether there is a control stream to a member that nobody carries.
+// reaches reports whether there is a direct control stream to a member.
 func (n *Node) reaches(id uint64) (direct bool) {
 	n.call(func() {
 		l := n.links[id]

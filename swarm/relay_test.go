@@ -5,21 +5,20 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"shoal/swarm/wire"
 )
 
-// Two members that can't reach each other train all the same: a third carries their streams, for control and data. When
-// they can again, and the carried streams break, the direct ones are back.
+// Two members that can't reach each other keep training, because a third carries their streams. They return to direct
+// streams once the path is mended and the carried streams break.
 func TestRelay(t *testing.T) {
-	for _, pair := range [][2]int{{1, 2}, {0, 1}} { // one of them leads, or none
+	for _, pair := range [][2]int{{1, 2}, {0, 1}} { // without and with the leader
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3)
 			all := c.start()
 			a, b := c.nodes[pair[0]], c.nodes[pair[1]]
 			c.train(all...)
-			c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+			c.warmUp(all[0])
 			c.net.Cut(peerName(pair[0]), peerName(pair[1]))
 			carried := func(n, to *Node) bool {
 				up := false
@@ -45,7 +44,7 @@ func TestRelay(t *testing.T) {
 	}
 }
 
-// Nine members that reach none but the tenth, as behind nine routers, train: that one carries all their streams.
+// Nine members can reach only the tenth, as if each were behind NAT. The tenth carries all their streams.
 func TestRelayForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 10)
@@ -89,37 +88,31 @@ func TestRelayForNewcomer(t *testing.T) {
 	})
 }
 
-// A member that nobody reaches is removed, and a dead one at once, though there are others to ask.
+// A member that is cut off from everybody is removed promptly. Looking for a carrier doesn't delay that.
 func TestRelayIsNoWayToTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+		c.warmUp(all[0])
 		for i := range 3 {
 			c.net.Cut(peerName(i), peerName(3))
 		}
-		begin := time.Now()
-		c.waitFor("a view without it", func() bool { return all[0].views() == 2 })
-		if took := time.Since(begin); took > 4*time.Second {
-			t.Errorf("it took %v", took)
-		}
-		for _, tr := range all[:3] {
-			<-tr.done
-		}
-		c.same(all[:3]...)
+		c.awaitRemoval(all[0])
+		c.finish(all[:3]...)
 		c.close()
 		c.running.Wait()
 	})
 }
 
-// Streams are carried for members of the run, to members of the run, and only those that members have.
+// A carrier forwards only control and data streams, and only between members.
 func TestRelayRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.start()
 		n := c.nodes
-		good := wire.Control{Kind: wire.ControlRelay, Version: wire.ControlVersion, Run: "run", From: n[1].id, To: n[2].id, Protocol: wire.ControlProtocol}
+		good := wire.Control{Kind: wire.ControlRelay, Version: wire.ControlVersion, Run: "run", From: n[1].id, To: n[2].id,
+			Protocol: wire.ControlProtocol}
 		for name, x := range map[string]struct {
 			peer string
 			edit func(m *wire.Control)
@@ -154,7 +147,7 @@ func TestRelayRefuses(t *testing.T) {
 			}
 			s.Close()
 		}
-		// The carrier says when the target is dead, and then that is final.
+		// The carrier reports a dead target, and that answer is final.
 		c.net.Cut(peerName(1), peerName(2))
 		c.kill(2)
 		to := exchangeMember{ID: n[2].id, Peer: peerName(2)}
@@ -165,8 +158,8 @@ func TestRelayRefuses(t *testing.T) {
 	})
 }
 
-// A path may break without a word, as where a cable is pulled in between: nothing is reset, and nothing arrives. A third
-// member carries the streams before anybody is given up, whether one of the two leads or none.
+// A path can fail silently, as when a cable is pulled. A third member takes over the streams before anybody is declared
+// dead, whether or not the leader is affected.
 func TestRelayAroundSilence(t *testing.T) {
 	for _, pair := range [][2]int{{1, 2}, {0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -174,7 +167,7 @@ func TestRelayAroundSilence(t *testing.T) {
 			all := c.start()
 			a, b := c.nodes[pair[0]], c.nodes[pair[1]]
 			c.train(all...)
-			c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+			c.warmUp(all[0])
 			c.net.Mute(peerName(pair[0]), peerName(pair[1]))
 			c.waitFor("steps by way of the third", func() bool {
 				step, _ := all[0].now()
@@ -191,25 +184,18 @@ func TestRelayAroundSilence(t *testing.T) {
 	}
 }
 
-// A member that is silent towards all has no better path: it is lost as ever.
+// A member that is silent towards everybody has no better path, and is removed as usual.
 func TestNoRelayAroundTheSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
 		all := c.start()
 		c.train(all...)
-		c.waitFor("some steps", func() bool { step, _ := all[0].now(); return step >= 5 })
+		c.warmUp(all[0])
 		for i := range 3 {
 			c.net.Mute(peerName(i), peerName(3))
 		}
-		begin := time.Now()
-		c.waitFor("a view without it", func() bool { return all[0].views() == 2 })
-		if took := time.Since(begin); took > 4*time.Second {
-			t.Errorf("it took %v", took)
-		}
-		for _, tr := range all[:3] {
-			<-tr.done
-		}
-		c.same(all[:3]...)
+		c.awaitRemoval(all[0])
+		c.finish(all[:3]...)
 		for i := range 3 {
 			c.net.Unmute(peerName(i), peerName(3))
 		}

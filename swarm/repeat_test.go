@@ -12,8 +12,8 @@ import (
 	"shoal/swarm/wire"
 )
 
-// forgetful loses the answers that come on its next control streams: the question has been heard, and nobody knows.
-// Where it is slow it learns of that only when the stream's time is up.
+// forgetful delivers the requests on its next control streams but loses their answers. If slow is set, the caller finds
+// out only when the stream times out.
 type forgetful struct {
 	Transport
 	lose atomic.Int32
@@ -43,8 +43,7 @@ func (u *unheard) Read(p []byte) (int, error) {
 	return 0, io.ErrUnexpectedEOF
 }
 
-// Who asks to be let in again, since the answer was lost or late, is the same member, and not a second one with its
-// peer id.
+// A peer that repeats its join request after a lost or late answer becomes one member, not two.
 func TestJoinAgain(t *testing.T) {
 	for name, lost := range map[string]int32{"lost": 2, "late": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -71,7 +70,7 @@ func TestJoinAgain(t *testing.T) {
 	}
 }
 
-// A peer of the first release leaves its member id to the run.
+// A peer of the first release lets the run choose its member id.
 func TestJoinWithoutID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
@@ -87,8 +86,7 @@ func TestJoinWithoutID(t *testing.T) {
 	})
 }
 
-// A member whose answer is lost during a recovery is not left behind, and one that has adopted a log says so as often
-// as it is asked to.
+// A member whose answer is lost during a recovery isn't left behind, and offering it the same log twice succeeds.
 func TestRecoverAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -124,7 +122,7 @@ func TestRecoverAgain(t *testing.T) {
 		m := a.toMember(wire.ControlAdopt, b.id)
 		a.call(func() { m.Body = a.core.Snapshot() })
 		if _, err := a.askMember(t.Context(), a.known.Load().members[b.id], m); err != nil {
-			t.Errorf("the log that it has: %v", err)
+			t.Errorf("offering the same log again: %v", err)
 		}
 		c.close()
 	})

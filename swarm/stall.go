@@ -6,25 +6,25 @@ import (
 )
 
 const (
-	stallAfter = 20 * time.Second // without a step: people want to know what the run waits for
-	stallTimes = 3                // as long as the last step took: its successor may take as long
+	stallAfter = 20 * time.Second // time without a step before the user is told why
+	stallTimes = 3                // the delay must also be this many times as long as the last step
 )
 
-// stall watches for steps that don't come. The run may go on at any moment, so nothing is decided by it.
+// stall notices overdue steps. It only informs the user and decides nothing.
 type stall struct {
-	since time.Time     // the last step, or when all members of the first view were there; zero: none is due
-	took  time.Duration // the last step
-	said  time.Duration // how long there had been no step when the user was told last
+	since time.Time     // when the wait for the next step began; zero: no step is due
+	took  time.Duration // duration of the last step
+	said  time.Duration // the delay when the user was last told
 }
 
-// begin takes in that a step is due from now on.
+// begin starts the wait for the first step.
 func (s *stall) begin(now time.Time) {
 	if s.since.IsZero() {
 		s.since = now
 	}
 }
 
-// stepped takes in a step; last: there will be no other.
+// stepped records a committed step. last means that no other will follow.
 func (s *stall) stepped(now time.Time, last bool) {
 	*s = stall{since: now, took: now.Sub(s.since)}
 	if last {
@@ -32,14 +32,14 @@ func (s *stall) stepped(now time.Time, last bool) {
 	}
 }
 
-// untimed takes in that somebody gets on with work that no step has, such as the evaluation: nothing stalls.
+// untimed restarts the wait, because a member is making progress on other work, such as the evaluation.
 func (s *stall) untimed(now time.Time) {
 	if !s.since.IsZero() {
 		s.since, s.said = now, 0
 	}
 }
 
-// length is how long there has been no step, if that is worth a word, or 0.
+// length returns the time since the last step if it is long enough to report, and 0 otherwise.
 func (s *stall) length(now time.Time) time.Duration {
 	if d := now.Sub(s.since); !s.since.IsZero() && d >= max(stallAfter, stallTimes*s.took) {
 		return d
@@ -47,8 +47,7 @@ func (s *stall) length(now time.Time) time.Duration {
 	return 0
 }
 
-// stalled says in one line what the run waits for, if there has been no step for long and it isn't stuck. It runs in
-// the loop.
+// stalled returns a one-line reason if a step is overdue and the run isn't stuck. It runs in the loop.
 func (n *Node) stalled() string {
 	d := n.stall.length(time.Now())
 	if d == 0 || n.stuck != "" || n.Err() != nil {
@@ -57,12 +56,12 @@ func (n *Node) stalled() string {
 	return fmt.Sprintf("no step for %s: %s", d.Truncate(time.Second), n.core.HeldUp(n.inSeconds))
 }
 
-// inSeconds says how long a number of ticks takes.
+// inSeconds formats a number of ticks as a duration.
 func (n *Node) inSeconds(ticks uint64) string {
 	return (time.Duration(ticks) * n.cfg.Tick).Round(time.Second / 10).String()
 }
 
-// tellStalled tells the user so, and again whenever it has lasted twice as long. It runs in the loop, once a tick.
+// tellStalled reports a stall, and again each time its length doubles. It runs in the loop, once per tick.
 func (n *Node) tellStalled() {
 	if d := n.stall.length(time.Now()); d == 0 || d < 2*n.stall.said {
 		return

@@ -34,7 +34,7 @@ func TestStall(t *testing.T) {
 	check("it was the last one", 1000, 0)
 }
 
-// Who watches a run in which nothing happens is told what it waits for, and not again and again.
+// When a run stalls, every member reports what it is waiting for, once.
 func TestStalledIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -68,7 +68,8 @@ func TestStalledIsTold(t *testing.T) {
 			if i == 2 {
 				who = "this peer"
 			}
-			if len(list) != 1 || !strings.HasPrefix(list[0], "no step for 20s: waiting for "+who) || !strings.HasSuffix(list[0], "(busy with: backward of unit 7)") {
+			if len(list) != 1 || !strings.HasPrefix(list[0], "no step for 20s: waiting for "+who) ||
+				!strings.HasSuffix(list[0], "(busy with: backward of unit 7)") {
 				t.Errorf("node %d was told %q", i, list)
 			}
 		}

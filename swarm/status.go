@@ -1,30 +1,30 @@
 package swarm
 
 import (
-	"shoal/swarm/member"
 	"slices"
 
 	"shoal/internal/place"
+	"shoal/swarm/member"
 )
 
 // Status is the run at one moment, as this member sees it.
 type Status struct {
-	Generation uint64 // how often the log was begun anew from survivors
+	Generation uint64 // number of recoveries so far
 	View       uint64 // number of the current view, 0 before the first
-	Fence      uint64 // of the current attempt
+	Fence      uint64 // names the current attempt
 	Applied    uint64 // log index
 	Leader     string // peer id, or ""
-	Promise    int    // simultaneous deaths, whoever dies, after which the run goes on
+	Promise    int    // simultaneous deaths that the run survives, no matter who dies
 	Redundancy int    // deaths that every range survives
-	Wanted     int    // further holders that every range is to have
+	Wanted     int    // backups that every range should have
 	Members    []MemberStatus
-	Stuck      string   // why the run can't go on for now, or ""
-	Stalled    string   // what it waits for if there has been no step for long though it can go on, or ""
-	Waiting    []string // peer ids of those for whom this member waits
+	Stuck      string   // why the run can't continue for now, or ""
+	Stalled    string   // why a step is overdue although the run isn't stuck, or ""
+	Waiting    []string // ids of the peers that this member waits for
 	Phase      string   // what this member is doing
-	Unit       int      // and with which unit; -1: none
+	Unit       int      // the unit that it is working on, or -1
 	Faults     []Fault  // the last members that were lost or late, the newest last
-	Bans       []Ban    // who may not join, the newest last
+	Bans       []Ban    // peers that may not join, newest last
 }
 
 // MemberStatus is one member of the run.
@@ -36,10 +36,10 @@ type MemberStatus struct {
 	Voter     bool
 	Standby   bool  // holds nothing, since it would make steps longer
 	Data      bool  // has all of the run's data files
-	Owns      int64 // elements of the parameters
-	Holds     int64 // elements, as a backup
+	Owns      int64 // parameter elements that it owns
+	Holds     int64 // parameter elements that it backs up
 	FillsLeft int   // ranges that are still to be sent to it
-	Work      int64 // microseconds of a microbatch; 0 unknown, -1 none in this attempt
+	Work      int64 // microseconds per microbatch; 0: unknown; -1: no work in this attempt
 }
 
 // Fault is a member's removal.
@@ -50,7 +50,7 @@ type Fault struct {
 	Ago    int    // ticks
 }
 
-// Status tells how the run is doing. Once the node is closed, only what this member was doing is left of it.
+// Status returns the state of the run. After Close, only Phase and Unit are set.
 func (n *Node) Status() Status {
 	doing := n.doing.Load()
 	s := Status{Phase: doing.name, Unit: doing.unit}
@@ -61,7 +61,8 @@ func (n *Node) Status() Status {
 // readLog runs in the loop.
 func (n *Node) readLog(s *Status) {
 	c, v := n.core, n.core.View()
-	s.Generation, s.View, s.Fence, s.Applied, s.Stuck = member.Recoveries(c.Generation()), v.Number, c.Fence(), c.Applied(), n.stuck
+	s.Generation, s.View = member.Recoveries(c.Generation()), v.Number
+	s.Fence, s.Applied, s.Stuck = c.Fence(), c.Applied(), n.stuck
 	s.Stalled, s.Bans = n.stalled(), c.Bans()
 	s.Promise, s.Redundancy, s.Wanted = c.Promise(), c.Redundancy(), c.Backups()
 	if s.Wanted == place.All {
@@ -71,12 +72,13 @@ func (n *Node) readLog(s *Status) {
 	fills := place.Missing(v.Place, c.Wanted())
 	for _, m := range c.Members() {
 		rank := slices.IndexFunc(v.Members, func(o Member) bool { return o.ID == m.ID })
-		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data, Voter: slices.Contains(c.Voters(), m.ID)}
+		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data,
+			Voter: slices.Contains(c.Voters(), m.ID)}
 		if rank >= 0 {
 			ms.Standby = c.StandsBy(m.ID)
 			ms.load(rank, v.Place, c.Ranges(), fills)
 			if work := c.Work(); rank < len(work) {
-				ms.Work = max(work[rank], -1) // what it was before concerns nobody outside
+				ms.Work = max(work[rank], -1) // hide the earlier cost that a negative value encodes
 			}
 		}
 		s.Members = append(s.Members, ms)
@@ -92,7 +94,7 @@ func (n *Node) readLog(s *Status) {
 	}
 }
 
-// load adds what a rank has of the parameters.
+// load sets Owns, Holds and FillsLeft for a rank.
 func (m *MemberStatus) load(rank int, have place.Map, ranges []place.Range, fills []place.Fill) {
 	for i, r := range ranges {
 		switch {

@@ -23,16 +23,18 @@ type frameCounts struct {
 	sent, received [lastKind + 1][lastCodec + 1]atomic.Int64
 }
 
-// classes are the kinds of frames that carry tensors, as people call them.
-var classes = map[wire.Kind]string{wire.KindParams: "parameters", wire.KindGradient: "gradients", wire.KindForward: "forwards", wire.KindState: "state"}
+// classes holds the display names of the frame kinds that carry tensors.
+var classes = map[wire.Kind]string{
+	wire.KindParams: "parameters", wire.KindGradient: "gradients", wire.KindForward: "forwards", wire.KindState: "state",
+}
 
-// codecs are what people call them: which half of an element is left doesn't matter to them.
+// codecs holds the display names of the codecs. Both ways of narrowing share a name.
 var codecs = [lastCodec + 1]string{"raw", "packed", "narrowed", "narrowed-packed", "narrowed", "narrowed-packed"}
 
-// list is what was counted, without what has never travelled.
+// list returns the nonzero counts.
 func (f *frameCounts) list() (list []Traffic) {
 	for k := range lastKind + 1 {
-		at := map[string]int{} // by codec, in list
+		at := map[string]int{} // codec name -> index in list
 		for c, name := range codecs {
 			t := Traffic{Class: classes[k], Codec: name, Sent: f.sent[k][c].Load(), Received: f.received[k][c].Load()}
 			if t.Sent+t.Received == 0 {

@@ -9,7 +9,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// Each class is told by codec, the halves of an element together, and what never travelled isn't told.
+// Counts are listed by class and codec. Both ways of narrowing share a row, and zero counts are left out.
 func TestFrameCounts(t *testing.T) {
 	var f frameCounts
 	f.sent[wire.KindParams][wire.CodecRaw].Add(5)
@@ -17,14 +17,15 @@ func TestFrameCounts(t *testing.T) {
 	f.sent[wire.KindGradient][wire.CodecHigh].Add(3)
 	f.sent[wire.KindState][wire.CodecPlanes].Add(2)
 	f.received[wire.KindForward][wire.CodecHighPlanes].Add(1)
-	want := []Traffic{{"parameters", "raw", 5, 0}, {"gradients", "narrowed", 3, 7}, {"forwards", "narrowed-packed", 0, 1}, {"state", "packed", 2, 0}}
+	want := []Traffic{{"parameters", "raw", 5, 0}, {"gradients", "narrowed", 3, 7}, {"forwards", "narrowed-packed", 0, 1},
+		{"state", "packed", 2, 0}}
 	got := f.list()
 	if !slices.Equal(got, want) {
-		t.Errorf("it tells %+v, want %+v", got, want)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-// What is told by class and codec is all that has been sent, and received.
+// The counts by class and codec add up to the totals sent and received.
 func TestTrafficOfExchange(t *testing.T) {
 	for _, packing := range []codec.Packing{codec.Off, codec.On} {
 		synctest.Test(t, func(t *testing.T) {

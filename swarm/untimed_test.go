@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A member that is busy long after the last step is waited for, without a word, while it gets on. Who comes after the
-// end hears that there was one.
+// The others wait without warnings for a member that is still making progress long after the last step. A peer that
+// tries to join after the end gets ErrDone.
 func TestUntimedIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

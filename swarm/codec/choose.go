@@ -14,26 +14,26 @@ const (
 	decay = 0.9
 	// unpackCost is the receiver's share of the work, relative to packing.
 	unpackCost = 0.8
-	// Packing starts when it saves startGain times the time it costs, and stops when it saves less than it costs; the
-	// band between keeps it from flapping. The factor of 2 also pays for the computing that packing displaces.
+	// Packing starts when it saves startGain times the time it costs, and stops when it saves less than it costs. The
+	// gap prevents flapping, and also pays for the computation that packing displaces.
 	startGain = 2.0
-	// While packing is off one chunk in probeEvery is packed all the same, to see what that would bring, and more in the beginning.
-	// That the link has become slower is seen without it.
+	// While packing is off, one chunk in probeEvery is packed anyway to measure the gain; more often at first. Noticing
+	// a slower link needs no probe.
 	probeEvery = 512
-	// costs is of how many chunks the time is kept. The median counts: one that was held up says nothing.
+	// costs is how many packing times are kept. Their median is used, so that one delayed chunk doesn't matter.
 	costs = 5
-	// minProbe is the smallest chunk in bytes that says something about speed.
+	// minProbe is the smallest chunk, in bytes, that gives a useful measurement.
 	minProbe = 16 << 10
 )
 
-// Link measures how fast a peer takes bytes.
+// Link measures the speed of the link to a peer.
 type Link struct {
 	mu      sync.Mutex
 	bytes   float64
 	seconds float64
 }
 
-// Wrote records that n bytes were written in took. Only writes that nothing but the link can hold up count.
+// Wrote records how long it took to write n bytes. Report only writes that were limited by the link alone.
 func (l *Link) Wrote(n int, took time.Duration) {
 	l.mu.Lock()
 	l.bytes = l.bytes*decay + float64(n)
@@ -41,7 +41,7 @@ func (l *Link) Wrote(n int, took time.Duration) {
 	l.mu.Unlock()
 }
 
-// Speed is how many bytes a second the link carries, 0 before the first measurement.
+// Speed returns how many bytes a second the link carries, 0 before the first measurement.
 func (l *Link) Speed() float64 {
 	if s := l.secondsPerByte(); s > 0 {
 		return 1 / s
@@ -49,7 +49,7 @@ func (l *Link) Speed() float64 {
 	return 0
 }
 
-// secondsPerByte is 0 before the first measurement.
+// secondsPerByte returns 0 before the first measurement.
 func (l *Link) secondsPerByte() float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,17 +68,17 @@ type Chooser struct {
 
 	mu     sync.Mutex
 	on     bool
-	chunks int     // seen while off
-	raw    float64 // bytes packed and what came out, decayed
+	chunks int     // chunks seen while packing was off
+	raw    float64 // decayed byte counts before (raw) and after (wire) packing
 	wire   float64
-	took   []float64 // seconds a byte to pack, of the last chunks
+	took   []float64 // packing time of the last chunks, in seconds per byte
 	cost   float64   // their median
 }
 
 // NewChooser makes a Chooser for tensors sent over link, which may be shared.
 func NewChooser(mode Packing, link *Link) *Chooser { return &Chooser{mode: mode, link: link} }
 
-// Pack says whether to pack the next chunk, of n bytes with elements of width bytes.
+// Pack reports whether to pack the next chunk, of n bytes with elements of width bytes.
 func (c *Chooser) Pack(n, width int) bool {
 	if c.mode == Off || n == 0 || checkWidth(n, width) != nil {
 		return false
@@ -97,7 +97,7 @@ func (c *Chooser) Pack(n, width int) bool {
 	return first || c.chunks%probeEvery == probeEvery-1
 }
 
-// On says whether chunks are packed, going by what has been measured so far.
+// On reports whether chunks are packed, going by what has been measured so far.
 func (c *Chooser) On() bool {
 	if c.mode != Auto {
 		return c.mode == On
@@ -108,7 +108,7 @@ func (c *Chooser) On() bool {
 	return c.on
 }
 
-// Packed records that packing raw bytes into wire bytes took so long.
+// Packed records a chunk's size before and after packing, and the time that packing took.
 func (c *Chooser) Packed(raw, wire int, took time.Duration) {
 	if raw < minProbe {
 		return
@@ -147,6 +147,8 @@ func (c *Counter) Add(raw, wire int) {
 	c.wire.Add(uint64(wire))
 }
 
-// Raw is the number of tensor bytes, Wire the number of bytes that carried them.
-func (c *Counter) Raw() uint64  { return c.raw.Load() }
+// Raw returns the number of tensor bytes.
+func (c *Counter) Raw() uint64 { return c.raw.Load() }
+
+// Wire returns the number of bytes after packing.
 func (c *Counter) Wire() uint64 { return c.wire.Load() }

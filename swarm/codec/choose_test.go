@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// feed tells c about packing at 1200 MB/s down to ratio, and link about a speed in MB/s; 20 times each.
+// feed records 20 chunks that were packed to ratio at 1200 MB/s and sent at linkSpeed MB/s.
 func feed(c *Chooser, link *Link, ratio, linkSpeed float64) {
 	const n = 1 << 20
 	for range 20 {
@@ -57,7 +57,7 @@ func TestChooserProbesWhileOff(t *testing.T) {
 	}
 }
 
-// A probe during which the processor had other things to do decides nothing for long.
+// One probe that ran on a busy processor doesn't keep packing off for long.
 func TestChooserForgetsSlowProbe(t *testing.T) {
 	var link Link
 	c := NewChooser(Auto, &link)
@@ -114,7 +114,7 @@ func TestCounter(t *testing.T) {
 	}
 }
 
-// perMiB is the time that 1 MiB takes at speed, in MB/s.
+// perMiB returns the time that 1 MiB takes at speed, in MB/s.
 func perMiB(speed float64) time.Duration {
 	return time.Duration((1 << 20) / (speed * 1e6) * float64(time.Second))
 }

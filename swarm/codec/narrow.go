@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// Form says which part of elements of 4 bytes holds all of them.
+// Form says which part of each 4-byte element is needed to restore it.
 type Form uint8
 
 const (
 	Whole Form = iota // all 4 bytes
-	Low               // the lower half: they are int32s from -2^15 to 2^15-1
-	High              // the upper half: the lower ones are all 0, as in float32s that are bf16s
+	Low               // the lower half: all elements are int32s from -2^15 to 2^15-1
+	High              // the upper half: all lower halves are 0, as in bf16 values stored as float32
 )
 
-// Narrow appends to dst the half of each element of src that holds all of it, and says which one that is. It appends
-// nothing and says Whole where there is none, or nothing in src. src holds elements of 4 bytes; it is only read.
+// Narrow appends the significant half of each 4-byte element of src to dst, and returns which half that is. If src is
+// empty or both halves are needed, it appends nothing and returns Whole. It doesn't modify src.
 func Narrow(dst, src []byte) ([]byte, Form) {
 	f := formOf(src)
 	if f == Whole {
@@ -34,8 +34,8 @@ func Narrow(dst, src []byte) ([]byte, Form) {
 	return dst, f
 }
 
-// Widen is the reverse of Narrow, in place: it fills b with elements of 4 bytes from their halves in b's first half. With
-// Whole it does nothing.
+// Widen reverses Narrow in place. It expands the 2-byte values in the first half of b to fill all of b. With Whole it
+// does nothing.
 func Widen(b []byte, f Form) {
 	if f == Whole {
 		return
@@ -50,7 +50,7 @@ func Widen(b []byte, f Form) {
 	}
 }
 
-// formOf looks at a few elements at a time, so that most tensors that can't be narrowed cost next to nothing.
+// formOf scans in small blocks, so that it can stop early on a tensor that can't be narrowed.
 func formOf(src []byte) Form {
 	if len(src) == 0 || len(src)%4 != 0 {
 		return Whole

@@ -27,7 +27,8 @@ func TestNarrow(t *testing.T) {
 		want Form
 	}{
 		{"nothing", nil, Whole}, {"no whole element", []byte{1, 0, 0}, Whole}, {"zero", elements(0), Low},
-		{"the ends of int16", elements(1<<15-1, -1<<15), Low}, {"above", elements(1 << 15), Whole}, {"below", elements(-1<<15 - 1), Whole},
+		{"the ends of int16", elements(1<<15-1, -1<<15), Low}, {"above", elements(1 << 15), Whole},
+		{"below", elements(-1<<15 - 1), Whole},
 		{"bf16", elements(0x3f80<<16, -1<<16, 0), High}, {"the smallest upper half", elements(1 << 16), High},
 		{"neither", elements(1, 1<<16), Whole}, {"many", elements(many...), Low}, {"the last one does not fit", late, Whole},
 	} {
@@ -44,12 +45,12 @@ func TestNarrow(t *testing.T) {
 			continue
 		}
 		if back := widened(t, half, f); !bytes.Equal(back, c.src) {
-			t.Errorf("%s: other elements came back", c.name)
+			t.Errorf("%s: the round trip changed the elements", c.name)
 		}
 	}
 }
 
-// widened is what the receiver of half makes of it.
+// widened decodes half as a receiver would.
 func widened(t *testing.T, half []byte, f Form) []byte {
 	t.Helper()
 	back := append(bytes.Clone(half), bytes.Repeat([]byte{0xA5}, len(half))...)

@@ -9,23 +9,23 @@ import (
 	"github.com/klauspost/compress/huff0"
 )
 
-// Packed bytes are blocks of up to blockElements elements, the last one shorter. A block is its planes, lowest byte
-// first. A plane is a method byte and then
+// Packed data is a sequence of blocks of blockElements elements; the last may be shorter. A block consists of its
+// planes, lowest byte first. A plane is a method byte followed by:
 //
 //	planeRaw     one byte per element
 //	planeRepeat  the byte that all elements have
-//	planeHuff0   uint32 length in little-endian, then so many bytes: a huff0 table and four bit streams
+//	planeHuff0   uint32 length in little-endian, then that many bytes: a huff0 table and four bit streams
 //
-// The number of elements is not in there: whoever unpacks knows it.
+// The number of elements isn't stored, because the receiver knows it.
 const (
 	planeRaw    = 0
 	planeRepeat = 1
 	planeHuff0  = 2
 
 	blockElements = 64 << 10 // a plane must fit into a huff0 block (256 KiB - 1)
-	// A plane that shrinks by less than 1/32 goes raw: undoing the code would cost more than the bytes.
+	// A plane that shrinks by less than 1/32 is sent raw: decoding it would cost more than it saves.
 	wantLogLess = 5
-	// A plane that took no code is not tried again for so many blocks: mantissas stay what they are.
+	// A plane that didn't compress is sent raw for this many more blocks, since mantissas stay incompressible.
 	skipBlocks = 7
 )
 
@@ -52,7 +52,7 @@ func (s *scratch) planes(width, n int) [][]byte {
 	return planes
 }
 
-// MaxPacked is the largest number of bytes that Pack appends for n bytes.
+// MaxPacked returns the largest number of bytes that Pack appends for n bytes.
 func MaxPacked(n, width int) int {
 	block := blockElements * width
 	return n + (n+block-1)/block*width
@@ -103,8 +103,8 @@ func (s *scratch) packPlane(dst, plane []byte) []byte {
 	return append(dst, coded...)
 }
 
-// Unpack fills dst with the elements of width bytes (2 or 4) that src was packed from. src must be exactly one result of
-// Pack for len(dst) bytes; otherwise the error wraps ErrCorrupt and dst may hold anything. src is only read.
+// Unpack reverses Pack, filling dst with elements of width bytes (2 or 4). src must be exactly one result of Pack for
+// len(dst) bytes. Otherwise the error wraps ErrCorrupt and dst may hold anything. Unpack doesn't modify src.
 func Unpack(dst, src []byte, width int) error {
 	if err := checkWidth(len(dst), width); err != nil {
 		return err
@@ -129,7 +129,7 @@ func Unpack(dst, src []byte, width int) error {
 	return nil
 }
 
-// unpackPlane returns the plane at the start of src, in room or within src, and the rest of src.
+// unpackPlane decodes the first plane of src and returns it with the rest of src. The plane aliases room or src.
 func (s *scratch) unpackPlane(room, src []byte) (plane, rest []byte, err error) {
 	if len(src) == 0 {
 		return nil, nil, fmt.Errorf("%w: a plane is missing", ErrCorrupt)
@@ -176,7 +176,7 @@ func checkWidth(n, width int) error {
 		return fmt.Errorf("%w, not %d", ErrWidth, width)
 	}
 	if n%width != 0 {
-		return fmt.Errorf("codec: %d bytes are no whole number of elements of %d bytes", n, width)
+		return fmt.Errorf("codec: %d bytes are not a whole number of %d-byte elements", n, width)
 	}
 	return nil
 }

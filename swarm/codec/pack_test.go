@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// tensors are the kinds of content that travel, each as a function of the number of elements.
+// tensors has a generator for each kind of test data.
 var tensors = map[string]struct {
 	width int
 	fill  func(r *rand.Rand, b []byte)
@@ -50,7 +50,8 @@ func tensor(name string, elements int, seed uint64) (b []byte, width int) {
 
 func TestUnpackOfPackIsTheSame(t *testing.T) {
 	for name := range tensors {
-		for _, n := range []int{0, 1, 2, 3, 7, 13, 255, 256, 1000, blockElements - 1, blockElements, blockElements + 1, 3*blockElements + 5} {
+		for _, n := range []int{0, 1, 2, 3, 7, 13, 255, 256, 1000, blockElements - 1, blockElements, blockElements + 1,
+			3*blockElements + 5} {
 			t.Run(fmt.Sprintf("%s/%d", name, n), func(t *testing.T) {
 				src, width := tensor(name, n, uint64(n))
 				prefix := []byte("kept")
@@ -60,7 +61,7 @@ func TestUnpackOfPackIsTheSame(t *testing.T) {
 				}
 				packed, ok := bytes.CutPrefix(packed, prefix)
 				if !ok {
-					t.Fatal("Pack changed what was there")
+					t.Fatal("Pack changed the existing bytes of dst")
 				}
 				if len(packed) > MaxPacked(len(src), width) {
 					t.Fatalf("%d bytes became %d, more than MaxPacked %d", len(src), len(packed), MaxPacked(len(src), width))
@@ -70,7 +71,7 @@ func TestUnpackOfPackIsTheSame(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !bytes.Equal(got, src) {
-					t.Fatal("other bytes came back")
+					t.Fatal("the round trip changed the bytes")
 				}
 			})
 		}
@@ -78,8 +79,9 @@ func TestUnpackOfPackIsTheSame(t *testing.T) {
 }
 
 func TestPackShrinks(t *testing.T) {
-	// Bytes per element at most, a little above what was measured on trained models.
-	for name, most := range map[string]float64{"bf16 parameters": 1.45, "fp32 gradients": 3.5, "fixed32 gradients": 3.2, "zeros": 0.01} {
+	// Upper bounds in bytes per element, a little above the values measured on trained models.
+	for name, most := range map[string]float64{"bf16 parameters": 1.45, "fp32 gradients": 3.5, "fixed32 gradients": 3.2,
+		"zeros": 0.01} {
 		src, width := tensor(name, 256<<10, 1)
 		packed, err := Pack(nil, src, width)
 		if err != nil {
@@ -181,7 +183,7 @@ func FuzzPack(f *testing.F) {
 			}
 			got := make([]byte, len(src))
 			if err := Unpack(got, packed, width); err != nil || !bytes.Equal(got, src) {
-				t.Fatalf("width %d: other bytes came back: %v", width, err)
+				t.Fatalf("width %d: the round trip changed the bytes: %v", width, err)
 			}
 		}
 	})

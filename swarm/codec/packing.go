@@ -9,7 +9,7 @@ import (
 type Packing uint8
 
 const (
-	Auto Packing = iota // by measured speeds of link and packing (see Chooser)
+	Auto Packing = iota // when measurements show that it pays; see Chooser
 	On                  // always, unless a chunk would grow
 	Off                 // never
 )

@@ -7,38 +7,38 @@ import (
 	"shoal/swarm/wire"
 )
 
-// A member that gets a frame which breaks the protocol can't finish the attempt, and says from whom it came. Nobody
-// else has seen that frame, and the receiver may be the broken one. So:
+// A member that receives an invalid frame can't finish the attempt, so it accuses the sender. Nobody else has seen the
+// frame, and the receiver may be the broken one. The leader therefore judges like this (docs/protocol.md, rule 29):
 //
-//   - who is accused by two members is banned;
-//   - who alone accuses two members is banned itself;
-//   - after one member's word against another's the step is tried again, and the third time the sender is banned.
+//   - A member that two others accuse is banned.
+//   - A member that is the only accuser of two others is banned.
+//   - If it is one member's word against another's, the step is tried again. The third time, the sender is banned.
 //
 // All members keep the charges, since any voter may have to judge them.
 
 const (
-	chargeLife  = 6000 // ticks
-	chargeTimes = 3    // of one member against another
+	chargeLife  = 6000 // ticks until a charge is forgotten
+	chargeTimes = 3    // charges by one member against another that lead to a ban
 	maxCharges  = chargeTimes * MaxMembers
 )
 
-// charge is that a member has got a broken frame from another one in an attempt.
+// charge records that one member received a broken frame from another.
 type charge struct {
 	fence, tick uint64
 	by, against uint64
 	what        string
 }
 
-// Accuse says that the attempt that fence names can't go on here, because of what member id has sent.
+// Accuse reports that this member can't finish the attempt at fence, because member id sent it invalid data.
 func (c *Core) Accuse(fence, id uint64, what string) {
-	defer c.rescue()
+	defer c.catchPanic()
 	if c.charge(fence, c.cfg.ID, id, text(what)) {
 		c.repeatCharge()
 		c.settle()
 	}
 }
 
-// charge keeps a member's first charge of the current attempt, and says whether this was it.
+// charge records a member's first charge in the current attempt. It returns false for any other charge.
 func (c *Core) charge(fence, by, against uint64, what string) bool {
 	c.charges = slices.DeleteFunc(c.charges, func(o charge) bool {
 		return c.tick-o.tick > chargeLife || c.st.rank(o.by) < 0 || c.st.rank(o.against) < 0
@@ -52,7 +52,7 @@ func (c *Core) charge(fence, by, against uint64, what string) bool {
 	return true
 }
 
-// repeatCharge tells everybody of this member's charge, as long as its attempt lasts.
+// repeatCharge sends this member's charge in the current attempt, if any, to the rest of the view.
 func (c *Core) repeatCharge() {
 	for _, o := range c.charges {
 		if o.by != c.cfg.ID || o.fence != c.st.Fence {
@@ -66,8 +66,8 @@ func (c *Core) repeatCharge() {
 	}
 }
 
-// tryCharges ends an attempt in which somebody was accused.
-func (c *Core) tryCharges() bool {
+// judgeCharges ends an attempt in which a member was accused.
+func (c *Core) judgeCharges() bool {
 	now := slices.DeleteFunc(slices.Clone(c.charges), func(o charge) bool { return o.fence != c.st.Fence })
 	if len(now) == 0 || c.busy() {
 		return false
@@ -90,7 +90,7 @@ func (c *Core) tryCharges() bool {
 		case (others || often && c.needed(sender)) && !c.needed(receiver):
 			return c.eject(receiver, fmt.Sprintf("keeps getting broken data that nobody else gets (%s)", o.what), false)
 		case often:
-			what := fmt.Sprintf("keeps sending broken data, unless %s is broken, which alone says so", c.st.name(o.by))
+			what := fmt.Sprintf("keeps sending broken data, according to %s alone, which may itself be broken", c.st.name(o.by))
 			return c.eject(sender, fmt.Sprintf("%s (%s)", what, o.what), false)
 		}
 	}

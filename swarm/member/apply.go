@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// applyRecord applies an entry to the state and tells what came of it.
+// applyRecord applies an entry to the state and emits the resulting events.
 func (c *Core) applyRecord(index uint64, r *record) {
 	var why string
 	if r.Kind == recordAdmit {
@@ -31,7 +31,7 @@ func (c *Core) applyRecord(index uint64, r *record) {
 		c.endStop(index)
 	default:
 		c.measure(entryKinds[r.Kind], len(before.fills) > 0)
-		c.startOver(before.Restored)
+		c.resetPace(before.Restored)
 		if before.rank(c.cfg.ID) >= 0 || c.st.rank(c.cfg.ID) >= 0 || r.Kind == recordDone {
 			c.event(Ended{c.st.entry(c.cfg.ID)})
 		}
@@ -39,10 +39,10 @@ func (c *Core) applyRecord(index uint64, r *record) {
 			c.endDone(index)
 		}
 	}
-	c.checkOut(r.Reason)
+	c.endIfRemoved(r.Reason)
 }
 
-// membersChanged tells everybody whom it concerns that the members are not those that they were.
+// membersChanged notifies removed members, the leader and the caller if the member list differs from before.
 func (c *Core) membersChanged(before []Member, why string) {
 	same := func(a, b Member) bool { return a.ID == b.ID }
 	if slices.EqualFunc(before, c.st.Members, same) {
@@ -50,21 +50,21 @@ func (c *Core) membersChanged(before []Member, why string) {
 	}
 	for _, m := range before {
 		if _, ok := c.st.find(m.ID); !ok && c.isLeader() && m.ID != c.cfg.ID {
-			c.sayGone(m.ID, why) // the log can't tell it any more (PROTOCOL.md 16)
+			c.sayGone(m.ID, why) // the log no longer reaches it (docs/protocol.md, rule 16)
 		}
 	}
-	c.meet()
-	c.beatTo(c.Leader()) // it waits to hear that everybody knows
+	c.syncPeers()
+	c.beatTo(c.Leader()) // the leader waits until all members know of the change
 	c.event(Waiting{Have: len(c.st.Members), Want: c.st.Peers})
 }
 
-// checkOut ends this member's part once it is no member any more, or leaving and the only one.
-func (c *Core) checkOut(why string) {
+// endIfRemoved ends this member's part in the run if it was removed, or if it is leaving and nobody else stays.
+func (c *Core) endIfRemoved(why string) {
 	if _, ok := c.st.find(c.cfg.ID); !ok {
 		c.gone(c.goneFor(c.cfg.ID, why))
 		return
 	}
-	c.leaveEmpty()
+	c.leaveIfAlone()
 }
 
 func (c *Core) endDone(index uint64) {
@@ -82,8 +82,8 @@ func (c *Core) endStop(index uint64) {
 	c.beat()
 }
 
-// meet keeps one peer for each other member, and when each fault was seen.
-func (c *Core) meet() {
+// syncPeers makes c.peers match the member list, and notes when each fault was first seen.
+func (c *Core) syncPeers() {
 	for _, m := range c.st.Members {
 		if m.ID != c.cfg.ID && c.peers[m.ID] == nil {
 			c.peers[m.ID] = &peer{heard: c.tick}
@@ -104,7 +104,7 @@ func (c *Core) meet() {
 	c.faults = seen
 }
 
-// restore takes over a leader's snapshot, which is what happens to a member whose next entries the leader has compacted.
+// restore installs a snapshot from the leader, which sends one if it has compacted entries that this member needs.
 func (c *Core) restore(s *raftpb.Snapshot) {
 	st, err := decodeState(s.GetData())
 	if err != nil {
@@ -119,9 +119,9 @@ func (c *Core) restore(s *raftpb.Snapshot) {
 	c.jump(st)
 }
 
-// jump goes on with a state that entries have led to which this member hasn't seen. Unless it stands by, it can have
-// missed one attempt's Commit, Retry or Done at most, since those wait for its Ready, but any number of views and late
-// attempts; so it gets one entry that says all that matters (PROTOCOL.md 23).
+// jump switches to a later state without applying the entries in between, and emits one Entry that sums them up
+// (docs/protocol.md, rule 23). This member may have missed any number of View and Late entries. Unless it stands by, it
+// has missed at most one Commit, Retry or Done, because those wait for its Ready.
 func (c *Core) jump(st *state) {
 	before := c.st
 	c.st = st
@@ -136,17 +136,17 @@ func (c *Core) jump(st *state) {
 		c.endDone(c.log.applied)
 	default:
 		c.measure(EntryView, false)
-		c.startOver(before.Restored)
+		c.resetPace(before.Restored)
 		if before.rank(c.cfg.ID) >= 0 || st.rank(c.cfg.ID) >= 0 {
 			e, v := st.entry(c.cfg.ID), st.current(c.cfg.ID)
 			e.Kind, e.View = EntryView, &v
 			c.event(Ended{e})
 		}
 	}
-	c.checkOut(st.Reason)
+	c.endIfRemoved(st.Reason)
 }
 
-// answer tells the caller of Admit what the log says.
+// answer reports the log's decision to the caller of Admit.
 func (c *Core) answer(id uint64, admitted bool, why string) {
 	if !c.lead.admits[id] {
 		return
@@ -156,12 +156,12 @@ func (c *Core) answer(id uint64, admitted bool, why string) {
 		c.event(Refused{ID: id, Reason: why})
 		return
 	}
-	c.meet()
-	c.peers[id].index = c.log.applied // by the snapshot
+	c.syncPeers()
+	c.peers[id].index = c.log.applied // its snapshot reaches this far
 	c.welcome(id)
 }
 
-// welcome gives a new member what it starts from.
+// welcome emits the snapshot that a new member starts from.
 func (c *Core) welcome(id uint64) {
 	b, err := proto.Marshal(c.takeSnapshot())
 	if err != nil {

@@ -8,29 +8,29 @@ import (
 	"shoal/swarm/wire"
 )
 
-// A member that is shown to be at fault is banned: the entry that takes it out also has the log refuse its peer id,
-// until a member readmits it. Who is only lost or late may join again.
+// A member that is shown to be at fault is banned. The entry that removes it also blocks its peer id until another
+// member readmits it. A member that was only lost or late may join again (docs/protocol.md, rule 27).
 
-// maxBans is how many the log remembers; beyond that the oldest ends.
+// maxBans is how many bans the log remembers. One more lifts the oldest.
 const maxBans = 256
 
-// Tainted ends the reason of a view with which the run goes on from a state that may be wrong.
+// Tainted is appended to a view's reason when the run continues from a state that may be wrong.
 const Tainted = "steps since the last audit may be wrong, and there is no checkpoint to go back to"
 
-// Ban is a lasting refusal of a peer.
+// Ban keeps a peer out of the run.
 type Ban struct {
 	Peer   string `cbor:"1,keyasint"`
-	ID     uint64 `cbor:"2,keyasint"` // of the member that it was
+	ID     uint64 `cbor:"2,keyasint"` // its member id when it was banned
 	Reason string `cbor:"3,keyasint,omitempty"`
 }
 
-// refusal is what the peer's user reads.
+// refusal returns the message for the banned peer's user.
 func (b Ban) refusal() string {
 	return b.Reason + "; test this device's memory; a member lifts the ban with shoal readmit " +
 		strings.TrimPrefix(Short(b.Peer), "…")
 }
 
-// banned is the place of a peer in Bans, or -1.
+// banned returns the index of peer in Bans, or -1.
 func (s *state) banned(peer string) int {
 	return slices.IndexFunc(s.Bans, func(b Ban) bool { return b.Peer == peer })
 }
@@ -48,12 +48,12 @@ func (s *state) readmit(peer string) bool {
 	return i >= 0
 }
 
-// Bans lists the peers that may not join, the newest last. It is not to be changed.
+// Bans lists the peers that may not join, newest last. The caller must not modify the list.
 func (c *Core) Bans() []Ban { return c.st.Bans }
 
-// Readmit asks that a peer's ban be lifted. The question may be lost: ask again until Bans shows it.
+// Readmit asks the leader to lift a peer's ban. The request may be lost, so repeat it until Bans omits the peer.
 func (c *Core) Readmit(peer string) {
-	defer c.rescue()
+	defer c.catchPanic()
 	if lead := c.Leader(); lead != 0 && lead != c.cfg.ID {
 		c.send(&Message{Kind: wire.ControlReadmit, To: lead, Peer: peer})
 	}
@@ -67,23 +67,23 @@ func (c *Core) lift(peer string) {
 	}
 }
 
-// disprove has a leader ban a member that has said something which can only be true if another one leads by now. That
-// needs no witness: if it is true, this member's proposal is never committed.
-func (c *Core) disprove(id uint64, what string) {
+// noteLie marks a member for a ban because it said something that is false as long as this member leads. No witness is
+// needed: if another member does lead by now, the ban is never committed.
+func (c *Core) noteLie(id uint64, what string) {
 	if c.isLeader() && c.lead.term == c.rn.BasicStatus().GetTerm() && c.log.term == c.lead.term && c.peers[id] != nil {
 		c.lead.lies[id] = what
 	}
 }
 
-// banLiars proposes what disprove has found. A liar that alone holds a part of the model stays: it is ignored, and
-// does no harm.
+// banLiars proposes a ban for a member that noteLie has marked. A liar stays if the run needs it, for example as the
+// last holder of a range. Its lies are ignored and do no harm.
 func (c *Core) banLiars() bool {
 	for _, m := range c.st.Members {
 		what := c.lead.lies[m.ID]
 		switch {
 		case what == "" || c.lead.left[m.ID] || c.busy():
 		case c.st.rank(m.ID) < 0:
-			c.lead.left[m.ID] = c.propose(&record{Kind: recordLeave, ID: m.ID, Ban: m.ID, Reason: c.sentence(m, what)})
+			c.lead.left[m.ID] = c.propose(&record{Kind: recordLeave, ID: m.ID, Ban: m.ID, Reason: c.banReason(m, what)})
 			return c.lead.left[m.ID]
 		case !c.needed(m):
 			return c.eject(m, what, false)
@@ -92,16 +92,16 @@ func (c *Core) banLiars() bool {
 	return false
 }
 
-func (c *Core) sentence(m Member, what string) string {
-	return text(fmt.Sprintf("%s is banned: it %s", c.st.place(m.ID), what))
+func (c *Core) banReason(m Member, what string) string {
+	return text(fmt.Sprintf("%s is banned: it %s", c.st.nameAndHost(m.ID), what))
 }
 
-// needed says whether the run loses steps, or ends, without a member of the view.
+// needed reports whether the run would lose steps or end without m, a member of the view.
 func (c *Core) needed(m Member) bool { return c.onlyDaemon(m.ID) || c.unheld([]Member{m}) > 0 }
 
 func (c *Core) onlyDaemon(id uint64) bool {
 	return !slices.ContainsFunc(c.st.Members, func(m Member) bool {
-		return m.ID != id && m.Offer.Kind == "daemon" && c.st.rank(m.ID) >= 0 && c.farewell(m.ID) == ""
+		return m.ID != id && m.Offer.Kind == "daemon" && c.st.rank(m.ID) >= 0 && c.leaveReason(m.ID) == ""
 	})
 }
 
@@ -109,7 +109,7 @@ func (c *Core) onlyDaemon(id uint64) bool {
 func (c *Core) blame(b *Blame) bool {
 	view := c.View().Members
 	if len(b.Ranks) == 0 || slices.Min(b.Ranks) < 0 || slices.Max(b.Ranks) >= len(view) {
-		return c.stopRun(0, fmt.Sprintf("the leader's decision is wrong: it blames ranks %v of %d", b.Ranks, len(view)))
+		return c.stopRun(0, fmt.Sprintf("the leader's decision is invalid: it blames ranks %v of %d", b.Ranks, len(view)))
 	}
 	var who []Member
 	for _, r := range b.Ranks {
@@ -135,18 +135,18 @@ func (c *Core) blame(b *Blame) bool {
 	return c.stopRun(0, why+"; there is no checkpoint to go back to: "+c.cfg.LastResort)
 }
 
-// eject proposes that a member of the view be banned for what it has done. The run goes back to a checkpoint if
-// committed steps are tainted, or if nobody else holds some range. A leader that is at fault itself has another one
-// lead, which will find the same.
+// eject proposes a ban for a member of the view. The run goes back to a checkpoint if committed steps are tainted or
+// the member is the last holder of a range. If the leader itself is at fault, it hands over to another voter, which
+// will reach the same verdict.
 func (c *Core) eject(m Member, what string, tainted bool) bool {
-	why := c.sentence(m, what)
+	why := c.banReason(m, what)
 	switch {
 	case m.ID == c.cfg.ID && c.onlyDaemon(m.ID):
 		return c.stopRun(m.ID, why+"; no other daemon can keep the run's log: "+c.cfg.LastResort)
 	case m.ID == c.cfg.ID:
 		c.lead.unfit = true
 		return c.abdicate()
-	case !c.expendable(m.ID): // until the voters have changed
+	case !c.expendable(m.ID): // wait for the voters to change
 		return false
 	}
 	p := c.planned(false)
@@ -173,11 +173,11 @@ func (c *Core) eject(m Member, what string, tainted bool) bool {
 	return c.proposeNext(r)
 }
 
-// hearing is since when the leader has been waiting for more news of an attempt.
+// hearing records when the leader began to wait for more reports about an attempt.
 type hearing struct{ fence, since uint64 }
 
-// heardAll says whether everybody has had the time for a beat since this was first asked in the current attempt. Beats
-// tell which checkpoints members can read, and charges come with them.
+// heardAll reports whether every member has had time to send a heartbeat since the first call in this attempt.
+// Heartbeats say which checkpoints the members can read, and charges are sent along with them.
 func (c *Core) heardAll() bool {
 	if c.lead.hearing.fence != c.st.Fence {
 		c.lead.hearing = hearing{c.st.Fence, c.tick}

@@ -8,7 +8,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// training is a run of n daemons that is under way.
+// training returns a cluster of n daemons in the middle of a run.
 func training(t *testing.T, n, backups int) *cluster {
 	s := newCluster(t, n)
 	s.decided, s.backups = never, backups
@@ -17,7 +17,7 @@ func training(t *testing.T, n, backups int) *cluster {
 	return s
 }
 
-// banned wants the run to go on, as a member sees it, with just these bans.
+// banned checks that witness sees the run continue with exactly the bans in want.
 func (s *cluster) banned(witness uint64, want ...uint64) {
 	s.t.Helper()
 	step := s.step(witness)
@@ -31,7 +31,7 @@ func (s *cluster) banned(witness uint64, want ...uint64) {
 	}
 }
 
-// blaming has decisions blame a member as long as it is in the view.
+// blaming makes every decision blame a member while it is in the view.
 func (s *cluster) blaming(id uint64) {
 	s.decided = func(d Decision) Decision {
 		if rank := s.cores[s.leader()].st.rank(id); rank >= 0 {
@@ -120,11 +120,11 @@ func TestGoneIsAHint(t *testing.T) {
 	s.banned(5)
 	for _, from := range []uint64{4, 3, 2} {
 		if s.stopped(5) != nil {
-			t.Fatal("it has believed fewer than most voters")
+			t.Fatal("it stopped before a majority of the voters told it to")
 		}
 		tell(from)
 	}
 	if e := s.stopped(5); e == nil || !e.Gone {
-		t.Errorf("it has not believed three voters of four: %+v", e)
+		t.Errorf("it ignored three of four voters: %+v", e)
 	}
 }

@@ -1,17 +1,17 @@
 package member
 
-// broken turns rules of the protocol off, one by one, so that tests can show that the simulation finds out. Nothing
-// outside of tests sets it.
+// broken turns off single rules of docs/protocol.md, so that TestRulesMatter can show that the simulation notices. Only
+// tests set it.
 type broken struct {
-	noFence    bool // 1: an entry counts whatever fence it follows
-	early      bool // 2: a leader proposes before it has applied an entry of its own term
-	readyOnce  bool // 5: Ready is sent once
-	fillersOwn bool // 6: who is being filled counts as a holder
-	dropLast   bool // 8: a view may remove a range's last holder
-	allRestore bool // 22: who can't read the checkpoint is in the view of a Restore, too
-	keepStep   bool // 22: a Restore leaves the step as it was
-	noResume   bool // 14: a gap counts as silence of the others
-	confOnce   bool // 18: a change of voters is proposed once
+	noFence    bool // rule 1: an entry counts whatever fence it follows
+	early      bool // rule 2: a leader proposes before it has applied an entry of its own term
+	readyOnce  bool // rule 5: Ready is sent only once
+	fillersOwn bool // rule 6: a member that is still being filled counts as a holder
+	dropLast   bool // rule 8: a view may remove a range's last holder
+	allRestore bool // rule 22: a Restore's view includes members that can't read the checkpoint
+	keepStep   bool // rule 22: a Restore leaves the step unchanged
+	noResume   bool // rule 14: time that this process was stopped counts as the others' silence
+	confOnce   bool // rule 18: a change of voters is proposed only once
 
-	act func(*Core) bool // what a leader does besides, such as a view for a join in the middle of an attempt (17)
+	act func(*Core) bool // an extra action for the leader, such as aborting an attempt for a join (rule 17)
 }

@@ -13,11 +13,11 @@ import (
 	"shoal/swarm/wire"
 )
 
-// lastResort is what the program says where checkpoints are kept.
+// lastResort is the advice that the program gives when a run keeps checkpoints.
 const lastResort = "go on from the last checkpoint with shoal up --resume"
 
-// cluster steps several Cores by hand and checks what must hold at any moment. Members do no work: they are
-// ready a tick after an attempt has begun.
+// cluster steps several Cores by hand and checks their invariants. Members do no work: they are ready one tick after an
+// attempt begins.
 type cluster struct {
 	t        *testing.T
 	rng      *rand.Rand
@@ -27,7 +27,7 @@ type cluster struct {
 	backups  int
 	ranges   []place.Range
 	train    bool            // members answer every new fence with a Ready, at their next tick
-	due      map[uint64]bool // these have yet to do so
+	due      map[uint64]bool // members that still owe that Ready
 	idle     map[uint64]bool
 	dead     map[uint64]bool
 	cut      map[[2]uint64]bool
@@ -35,7 +35,7 @@ type cluster struct {
 	double   float64 // share that arrives twice
 	reorder  bool    // messages arrive in any order
 	hold     func(m *Message) bool
-	held     []*Message // by hold
+	held     []*Message // messages for which hold returned true
 	inFlight []*Message
 	events   map[uint64][]Event
 	entries  map[uint64][]Entry        // Ended, per member
@@ -47,8 +47,10 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, peers int) *cluster {
-	s := &cluster{t: t, rng: rand.New(rand.NewPCG(1, uint64(peers))), cores: map[uint64]*Core{}, peers: peers, backups: 1, train: true,
-		decided: endAt(30), idle: map[uint64]bool{}, due: map[uint64]bool{}, dead: map[uint64]bool{}, cut: map[[2]uint64]bool{}, same: map[[2]uint64]uint64{},
+	s := &cluster{t: t, rng: rand.New(rand.NewPCG(1, uint64(peers))), cores: map[uint64]*Core{}, peers: peers,
+		backups: 1, train: true,
+		decided: endAt(30), idle: map[uint64]bool{}, due: map[uint64]bool{}, dead: map[uint64]bool{},
+		cut: map[[2]uint64]bool{}, same: map[[2]uint64]uint64{},
 		events: map[uint64][]Event{}, entries: map[uint64][]Entry{}, fences: map[uint64]Entry{}, person: daemon}
 	for unit := range 3 {
 		for range 8 {
@@ -59,7 +61,8 @@ func newCluster(t *testing.T, peers int) *cluster {
 }
 
 func daemon(id uint64) Member {
-	return Member{ID: id, Peer: fmt.Sprintf("peer-%08d", id), Addrs: []string{"/memory/x"}, Offer: wire.Offer{Kind: "daemon", Weight: 1, ModelHash: "m", Fingerprint: "f"}}
+	return Member{ID: id, Peer: fmt.Sprintf("peer-%08d", id), Addrs: []string{"/memory/x"},
+		Offer: wire.Offer{Kind: "daemon", Weight: 1, ModelHash: "m", Fingerprint: "f"}}
 }
 
 func browser(id uint64) Member {
@@ -80,7 +83,7 @@ func endAt(step int) func(Decision) Decision {
 
 func never(d Decision) Decision { return d }
 
-// decide ends an attempt by what was tried: readies are all "step.attempt"; each third step is retried once.
+// decide expects every Ready to be "step.attempt". It retries every third step once and commits the rest.
 func (s *cluster) decide(_, prev []byte, work []int64, readies [][]byte) Decision {
 	if len(work) != len(readies) {
 		s.t.Errorf("work %v for %d members", work, len(readies))
@@ -99,7 +102,7 @@ func (s *cluster) decide(_, prev []byte, work []int64, readies [][]byte) Decisio
 	return s.decided(d)
 }
 
-// after is the Ready that follows an entry's payload.
+// after returns the Ready that follows an entry's payload.
 func after(payload []byte) string {
 	if payload == nil {
 		return "0.0"
@@ -131,7 +134,7 @@ func (s *cluster) open(id uint64, snapshot []byte) *Core {
 	return c
 }
 
-// admit lets member id in, by whoever leads, and opens its Core.
+// admit has the leader admit member id, and creates its Core.
 func (s *cluster) admit(id uint64) {
 	s.t.Helper()
 	lead := s.leader()
@@ -213,23 +216,25 @@ func (s *cluster) see(id uint64, e Event) {
 	}
 }
 
-// compare checks that an entry is the same for everybody, but for what a member is told at once that has missed some.
+// compare checks that all members see the same entry. A member that catches up from a snapshot may see it as a View.
 func (s *cluster) compare(id uint64, e Entry) {
 	s.t.Helper()
 	first, ok := s.fences[e.Fence]
 	if !ok {
 		s.fences[e.Fence], first = e, e
 	}
-	if !bytes.Equal(e.Payload, first.Payload) || !slices.Equal(e.Work, first.Work) || !slices.Equal(e.Fills, first.Fills) ||
+	if !bytes.Equal(e.Payload, first.Payload) || !slices.Equal(e.Work, first.Work) ||
+		!slices.Equal(e.Fills, first.Fills) ||
 		e.Kind != first.Kind && e.Kind != EntryView && first.Kind != EntryView {
 		s.t.Fatalf("member %d: entry %+v, another has %+v", id, e, first)
 	}
-	if e.View != nil && first.View != nil && (e.View.Number != first.View.Number || !e.View.Place.Equal(first.View.Place)) {
+	if e.View != nil && first.View != nil &&
+		(e.View.Number != first.View.Number || !e.View.Place.Equal(first.View.Place)) {
 		s.t.Fatalf("member %d: view %+v, another has %+v", id, e.View, first.View)
 	}
 }
 
-// begin has everybody train who was left idle.
+// begin starts training on all members that aren't dead or idle.
 func (s *cluster) begin() {
 	s.train = true
 	for _, id := range s.ids {
@@ -239,7 +244,7 @@ func (s *cluster) begin() {
 	}
 }
 
-// work has a member be ready.
+// work makes a member send its Ready.
 func (s *cluster) work(id uint64) {
 	s.due[id] = false
 	e := s.last(id)
@@ -253,7 +258,7 @@ func (s *cluster) ready(id, fence uint64, payload string) {
 	}
 }
 
-// last is the newest entry that a member was told.
+// last returns the newest entry that a member has seen.
 func (s *cluster) last(id uint64) Entry {
 	s.t.Helper()
 	if len(s.entries[id]) == 0 {
@@ -262,7 +267,7 @@ func (s *cluster) last(id uint64) Entry {
 	return s.entries[id][len(s.entries[id])-1]
 }
 
-// view is the newest view that a member was told, or nil.
+// view returns the newest view that a member has seen, or nil.
 func (s *cluster) view(id uint64) *View {
 	for _, e := range slices.Backward(s.entries[id]) {
 		if e.View != nil {
@@ -272,7 +277,7 @@ func (s *cluster) view(id uint64) *View {
 	return nil
 }
 
-// inView is who is in the newest view of a member.
+// inView returns the ids in a member's newest view.
 func (s *cluster) inView(id uint64) (ids []uint64) {
 	if v := s.view(id); v != nil {
 		for _, m := range v.Members {
@@ -282,7 +287,7 @@ func (s *cluster) inView(id uint64) (ids []uint64) {
 	return ids
 }
 
-// step is that of the newest payload that a member was told, or -1.
+// step returns the step in the newest payload that a member has seen, or -1.
 func (s *cluster) step(id uint64) int {
 	step := -1
 	if len(s.entries[id]) > 0 {
@@ -291,7 +296,7 @@ func (s *cluster) step(id uint64) int {
 	return step
 }
 
-// pump delivers what is in flight until nothing is, or 20000 messages were.
+// pump delivers messages until none is in flight, up to a limit of 20000.
 func (s *cluster) pump() {
 	for n := 0; len(s.inFlight) > 0 && n < 20000; n++ {
 		i := 0
@@ -342,22 +347,22 @@ func (s *cluster) ticks(n int) {
 	}
 }
 
-// until lets ticks pass until something is so, at most n, and returns how many.
-func (s *cluster) until(n int, what string, so func() bool) int {
+// until ticks until cond holds, and returns the number of ticks. The test fails after n.
+func (s *cluster) until(n int, what string, cond func() bool) int {
 	s.t.Helper()
 	for i := range n {
-		if so() {
+		if cond() {
 			return i
 		}
 		s.tick()
 	}
-	if !so() {
-		s.t.Fatalf("not after %d ticks: %s", n, what)
+	if !cond() {
+		s.t.Fatalf("timed out after %d ticks waiting for: %s", n, what)
 	}
 	return n
 }
 
-// kill takes processes away; the others notice at once that their streams are reset and nobody listens there.
+// kill ends processes. The others notice at once, as after a refused redial.
 func (s *cluster) kill(ids ...uint64) {
 	for _, id := range ids {
 		s.dead[id] = true
@@ -380,7 +385,7 @@ func (s *cluster) silence(ids ...uint64) {
 	}
 }
 
-// wake lets a stopped process go on (PROTOCOL.md 14).
+// wake resumes a stopped process (docs/protocol.md, rule 14).
 func (s *cluster) wake(id uint64) {
 	s.dead[id] = false
 	s.cores[id].Resume()
@@ -408,7 +413,7 @@ func (s *cluster) allDone() bool {
 	return !slices.ContainsFunc(s.alive(), func(id uint64) bool { return !s.cores[id].over })
 }
 
-// stopped is how a member's run has ended, or nil.
+// stopped returns a member's Stopped event, or nil.
 func (s *cluster) stopped(id uint64) *Stopped {
 	for _, e := range s.events[id] {
 		if e, ok := e.(Stopped); ok {
@@ -418,7 +423,7 @@ func (s *cluster) stopped(id uint64) *Stopped {
 	return nil
 }
 
-// stuck is what a member was last told about being stuck.
+// stuck returns a member's last Stuck event.
 func (s *cluster) stuck(id uint64) (last Stuck) {
 	for _, e := range s.events[id] {
 		if e, ok := e.(Stuck); ok {
@@ -444,7 +449,8 @@ func (s *cluster) check() {
 		}
 		c := s.cores[a]
 		if lead := c.Leader(); lead != 0 && lead != a && !c.over && !s.dead[a] {
-			if _, ok := c.st.find(lead); !ok && !c.Removed(lead) { // it would refuse a stranger's stream, and be alone for ever
+			// A member refuses a stranger's stream, so an unknown leader would leave it isolated for ever.
+			if _, ok := c.st.find(lead); !ok && !c.Removed(lead) {
 				s.t.Fatalf("member %d follows %d, whose admission it has not applied", a, lead)
 			}
 		}
@@ -454,7 +460,7 @@ func (s *cluster) check() {
 	}
 }
 
-// samePrefix compares what two members have applied, as far as both still hold it.
+// samePrefix compares the applied entries that both members still store.
 func (s *cluster) samePrefix(a, b uint64) {
 	x, y := s.cores[a], s.cores[b]
 	if x.rn == nil || y.rn == nil || x.Generation() != y.Generation() {
@@ -467,7 +473,7 @@ func (s *cluster) samePrefix(a, b uint64) {
 	if lo >= hi {
 		return
 	}
-	s.same[pair] = hi // what is applied does not change
+	s.same[pair] = hi // applied entries don't change
 	ex, err := x.storage.Entries(lo, hi, 1<<40)
 	if err != nil {
 		s.t.Fatal(err)

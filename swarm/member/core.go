@@ -15,33 +15,33 @@ import (
 // Message goes from one member to another; its kind is ControlRaft or a later one.
 type Message = wire.Control
 
-// Config is what a Core is made from. Zero values of the numbers mean their defaults.
+// Config configures a Core. Numbers left at zero get their defaults.
 type Config struct {
-	ID uint64 // one's own member id
+	ID uint64 // this member's id
 
 	Snapshot []byte  // joiner: from Admitted; nil for the creator
 	Genesis  Genesis // creator: what the run begins with
 
-	// Decide is called on the leader with the run's description, the payload of the last Commit or Retry (nil at first, and
-	// after a Restore), the current attempt's work and everybody's Ready, both in rank order, and says how the attempt ends.
-	// It must be a pure function and leave its arguments alone.
+	// Decide is called on the leader to decide how the current attempt ends. run is the run's description. prev is the
+	// payload of the last Commit or Retry, or nil at the start and after a Restore. work and readies are in rank order.
+	// Decide must be a pure function and must not modify its arguments.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
-	// Judge, if set, is called in place of Decide, and is told more.
+	// Judge, if set, replaces Decide and receives more information.
 	Judge func(Attempt) Decision
 
-	// Standby has slow members hold nothing where the others can do without them. Room says how much a member can hold;
-	// nil means any amount. Both must be the same on all members.
+	// Standby lets slow members hold nothing if the others can do without them. Room limits how much a member can hold;
+	// nil means no limit. Both must be the same on all members.
 	Standby bool
 	Room    place.Room
 
-	// LastResort is what a user can do once nobody is left who holds some part of the model.
+	// LastResort is advice for the user, added to messages when part of the model has no holder left.
 	LastResort string
 
 	Timing Timing
 	Log    *slog.Logger // Raft's own messages, at debug level; nil drops them
 
-	SnapshotEntries int // entries applied between two snapshots of the log; default 64: members of a view are one or two behind
-	SnapshotBytes   int // or their bytes, if reached before; default 8 MiB
+	SnapshotEntries int // entries between two snapshots of the log; default 64, since members lag by one or two
+	SnapshotBytes   int // bytes of entries that trigger a snapshot sooner; default 8 MiB
 
 	broken broken // rules that a test has turned off
 }
@@ -53,8 +53,8 @@ type Genesis struct {
 	Exact   bool          // admit only the creator's kernel fingerprint
 	Run     []byte        // the run's description, for joiners; at most wire.MaxRun
 	Ranges  []place.Range // what the model is cut into, at most MaxRanges
-	Backups int           // further holders of each range, or place.All
-	Saved   *Saved        // the checkpoint that it goes on from, if it does
+	Backups int           // extra holders of each range, or place.All
+	Saved   *Saved        // the checkpoint to resume from, or nil
 }
 
 // Output is what a Core asks of its caller. The caller owns it.
@@ -67,34 +67,34 @@ type Output struct {
 type Event interface{ event() }
 
 type (
-	// Waiting tells that the members have changed, how many there are, and how many the first view waits for.
+	// Waiting reports a change of members: how many there are, and how many the first view needs.
 	Waiting struct{ Have, Want int }
 	// Admitted answers Admit: the peer is now member ID and starts from Snapshot.
 	Admitted struct {
 		ID       uint64
 		Snapshot []byte
 	}
-	// Refused answers Admit: the peer isn't let in, for a reason that a user understands.
+	// Refused answers Admit: the peer may not join. Reason is written for its user.
 	Refused struct {
 		ID     uint64
 		Reason string
 	}
-	// Ended tells that an attempt has ended, and with it which one comes next. The first one is the first view that this
-	// member is in; the one with a view that it is not in is the last.
+	// Ended reports the entry that ends one attempt and begins the next. A member gets these events from the view that
+	// adds it up to the view that removes it.
 	Ended struct{ Entry Entry }
-	// Stuck tells that the run can't go on, or that it does again: then Reason is "". It comes when Reason has changed.
+	// Stuck reports why the run can't continue, whenever the reason changes. An empty Reason means that it continues.
 	Stuck struct {
-		Missing []Member // whom the run waits for, as far as that is known
+		Missing []Member // the members that the run waits for, if known
 		Reason  string   // one line
 	}
-	// Stopped tells that the run has ended with an error, or that this member is out of it. Nothing comes after it.
+	// Stopped reports that the run has failed or that this member was removed. It is always the last event.
 	Stopped struct {
-		Peer   string // whom it is about, or ""
-		Rank   int    // that one's rank, or -1
-		Reason string // one line that names it
-		Local  bool   // the log doesn't say so: it is broken, or this member is out
-		Gone   bool   // this member was taken out of the run, which goes on without it
-		Banned bool   // and it may not join again
+		Peer   string // the peer concerned, or ""
+		Rank   int    // that peer's rank, or -1
+		Reason string // one line for the user
+		Local  bool   // this member stopped without a Stop entry in the log
+		Gone   bool   // this member was removed, and the run continues without it
+		Banned bool   // this member may not join again
 	}
 )
 
@@ -110,22 +110,22 @@ type Core struct {
 	cfg     Config
 	rn      *raft.RawNode
 	storage *raft.MemoryStorage
-	conf    *raftpb.ConfState // as applied
+	conf    *raftpb.ConfState // the last applied configuration
 	st      *state
 	log     logProgress
 
-	tick     uint64 // executed so far
-	logTick  uint64 // ticks since the log's last one
-	resumed  uint64 // tick of the last gap that counted; 0: there was none
-	usual    uint64 // for how many ticks members are silent without anything being wrong
+	tick     uint64 // ticks executed so far
+	logTick  uint64 // ticks since Raft was last ticked
+	resumed  uint64 // tick at which Resume last took effect; 0: never
+	usual    uint64 // the typical silence of a healthy member, in ticks
 	contact  uint64 // tick of the last sign of a leader and its quorum
 	peers    map[uint64]*peer
 	own      ownReady
-	waits    waits  // this member's own
-	untimed  uint64 // this member's own, see SetUntimed
+	waits    waits  // see SetWaiting
+	untimed  uint64 // see SetUntimed
 	saved    string // name of the newest checkpoint that this member can read, or ""
 	leaving  string // why this member is leaving, or ""
-	deserted bool   // it has left, and nobody stayed
+	deserted bool   // this member has left, and nobody stayed
 	lead     leadership
 	pace     pace
 	stuck    stuck
@@ -133,29 +133,29 @@ type Core struct {
 	charges  []charge          // see accuse.go
 	faults   map[uint64]uint64 // log index of a fault -> tick when it was applied
 
-	over  bool   // Stopped was given, Done applied, or this member has left
-	left  bool   // it was because this member has left
-	endAt uint64 // log index of what ended the run; 0 when only this member's part has ended
+	over  bool   // Stopped was emitted, Done was applied, or this member has left
+	left  bool   // this member has left
+	endAt uint64 // index of the entry that ended the run; 0 if only this member's part has ended
 	out   Output
 }
 
-// peer is what is known of another member by itself, outside the log.
+// peer is what this member has observed of another one. None of it is in the log.
 type peer struct {
 	heard    uint64 // tick of its last sign of life
-	known    bool   // there was one
+	known    bool   // it has been heard at least once
 	silences silences
-	down     uint64 // tick since when its link has been known to be broken; 0: it isn't
+	down     uint64 // tick at which its link broke; 0: the link is not known to be broken
 	dead     bool   // its process is known to have ended
-	index    uint64 // log index that it has applied, by its last beat
-	waits    waits  // by its last beat
-	untimed  uint64 // by its last beat, see SetUntimed
+	index    uint64 // from its heartbeats: the log index that it has applied
+	waits    waits  // from its heartbeats
+	untimed  uint64 // from its heartbeats; see SetUntimed
 	leaving  string // why it is leaving, or ""
-	saved    string // by its last beat: the newest checkpoint that it can read
-	fence    uint64 // of ready
+	saved    string // from its heartbeats: the newest checkpoint that it can read
+	fence    uint64 // the attempt that ready belongs to
 	ready    []byte
 	hasReady bool
 	readyAt  uint64   // tick
-	gone     *Message // its word that this member is out, unless it has sent a beat since
+	gone     *Message // its claim that this member was removed; its next heartbeat clears this
 }
 
 // waits says what a member is doing in an attempt, and whom it waits for.
@@ -171,13 +171,13 @@ type ownReady struct {
 	fence   uint64
 	payload []byte
 	set     bool
-	since   uint64 // tick
+	since   uint64 // tick at which it was set
 	to      uint64 // the leader that it was last sent to
-	tick    uint64 // when
-	known   bool   // that leader has said that it has it
+	tick    uint64 // tick at which it was last sent
+	known   bool   // that leader has confirmed it
 }
 
-// New makes the Core of a run's creator, or of a member that was admitted. The creator leads at once.
+// New returns a Core for a run's creator or for a newly admitted member. The creator leads at once.
 func New(cfg Config) (*Core, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func New(cfg Config) (*Core, error) {
 	if err := c.openLog(snapshot); err != nil {
 		return nil, err
 	}
-	c.meet()
+	c.syncPeers()
 	c.event(Waiting{Have: len(c.st.Members), Want: c.st.Peers})
 	if cfg.Snapshot == nil {
 		if err := c.rn.Campaign(); err != nil {
@@ -238,9 +238,9 @@ func (c *Config) validate() error {
 	return c.Timing.validate()
 }
 
-// Step takes a message. m.From must be the member whose stream it came on; m is the Core's from now on.
+// Step handles a message and takes ownership of it. m.From must be the member on whose stream it arrived.
 func (c *Core) Step(m *Message) {
-	defer c.rescue()
+	defer c.catchPanic()
 	if c.rn == nil || m.To != c.cfg.ID || m.From == c.cfg.ID {
 		return
 	}
@@ -283,33 +283,33 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 	}
 }
 
-// takeReady keeps a member's newest Ready. A Ready may be ahead of one's own log: then it waits here.
+// takeReady stores a member's newest Ready, even one for an attempt that this member's log hasn't reached.
 func (p *peer) takeReady(fence uint64, payload []byte, tick uint64) {
 	if !p.hasReady || fence > p.fence {
 		p.fence, p.ready, p.hasReady, p.readyAt = fence, payload, true, tick
 	}
 }
 
-// Tick lets one tick pass.
+// Tick advances the Core's clock by one tick.
 func (c *Core) Tick() {
-	defer c.rescue()
+	defer c.catchPanic()
 	if c.rn == nil {
 		return
 	}
 	c.tick++
-	c.lookAround()
+	c.updateUsualSilence()
 	c.tickLog()
-	c.hurry()
+	c.campaignEarly()
 	c.settle()
 	if c.tick%uint64(c.cfg.Timing.Beat) == 0 {
 		c.beat()
 	}
 	c.watch()
-	c.leaveEmpty()
+	c.leaveIfAlone()
 	c.settle()
 }
 
-// settle does everything that follows from what has just happened.
+// settle runs Raft and the leader's actions until neither has anything left to do.
 func (c *Core) settle() {
 	if c.rn == nil {
 		return
@@ -320,21 +320,22 @@ func (c *Core) settle() {
 	c.sendReady()
 }
 
-// SetReady says that this member is done with the attempt that fence names. payload must not be changed any more.
+// SetReady reports that this member has finished the attempt at fence. The caller must not modify payload afterwards.
 func (c *Core) SetReady(fence uint64, payload []byte) error {
-	defer c.rescue()
+	defer c.catchPanic()
 	if len(payload) > wire.MaxPayload {
 		return fmt.Errorf("member: Ready of %d bytes, at most %d: %w", len(payload), wire.MaxPayload, wire.ErrTooLong)
 	}
 	if fence != c.st.Fence || !c.st.started() || c.over {
-		return nil // it has been decided meanwhile
+		return nil // the attempt has already ended
 	}
 	c.own = ownReady{fence: fence, payload: payload, set: true, since: c.tick}
 	c.settle()
 	return nil
 }
 
-// sendReady sends the own Ready to a new leader, and again when the leader doesn't say that it has it (PROTOCOL.md 5).
+// sendReady sends this member's Ready to each new leader, and repeats it until the leader confirms it
+// (docs/protocol.md, rule 5).
 func (c *Core) sendReady() {
 	lead := c.Leader()
 	if !c.own.set || c.own.fence != c.st.Fence || lead == 0 || lead == c.cfg.ID || c.over {
@@ -351,24 +352,24 @@ func (c *Core) sendReady() {
 	c.send(&Message{Kind: wire.ControlReady, To: lead, Fence: c.own.fence, Body: c.own.payload})
 }
 
-// SetWaiting says what this member is doing in the attempt that fence names, and whom it waits for to go on with that;
-// ids must not be changed any more. Others are told by the next beat.
+// SetWaiting records what this member is doing in the attempt at fence, and which members it waits for. The next
+// heartbeat carries both. The caller must not modify ids afterwards.
 func (c *Core) SetWaiting(fence uint64, phase string, unit int, ids []uint64) {
 	c.waits = waits{fence, phase, unit, ids[:min(len(ids), wire.MaxIDs)]}
 }
 
-// SetUntimed says how far this member is with work that no step has: a checkpoint, the evaluation, the final model. How
-// long steps take says nothing of that, so nobody is late while the number grows. Others are told by the next beat.
+// SetUntimed records this member's progress on work outside the steps: a checkpoint, the evaluation or the final model.
+// Step times can't predict how long that takes, so nobody is late while n grows. The next heartbeat carries n.
 func (c *Core) SetUntimed(n uint64) {
 	if n != c.untimed {
 		c.untimed, c.pace.untimed = n, c.tick
 	}
 }
 
-// Untimed says whether somebody was getting on with such work a moment ago.
+// Untimed reports whether some member has just made progress on work outside the steps.
 func (c *Core) Untimed() bool { return c.pace.untimed > 0 && c.tick-c.pace.untimed <= 1 }
 
-// beat tells every other member how far this one is.
+// beat sends a heartbeat to every other member.
 func (c *Core) beat() {
 	for _, m := range c.st.Members {
 		c.beatTo(m.ID)
@@ -378,7 +379,7 @@ func (c *Core) beat() {
 
 func (c *Core) beatTo(id uint64) {
 	p := c.peers[id]
-	if p == nil { // oneself, or nobody
+	if p == nil { // id is this member, or is not a member
 		return
 	}
 	m := &Message{Kind: wire.ControlBeat, To: id, Fence: c.st.Fence, Index: c.log.applied,
@@ -390,10 +391,10 @@ func (c *Core) beatTo(id uint64) {
 	c.send(m)
 }
 
-// Leave says that this member wants to go, and why. It goes with the next Commit once nobody needs what it holds; Left
-// tells when.
+// Leave announces that this member wants to leave, and why. It leaves with a Commit, once the others hold everything
+// that it holds. Left then returns true.
 func (c *Core) Leave(reason string) {
-	defer c.rescue()
+	defer c.catchPanic()
 	if reason == "" {
 		reason = "no reason given"
 	}
@@ -402,12 +403,12 @@ func (c *Core) Leave(reason string) {
 	}
 	c.leaving = text(reason)
 	c.beat()
-	c.leaveEmpty()
+	c.leaveIfAlone()
 	c.settle()
 }
 
-// leaveEmpty departs at once if nobody stays to whom anything could be handed over.
-func (c *Core) leaveEmpty() {
+// leaveIfAlone lets a leaving member go at once if nobody stays to take over.
+func (c *Core) leaveIfAlone() {
 	if c.leaving == "" || c.over {
 		return
 	}
@@ -420,15 +421,15 @@ func (c *Core) leaveEmpty() {
 	c.depart()
 }
 
-// Deserted says that this member has left and that nobody stayed.
+// Deserted reports whether this member has left and nobody stayed.
 func (c *Core) Deserted() bool { return c.deserted }
 
-// Left says that this member has left as it wished, and may end its process.
+// Left reports whether this member has finished leaving, so that its process may exit.
 func (c *Core) Left() bool { return c.left }
 
 func (c *Core) depart() { c.over, c.left = true, true }
 
-// Take returns what there is to send and to tell, and forgets it.
+// Take returns and clears the pending messages and events.
 func (c *Core) Take() Output {
 	out := c.out
 	c.out = Output{}
@@ -450,8 +451,8 @@ func (c *Core) stop(s Stopped) {
 	}
 }
 
-// rescue turns a panic of the Raft library, which is how it answers a log that contradicts itself, into the run's end.
-func (c *Core) rescue() {
+// catchPanic ends the run on this member if the Raft library panics, which it does when a log contradicts itself.
+func (c *Core) catchPanic() {
 	if p := recover(); p != nil {
 		c.cfg.Log.Error("the log is broken", "panic", p, "stack", string(debug.Stack()))
 		c.rn = nil
@@ -459,8 +460,8 @@ func (c *Core) rescue() {
 	}
 }
 
-// Finished says that the run is over and that every other member knows it or can't be reached, so that this process may
-// go (PROTOCOL.md 24).
+// Finished reports whether this process may exit: the run is over, and every other member either knows that or is
+// unreachable (docs/protocol.md, rule 24).
 func (c *Core) Finished() bool {
 	if !c.over {
 		return false

@@ -25,7 +25,8 @@ func TestStartAndTrain(t *testing.T) {
 					t.Fatalf("member %d: %d entries, last %+v", id, len(e), s.last(id))
 				}
 				v := e[0].View
-				if e[0].Kind != EntryView || e[0].Payload != nil || len(v.Members) != n || v.Rank != int(id)-1 || v.Number != 1 || v.Reason != "start" {
+				if e[0].Kind != EntryView || e[0].Payload != nil || len(v.Members) != n || v.Rank != int(id)-1 ||
+					v.Number != 1 || v.Reason != "start" {
 					t.Fatalf("member %d: %+v", id, e[0])
 				}
 				for rank, m := range v.Members {
@@ -65,7 +66,7 @@ func TestRefusals(t *testing.T) {
 	for range 2 { // before and after the start
 		ask("same peer", "in the run already", same(1))
 		ask("model", "model differs", func(m *Member) { m.Offer.ModelHash = "other" })
-		ask("kernels", "other bits", func(m *Member) { m.Offer.Fingerprint = "other" })
+		ask("kernels", "different results", func(m *Member) { m.Offer.Fingerprint = "other" })
 		ask("id 0", "reserved", func(m *Member) { m.ID = 0 })
 		ask("raft's own id", "reserved", func(m *Member) { m.ID = 1<<64 - 1 })
 		ask("no peer id", "peer id", func(m *Member) { m.Peer = "" })
@@ -81,12 +82,12 @@ func TestRefusals(t *testing.T) {
 	if refused, ok := s.cores[2].Admit(second); !ok || refused == "" { // anybody may refuse ...
 		t.Error("member 2 does not refuse a second process with its own peer id")
 	}
-	if refused, ok := s.cores[2].Admit(s.person(9)); refused != "" || ok { // ... but only a leader lets in
+	if refused, ok := s.cores[2].Admit(s.person(9)); refused != "" || ok { // ... but only a leader admits
 		t.Errorf("a follower answered %q, %v", refused, ok)
 	}
 }
 
-// The run lets in as many as it can have, and says so to the next one.
+// The run admits MaxMembers members and refuses the next.
 func TestFull(t *testing.T) {
 	s := newCluster(t, MaxMembers)
 	s.open(1, nil)
@@ -98,7 +99,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// PROTOCOL.md 1, both schedules: only the first entry behind a fence counts.
+// Only the first entry that follows a fence counts (docs/protocol.md, rule 1).
 func TestOneFence(t *testing.T) {
 	st := &state{Peers: 3, Members: []Member{daemon(1), daemon(2), daemon(3)}}
 	w := func(n int) []int64 { return make([]int64, n) }
@@ -110,9 +111,12 @@ func TestOneFence(t *testing.T) {
 	}{
 		{"commit before a view", 2, record{Kind: recordCommit}, false},
 		{"view", 3, record{Kind: recordView, Number: 1, IDs: []uint64{1, 2, 3}, Work: w(3)}, true},
-		{"another view from the same predecessor", 4, record{Kind: recordView, Number: 1, IDs: []uint64{2, 3}, Work: w(2)}, false},
-		{"a view that names a stranger", 5, record{Kind: recordView, Number: 2, Follows: 3, IDs: []uint64{1, 9}, Work: w(2)}, false},
-		{"a view that names one twice", 6, record{Kind: recordView, Number: 2, Follows: 3, IDs: []uint64{1, 1}, Work: w(2)}, false},
+		{"another view from the same predecessor", 4,
+			record{Kind: recordView, Number: 1, IDs: []uint64{2, 3}, Work: w(2)}, false},
+		{"a view that names a stranger", 5,
+			record{Kind: recordView, Number: 2, Follows: 3, IDs: []uint64{1, 9}, Work: w(2)}, false},
+		{"a view that names one twice", 6,
+			record{Kind: recordView, Number: 2, Follows: 3, IDs: []uint64{1, 1}, Work: w(2)}, false},
 		{"a view of nobody", 7, record{Kind: recordView, Number: 2, Follows: 3}, false},
 		{"retry", 8, record{Kind: recordRetry, Follows: 3, Body: []byte("r"), Work: w(3)}, true},
 		{"stale commit behind a retry", 9, record{Kind: recordCommit, Follows: 3, Body: []byte("c"), Work: w(3)}, false},
@@ -122,9 +126,12 @@ func TestOneFence(t *testing.T) {
 		{"commit of what was late", 13, record{Kind: recordCommit, Follows: 12, Body: []byte("d"), Work: w(3)}, true},
 		{"stale stop by Decide", 14, record{Kind: recordStop, Follows: 8, Reason: "x"}, false},
 		{"a member of the view leaves", 15, record{Kind: recordLeave, ID: 2}, false},
-		{"a retry that begins a view", 16, record{Kind: recordRetry, Follows: 13, Number: 2, IDs: []uint64{1}, Work: w(1)}, false},
-		{"a commit that begins a view", 17, record{Kind: recordCommit, Follows: 13, Body: []byte("e"), Number: 2, IDs: []uint64{1, 3}, Work: w(2)}, true},
-		{"a view in which one is dead", 18, record{Kind: recordView, Follows: 17, Number: 3, IDs: []uint64{3}, Reason: "died", Work: w(1)}, true},
+		{"a retry that begins a view", 16,
+			record{Kind: recordRetry, Follows: 13, Number: 2, IDs: []uint64{1}, Work: w(1)}, false},
+		{"a commit that begins a view", 17,
+			record{Kind: recordCommit, Follows: 13, Body: []byte("e"), Number: 2, IDs: []uint64{1, 3}, Work: w(2)}, true},
+		{"a view in which one is dead", 18,
+			record{Kind: recordView, Follows: 17, Number: 3, IDs: []uint64{3}, Reason: "died", Work: w(1)}, true},
 		{"done", 19, record{Kind: recordDone, Follows: 18, Body: []byte("f")}, true},
 		{"stop after the end", 20, record{Kind: recordStop, Reason: "x"}, false},
 	}
@@ -143,12 +150,14 @@ func TestOneFence(t *testing.T) {
 	if st.Number != 3 || st.Fence != 19 || string(st.Payload) != "f" || st.Stop != nil || !st.ended() {
 		t.Errorf("state %+v", st)
 	}
-	if len(st.Members) != 1 || !slices.Equal(st.Past, []uint64{2, 1}) || len(st.Faults) != 1 || st.Faults[0] != (Fault{Peer: daemon(1).Peer, Reason: "died", Index: 18}) {
+	if len(st.Members) != 1 || !slices.Equal(st.Past, []uint64{2, 1}) || len(st.Faults) != 1 ||
+		st.Faults[0] != (Fault{Peer: daemon(1).Peer, Reason: "died", Index: 18}) {
 		t.Errorf("members %v, past %v, faults %v", st.Members, st.Past, st.Faults)
 	}
 }
 
-// The leader gets everybody's Ready, and dies before the Commit is on its way: the next one asks again (PROTOCOL.md 5).
+// The leader receives every Ready but is cut off before it sends the Commit. The members repeat their Ready to the next
+// leader (docs/protocol.md, rule 5).
 func TestLeaderChangeBetweenReadyAndCommit(t *testing.T) {
 	s := newCluster(t, 5)
 	s.decided = endAt(10)
@@ -174,14 +183,14 @@ func TestLeaderChangeBetweenReadyAndCommit(t *testing.T) {
 	s.hold = func(m *Message) bool { return m.From == 1 || m.To == 1 } // alone from now on
 	for range 30 {
 		for _, id := range s.ids[1:] {
-			s.cores[id].forgive() // slow, not dead
+			s.cores[id].resetDeadlines() // slow, not dead
 		}
 		s.tick()
 	}
 	if !slices.ContainsFunc(s.ids[1:], func(id uint64) bool { return s.cores[id].isLeader() }) {
 		t.Fatal("no new leader")
 	}
-	// With member 1 cut off nothing can be decided, as its Ready is missing. It comes back with its old appends in front.
+	// Nothing can be decided without member 1's Ready. When it comes back, its stale appends arrive first.
 	if len(s.entries[2]) != n {
 		t.Fatalf("decided without a Ready: %d entries, had %d", len(s.entries[2]), n)
 	}
@@ -200,7 +209,7 @@ func TestLeaderChangeBetweenReadyAndCommit(t *testing.T) {
 	}
 }
 
-// Lost, doubled and reordered messages: the run goes on and all logs agree.
+// With lost, duplicated and reordered messages, the run finishes and all logs agree.
 func TestUnreliableMessages(t *testing.T) {
 	for seed := range uint64(6) {
 		s := newCluster(t, 4)
@@ -217,7 +226,7 @@ func TestUnreliableMessages(t *testing.T) {
 			s.tick()
 			if n%50 == 49 {
 				a, b := s.ids[s.rng.IntN(4)], s.ids[s.rng.IntN(4)]
-				s.cut = map[[2]uint64]bool{{a, b}: true, {b, a}: true} // two that don't hear each other for a while
+				s.cut = map[[2]uint64]bool{{a, b}: true, {b, a}: true} // cut one pair for a while
 			}
 		}
 		for _, id := range s.ids {
@@ -228,8 +237,8 @@ func TestUnreliableMessages(t *testing.T) {
 	}
 }
 
-// PROTOCOL.md 18: a change of voters that vanishes is proposed until it is seen. Here the library drops it because a
-// change is pending that can't be applied yet.
+// A dropped change of voters is proposed again until it takes effect (docs/protocol.md, rule 18). Here Raft drops it
+// because another change is pending.
 func TestJointChangeVanishes(t *testing.T) {
 	s := newCluster(t, 3)
 	s.open(1, nil)
@@ -237,14 +246,15 @@ func TestJointChangeVanishes(t *testing.T) {
 	c := s.cores[1]
 	before := len(c.conf.GetVoters())
 	// A change that is proposed behind another pending one becomes an empty entry.
-	one := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(77))}}}
+	one := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode.Enum(),
+		NodeId: new(uint64(77))}}}
 	if err := c.rn.ProposeConfChange(one); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.rn.ProposeConfChange(one); err != nil {
 		t.Fatal(err)
 	}
-	c.lead.confTick = max(c.tick, 1) // as after proposing: it thinks that its own is on its way
+	c.lead.confTick = max(c.tick, 1) // make the leader believe that its own change is pending
 	s.admit(3)
 	s.ticks(2 * confRetry)
 	if before != 1 || len(c.Voters()) != 3 || slices.Contains(c.conf.GetLearners(), 77) {
@@ -255,7 +265,7 @@ func TestJointChangeVanishes(t *testing.T) {
 	}
 }
 
-// Voters come by one joint change: there is never a configuration of two or four.
+// Voters are added in one joint change, so there are never two or four.
 func TestNeverTwoVoters(t *testing.T) {
 	s := newCluster(t, 5)
 	s.hold = func(*Message) bool {
@@ -288,7 +298,7 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	}
 }
 
-// A member that hears nothing while the leader compacts gets a snapshot, and one entry with the attempt's end that it missed.
+// A member that hears nothing while the leader compacts the log gets a snapshot, and sees what it missed as one entry.
 func TestLaggardGetsSnapshot(t *testing.T) {
 	s := newCluster(t, 4)
 	s.config = func(c *Config) { c.SnapshotEntries, c.Timing = 1, Timing{Suspect: 500, Stuck: 1000, Down: 500} }
@@ -317,15 +327,17 @@ func TestLaggardGetsSnapshot(t *testing.T) {
 	if first <= s.last(1).Fence {
 		t.Fatalf("the log still begins at %d", first)
 	}
-	s.hold, s.held = nil, nil // what was held is lost
+	s.hold, s.held = nil, nil // drop the held messages
 	s.cores[1].Unreachable(4)
 	s.ticks(5)
-	if e := s.last(4); len(s.entries[4]) != 2 || string(e.Payload) != "0.0" || e.Kind != EntryView || e.View == nil || e.Fence != s.last(1).Fence {
+	if e := s.last(4); len(s.entries[4]) != 2 || string(e.Payload) != "0.0" || e.Kind != EntryView || e.View == nil ||
+		e.Fence != s.last(1).Fence {
 		t.Errorf("member 4: entries %+v", s.entries[4])
 	}
 }
 
-// A member that doesn't know of the latest admissions could not be led by one of them: until it does, nobody new votes.
+// A member can't follow a leader that it doesn't know. So no newcomer votes until all members have applied its
+// admission.
 func TestVotersAreKnownToAll(t *testing.T) {
 	s := newCluster(t, 5)
 	s.open(1, nil)
@@ -337,7 +349,7 @@ func TestVotersAreKnownToAll(t *testing.T) {
 	if v := s.cores[1].Voters(); len(v) != 1 {
 		t.Fatalf("voters %v while member 2 has applied no admission but its own", v)
 	}
-	s.hold, s.held = nil, nil // what was held is lost
+	s.hold, s.held = nil, nil // drop the held messages
 	s.cores[1].Unreachable(2)
 	s.ticks(10)
 	if v := s.cores[1].Voters(); len(v) != 3 || len(s.cores[2].Members()) != 4 {
@@ -359,7 +371,8 @@ func TestContradictionIsAnError(t *testing.T) {
 	s := newCluster(t, 2)
 	s.train = false
 	s.grow(2)
-	m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(9)), Commit: new(uint64(1 << 40))}
+	m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(9)),
+		Commit: new(uint64(1 << 40))}
 	c := s.cores[2]
 	c.sendRaft(m)
 	out := c.Take().Messages

@@ -1,59 +1,75 @@
-// Package member is the run's log: who belongs to the run, which view trains, and which steps are final. It is a pure
-// core on top of Raft: no goroutine, no clock, no I/O. Its caller owns a Core, in one goroutine, and goes round:
+// Package member keeps the run's log: who belongs to the run, which view is training, and which steps are final.
+//
+// A death is decided in liveness.go: Core.lost detects it, and the leader proposes a view without the member in
+// Core.removeDead. Core.act in lead.go lists everything else that the leader does. The rules behind the code are in
+// docs/protocol.md.
+//
+// The package is a pure core on top of Raft, with no goroutine, clock or I/O. One goroutine owns a Core and loops:
 //
 //	for {
 //		select {
 //		case m := <-received:   core.Step(m)      // m.From is the member whose stream it came from
-//		case <-ticker:          core.Tick()       // after a gap: take in all that is received, core.Resume(), then Tick
+//		case <-ticker:          core.Tick()       // after a gap: Step all pending messages, Resume, then Tick
 //		case ...:               core.SetReady, core.Admit, core.Leave, core.LinkDown, ...
 //		}
 //		out := core.Take()      // send out.Messages, act on out.Events
 //	}
 //
-// Messages may be lost, doubled, delayed and reordered: whatever matters is sent again. Events come in the order of the
-// log and each once; every member gets the same entries in the same order, from the first view on that it is in. Only one
-// that was so far behind that it got a snapshot has several entries told as one.
+// Messages may be lost, duplicated, delayed or reordered; the Core resends those that matter. Each event is emitted
+// once, in log order. Every member sees the same entries, starting with the first view that includes it. The exception
+// is a member that catches up from a snapshot: it sees the entries that it missed as a single one.
 //
 // # The fence
 //
-// An attempt is named by the log index of the entry that began it, its fence. View, Commit, Retry, Late, Restore and Done name the
-// fence that they follow and change nothing when that is not the current one, so of two entries that follow one fence
-// only the first counts. The leader proposes only after it has applied an entry of its own term, and members repeat
-// their Ready to whoever leads until the fence has changed.
+// An attempt is one try at a step. Its fence is the log index of the entry that began it. Every View, Commit, Retry,
+// Late, Restore and Done entry names the fence that it follows, and has no effect unless that fence is current. So if
+// two entries follow the same fence, only the first counts. A leader proposes only after it has applied an entry of its
+// own term, and members resend their Ready to each new leader until the fence changes.
 //
-// # Coming and going
+// # Joining and leaving
 //
-// Members die, and a View takes them out: the same step again among the others. All else waits for a Commit, so that no
-// attempt is aborted for it: newcomers enter the view, members leave, owners change. What is to be sent from one to
-// another (fills) is in the log, too: it is done once the attempt that it is for is committed. Nobody is taken out who is
-// the last holder of a range.
+// When a member dies, a View removes it and the others repeat the step. Joins, orderly departures and changes of owner
+// wait for a Commit, so they never abort an attempt. The log also schedules fills, which copy a range's state to a new
+// holder. A fill takes effect when its attempt commits. A View never removes the last holder of a range.
 //
 // # Files
 //
-//	record.go   the entries of the log and their encoding
-//	state.go    the state machine: what each entry does; a snapshot is its state
-//	view.go     the part of an entry that begins a view, and what it is checked for
-//	core.go     Core: what the caller calls
-//	status.go   what can be asked of a Core
-//	restore.go  back to a checkpoint, when nobody holds some range
-//	raft.go     the Raft library underneath: stepping, compaction
-//	apply.go    what is told when an entry or a snapshot is applied
-//	lead.go     what only the leader does: admissions, the first view, deaths, decisions
-//	plan.go     what the leader's next entry says: who is in the view, who holds and is sent what
-//	voters.go   who votes and who leads
-//	late.go     how long attempts take, and what is done about those that hold the others up
-//	standby.go  slow members, which hold nothing and aren't waited for
-//	ban.go      members that are at fault: out for good
-//	accuse.go   who is at fault for a broken frame
-//	gone.go     whose word counts that this member is out
-//	alive.go    who is taken for alive
-//	slow.go     how slow everybody is, and what that does to time limits
-//	stuck.go    when the run can't go on
-//	holdup.go   what it waits for when it could
-//	recover.go  a new log from survivors
-//	broken.go   rules that a test can turn off
+// Dead, slow and faulty members:
 //
-// The tests simulate whole runs of random kills, stops, partitions, joins and leaves, with a toy model whose numbers must
-// equal those of a run of one member (sim_test.go; -schedules N for more of them), and clusters that follow scripts
-// (testdata; -update writes what they print).
+//	liveness.go   the failure detector, and the removal of dead members
+//	timeouts.go   how time limits stretch on overloaded machines
+//	gone.go       how a member learns that it was removed
+//	straggler.go  deadlines, and members that miss them
+//	standby.go    slow members, which hold nothing
+//	ban.go        bans for members that are at fault
+//	accuse.go     who is at fault for a broken frame
+//
+// The leader:
+//
+//	lead.go       admissions, the first view, and the decision that ends an attempt
+//	plan.go       the next entry: members, placement and fills
+//	voters.go     who votes and who leads
+//
+// The log:
+//
+//	core.go       Core, with its inputs and events
+//	status.go     Core's getters
+//	record.go     entries and their encoding
+//	state.go      the state machine: what each entry does
+//	view.go       encoding and validation of views
+//	apply.go      the events that entries and snapshots cause
+//	raft.go       the Raft library: messages, storage and compaction
+//
+// When the run makes no progress:
+//
+//	holdup.go     explaining a delay
+//	stuck.go      noticing a lost quorum or a lost range
+//	restore.go    going back to a checkpoint
+//	recover.go    building a new log from the survivors
+//
+// # Tests
+//
+// sim_test.go simulates whole runs with random kills, stops, partitions, joins and leaves; -schedules N runs more of
+// them. The members train a toy model, whose numbers must match a one-member run. broken.go lets a test turn single
+// rules off. testdata holds scripted scenarios, and -update rewrites their expected output.
 package member

@@ -6,10 +6,11 @@ import (
 	"shoal/swarm/wire"
 )
 
-// The log doesn't reach a member that it has taken out, so the others tell it. One member's word is only a hint.
+// The log no longer reaches a removed member, so the others have to tell it. A single member's word is only a hint
+// (docs/protocol.md, rule 30).
 
-// Removed says whether id was a member and is none any more: whoever hears from it, at a handshake too, should tell it
-// so by a ControlGone with Applied as its index, and the log's Generation.
+// Removed reports whether id is a former member. A caller that hears from one, even in a handshake, should reply with a
+// ControlGone that carries Applied and Generation.
 func (c *Core) Removed(id uint64) bool { return slices.Contains(c.st.Past, id) }
 
 func (c *Core) sayGone(id uint64, reason string) { c.send(c.goneFor(id, reason)) }
@@ -20,7 +21,7 @@ func (c *Core) goneFor(id uint64, reason string) *Message {
 	return m
 }
 
-// WhyGone is what a former member is told: its ban, if it has one, or else the reason that is given.
+// WhyGone returns the message for a former member: its ban if it has one, and reason otherwise.
 func WhyGone(bans []Ban, id uint64, reason string) (why string, banned bool) {
 	if i := slices.IndexFunc(bans, func(b Ban) bool { return b.ID == id }); i >= 0 {
 		return bans[i].refusal(), true
@@ -28,8 +29,8 @@ func WhyGone(bans []Ban, id uint64, reason string) (why string, banned bool) {
 	return reason, false
 }
 
-// stepGone takes in a member's word that this one is out. It is believed of the leader, of a log that was begun anew,
-// and of most who answer. What this member has applied itself it knows better.
+// stepGone handles a claim that this member was removed. It believes the leader, a member in a newer generation of the
+// log, or a majority. It ignores claims about entries that this member has already applied.
 func (c *Core) stepGone(p *peer, m *Message) {
 	if p == nil || m.Index <= c.log.applied {
 		return
@@ -39,11 +40,11 @@ func (c *Core) stepGone(p *peer, m *Message) {
 		c.gone(m)
 		return
 	}
-	c.disprove(m.From, "told members that they were out of the run, which they weren't")
+	c.noteLie(m.From, "told members that they were out of the run, which they weren't")
 }
 
-// mostSayGone says whether most of the other voters that answer say that this member is out; most members, if no voter
-// answers. The only voter can't be out without knowing it.
+// mostSayGone reports whether most of the other live voters say that this member was removed. If none is live, the
+// non-voters count instead. A sole voter can't be removed without knowing it.
 func (c *Core) mostSayGone() bool {
 	if slices.Equal(c.conf.GetVoters(), []uint64{c.cfg.ID}) {
 		return false
@@ -65,7 +66,7 @@ func (c *Core) mostSayGone() bool {
 	return false
 }
 
-// gone takes in that this member is none any more.
+// gone ends this member's part in the run after its removal.
 func (c *Core) gone(m *Message) {
 	switch {
 	case c.over:

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// mostNamed is how many members a sentence names.
-const mostNamed = 2
+// maxNamed is the most members that one message names.
+const maxNamed = 2
 
-// HeldUp says what the run waits for while no step is committed, as far as this member sees: from the others' beats.
-// inWords puts a number of ticks in words.
+// HeldUp describes what the run is waiting for, judging by the other members' heartbeats. inWords formats a number of
+// ticks as a duration.
 func (c *Core) HeldUp(inWords func(ticks uint64) string) string {
 	who := c.absent()
 	if c.st.started() {
@@ -21,9 +21,9 @@ func (c *Core) HeldUp(inWords func(ticks uint64) string) string {
 	}
 	switch {
 	case len(who) > 0:
-		return "waiting for " + c.few(who) + c.excuse(who[0], inWords)
+		return "waiting for " + c.nameSome(who) + c.activity(who[0], inWords)
 	case c.Leader() == 0:
-		return "the voters are electing one who leads"
+		return "the voters are electing a leader"
 	case c.overloaded(c.usual):
 		return fmt.Sprintf("answers take %s: the peers' machines are busy", inWords(c.usual))
 	case !c.st.started():
@@ -32,7 +32,7 @@ func (c *Core) HeldUp(inWords func(ticks uint64) string) string {
 	return "all peers are at work"
 }
 
-// absent are members from whom it was not heard yet that they know all the others.
+// absent returns the members that haven't yet confirmed the latest admission.
 func (c *Core) absent() (ids []uint64) {
 	for _, m := range c.st.Members {
 		if p := c.peers[m.ID]; p != nil && (!p.known || p.index < c.st.Joined) {
@@ -42,16 +42,16 @@ func (c *Core) absent() (ids []uint64) {
 	return ids
 }
 
-func (c *Core) few(ids []uint64) string {
+func (c *Core) nameSome(ids []uint64) string {
 	var names []string
-	for _, id := range ids[:min(len(ids), mostNamed)] {
+	for _, id := range ids[:min(len(ids), maxNamed)] {
 		if id == c.cfg.ID {
 			names = append(names, "this peer")
 		} else {
-			names = append(names, c.st.place(id))
+			names = append(names, c.st.nameAndHost(id))
 		}
 	}
-	if more := len(ids) - mostNamed; more > 0 {
+	if more := len(ids) - maxNamed; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	if last := len(names) - 1; last > 0 {
@@ -60,15 +60,15 @@ func (c *Core) few(ids []uint64) string {
 	return names[0]
 }
 
-// excuse says in brackets what is known of a member that others wait for.
-func (c *Core) excuse(id uint64, inWords func(ticks uint64) string) string {
+// activity describes, in parentheses, what is known about a member that others wait for.
+func (c *Core) activity(id uint64, inWords func(ticks uint64) string) string {
 	p, w := c.peers[id], c.waits
 	if p != nil {
 		w = p.waits
 	}
 	switch {
 	case p != nil && !p.known:
-		return " (nothing was heard from it yet)"
+		return " (not heard from yet)"
 	case p != nil && c.Quiet(id):
 		return fmt.Sprintf(" (silent for %s)", inWords(c.tick-p.heard))
 	case p != nil && c.overloaded(c.usualOf(p)):
@@ -81,11 +81,11 @@ func (c *Core) excuse(id uint64, inWords func(ticks uint64) string) string {
 	return fmt.Sprintf(" (busy with: %s of unit %d)", w.phase, w.unit)
 }
 
-// overloaded says whether members that are usually silent for so long have more to do than they can.
+// overloaded reports whether a typical silence of usual ticks points to an overloaded machine.
 func (c *Core) overloaded(usual uint64) bool { return usual > uint64(2*c.cfg.Timing.Beat) }
 
-// done says whether a member has given all that it has to give to the current attempt. Only the leader is sent Readys;
-// the others go by what a member says that it is doing.
+// done reports whether a member has finished its part of the current attempt. Only the leader receives Ready messages,
+// so the other members go by the phase in its heartbeat.
 func (c *Core) done(id uint64, w waits) bool {
 	_, ready := c.readyOf(id)
 	return ready || !c.isLeader() && w.fence == c.st.Fence && slices.Contains([]string{"ready", "commit"}, w.phase)

@@ -15,11 +15,15 @@ func TestHeldUp(t *testing.T) {
 	}{
 		{"nobody waits", func(c *Core, p *peer) { p.waits = waits{}; c.waits = waits{} }, "all peers are at work"},
 		{"one is late", func(*Core, *peer) {}, "waiting for peer …00000003 (rank 2) (busy with: forward of unit 4)"},
-		{"its machine is busy", func(_ *Core, p *peer) { p.silences.usual = 80 }, "waiting for peer …00000003 (rank 2) (its answers take 80 ticks: that machine is busy)"},
-		{"it is silent", func(c *Core, p *peer) { p.heard, c.tick = 3, 23 }, "waiting for peer …00000003 (rank 2) (silent for 20 ticks)"},
+		{"its machine is busy", func(_ *Core, p *peer) { p.silences.usual = 80 },
+			"waiting for peer …00000003 (rank 2) (its answers take 80 ticks: that machine is busy)"},
+		{"it is silent", func(c *Core, p *peer) { p.heard, c.tick = 3, 23 },
+			"waiting for peer …00000003 (rank 2) (silent for 20 ticks)"},
 		{"it says nothing", func(_ *Core, p *peer) { p.waits = waits{} }, "waiting for peer …00000003 (rank 2)"},
-		{"all machines are busy", func(c *Core, p *peer) { p.waits, c.waits, c.usual = waits{}, waits{}, 6 }, "answers take 6 ticks: the peers' machines are busy"},
-		{"it has yet to begin", func(_ *Core, p *peer) { p.known = false }, "waiting for peer …00000003 (rank 2) (nothing was heard from it yet)"},
+		{"all machines are busy", func(c *Core, p *peer) { p.waits, c.waits, c.usual = waits{}, waits{}, 6 },
+			"answers take 6 ticks: the peers' machines are busy"},
+		{"it has yet to begin", func(_ *Core, p *peer) { p.known = false },
+			"waiting for peer …00000003 (rank 2) (not heard from yet)"},
 	} {
 		s := newCluster(t, 3)
 		s.train, s.decided = false, never
@@ -39,7 +43,7 @@ func TestHeldUp(t *testing.T) {
 	}
 }
 
-// Before the first view, those are waited for that don't know everybody yet.
+// Before the first view, the run waits for members that haven't confirmed the latest admission.
 func TestHeldUpBeforeTheFirstView(t *testing.T) {
 	s := newCluster(t, 5)
 	s.grow(1)
@@ -47,8 +51,8 @@ func TestHeldUpBeforeTheFirstView(t *testing.T) {
 	for id := uint64(2); id <= 5; id++ {
 		c.st.Members = append(c.st.Members, Member{ID: id, Peer: string(rune('a' + id))})
 	}
-	c.meet()
-	const want = "waiting for peer c, peer d and 2 more (nothing was heard from it yet)"
+	c.syncPeers()
+	const want = "waiting for peer c, peer d and 2 more (not heard from yet)"
 	if got := c.HeldUp(inTicks); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

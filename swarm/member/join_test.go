@@ -9,7 +9,7 @@ import (
 	"shoal/internal/place"
 )
 
-// A newcomer enters with a Commit, owns nothing at first, is filled, and then owns its share: by Commits only.
+// A newcomer enters with a Commit and owns nothing at first. It is filled, then owns its share. No attempt is aborted.
 func TestJoinDuringTheRun(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided, s.train = never, false
@@ -23,7 +23,8 @@ func TestJoinDuringTheRun(t *testing.T) {
 	s.begin()
 	s.until(1, "the newcomer is in", func() bool { return len(s.inView(1)) == 4 })
 	first := s.entries[4][0]
-	if first.Kind != EntryCommit || first.View == nil || first.View.Rank != 3 || first.Payload == nil || first.View.Reason != "peer …00000004 joined" {
+	if first.Kind != EntryCommit || first.View == nil || first.View.Rank != 3 || first.Payload == nil ||
+		first.View.Reason != "peer …00000004 joined" {
 		t.Errorf("first entry %+v", first)
 	}
 	if slices.Contains(first.View.Place.Owner, 3) || len(first.Work) != 4 || len(first.Fills) == 0 {
@@ -37,7 +38,8 @@ func TestJoinDuringTheRun(t *testing.T) {
 			owns++
 		}
 	}
-	if v := s.view(4); owns < 5 || owns > 7 || v.Reason != "rebalance" || !v.Place.Equal(c.Wanted()) || c.Redundancy() != 1 {
+	if v := s.view(4); owns < 5 || owns > 7 || v.Reason != "rebalance" || !v.Place.Equal(c.Wanted()) ||
+		c.Redundancy() != 1 {
 		t.Errorf("owns %d of 24, %q, redundancy %d", owns, v.Reason, c.Redundancy())
 	}
 	for _, e := range s.entries[1][1:] {
@@ -48,8 +50,8 @@ func TestJoinDuringTheRun(t *testing.T) {
 	checkFills(t, s.entries[1])
 }
 
-// Who lacks the state that a resumed run begins with counts for the start, and comes in with the first Commit. The creator
-// always has it.
+// A member that lacks a resumed run's state counts towards the start, but enters only with the first Commit. The
+// creator always has the state.
 func TestJoinWithoutTheFirstState(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided, s.train = never, false
@@ -64,14 +66,15 @@ func TestJoinWithoutTheFirstState(t *testing.T) {
 	}
 	s.begin()
 	s.until(2, "member 3 is in", func() bool { return len(s.inView(1)) == 3 })
-	if first := s.entries[3][0]; first.Kind != EntryCommit || first.Payload == nil || slices.Contains(first.View.Place.Owner, 2) {
+	if first := s.entries[3][0]; first.Kind != EntryCommit || first.Payload == nil ||
+		slices.Contains(first.View.Place.Owner, 2) {
 		t.Errorf("first entry %+v", first)
 	}
 	s.until(30, "it owns its share", func() bool { return slices.Contains(s.view(3).Place.Owner, 2) })
 	checkFills(t, s.entries[1])
 }
 
-// checkFills follows all entries of a member: only holders own, and a holder is one by a fill of a committed attempt.
+// checkFills checks over a member's entries that only holders own, and that only committed fills create holders.
 func checkFills(t *testing.T, entries []Entry) {
 	t.Helper()
 	var have place.Map
@@ -95,7 +98,7 @@ func checkFills(t *testing.T, entries []Entry) {
 	}
 }
 
-// More peers than the first view waits for may come before it.
+// More peers than required may join before the first view.
 func TestMoreThanExpected(t *testing.T) {
 	s := newCluster(t, 2)
 	s.hold = func(m *Message) bool { return m.To == 2 } // it can't be ready yet
@@ -115,7 +118,7 @@ func TestMoreThanExpected(t *testing.T) {
 	}
 }
 
-// Joiners that die, before they are in the view and after, cost nothing or one attempt.
+// A joiner's death costs nothing before it enters the view, and one attempt afterwards.
 func TestJoinerDies(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided, s.train = never, false
@@ -138,7 +141,7 @@ func TestJoinerDies(t *testing.T) {
 	}
 }
 
-// The donor of a fill dies in the middle: another holder is the owner then, and the fill goes on from it.
+// The sender of a fill dies midway. Another holder becomes the owner and takes over the fill.
 func TestDonorDies(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided, s.train = never, false
@@ -162,7 +165,7 @@ func TestDonorDies(t *testing.T) {
 	checkFills(t, s.entries[left[0]])
 }
 
-// Nobody is filled more than the budget allows, but at least one range.
+// An attempt's fills stay within the budget, but include at least one range.
 func TestFillBudget(t *testing.T) {
 	s := newCluster(t, 1)
 	s.decided = never
@@ -188,7 +191,7 @@ func TestFillBudget(t *testing.T) {
 	}
 }
 
-// A member that leaves is out with the next Commit when others hold all that it holds; otherwise it is emptied first.
+// A member leaves with the next Commit if others hold all its ranges. Otherwise it hands them over first.
 func TestLeave(t *testing.T) {
 	for _, x := range []struct {
 		members, backups int
@@ -214,16 +217,21 @@ func TestLeave(t *testing.T) {
 			left := s.alive()
 			for _, id := range x.who {
 				if !s.cores[id].Finished() || s.stopped(id) != nil || s.last(id).View == nil || s.last(id).View.Rank != -1 {
-					t.Errorf("member %d: finished %v, stopped %+v, last entry %+v", id, s.cores[id].Finished(), s.stopped(id), s.last(id))
+					t.Errorf("member %d: finished %v, stopped %+v, last entry %+v",
+						id, s.cores[id].Finished(), s.stopped(id), s.last(id))
 				}
 			}
 			step := s.step(left[0])
 			s.until(8, "the others go on", func() bool { return s.step(left[0]) > step+3 })
-			s.until(60, "redundancy", func() bool { return s.cores[left[0]].Redundancy() >= min(max(x.backups, 0), len(left)-1) })
+			s.until(60, "redundancy", func() bool {
+				return s.cores[left[0]].Redundancy() >= min(max(x.backups, 0), len(left)-1)
+			})
 			for _, id := range left {
 				c := s.cores[id]
-				if !slices.Equal(s.inView(id), left) || len(c.Members()) != len(left) || len(c.Faults()) != 0 || len(c.Voters()) != votersFor(len(left)) {
-					t.Errorf("member %d: view %v, members %d, faults %v, voters %v", id, s.inView(id), len(c.Members()), c.Faults(), c.Voters())
+				if !slices.Equal(s.inView(id), left) || len(c.Members()) != len(left) || len(c.Faults()) != 0 ||
+					len(c.Voters()) != votersFor(len(left)) {
+					t.Errorf("member %d: view %v, members %d, faults %v, voters %v",
+						id, s.inView(id), len(c.Members()), c.Faults(), c.Voters())
 				}
 			}
 			for _, e := range s.entries[left[0]][1:] {
@@ -274,13 +282,14 @@ func TestTheLastDaemonLeaves(t *testing.T) {
 	s.collect(1)
 	s.ticks(3)
 	for _, id := range s.ids {
-		if e := s.stopped(id); e == nil || !strings.Contains(e.Reason, "(rank 0) left: interrupted; nobody else can keep the run's log") {
+		if e := s.stopped(id); e == nil ||
+			!strings.Contains(e.Reason, "(rank 0) left: interrupted; nobody else can keep the run's log") {
 			t.Errorf("member %d: %+v", id, e)
 		}
 	}
 }
 
-// Before the start a peer that goes, or is lost, makes room for another, also when it was a voter.
+// Before the start, a peer that leaves or is lost makes room for another, even if it was a voter.
 func TestLeaveBeforeTheStart(t *testing.T) {
 	for _, kill := range []bool{false, true} {
 		s := newCluster(t, 4)
@@ -316,7 +325,7 @@ func TestLeaveBeforeTheStart(t *testing.T) {
 	}
 }
 
-// Two of three voters that leave at once vote until they don't: the third is never alone with their votes missing.
+// When two of three voters leave together, they stay until they have given up their votes, so the third keeps a quorum.
 func TestVotersLeaveBeforeTheStart(t *testing.T) {
 	s := newCluster(t, 4)
 	s.open(1, nil)
@@ -354,8 +363,7 @@ func TestCreatorLeavesBeforeTheStart(t *testing.T) {
 	}
 }
 
-// A process that has had no answer asks again, and gets the one that it would have had: the same member, and no second
-// one.
+// A process whose welcome was lost asks again and gets another. It doesn't become a second member.
 func TestAdmitAgain(t *testing.T) {
 	s := newCluster(t, 4)
 	s.train = false
@@ -397,15 +405,15 @@ func TestAdmitAgain(t *testing.T) {
 	if refused, ok := ask(1, s.person(4)); refused != "" || !ok || len(admitted()) != 2 {
 		t.Fatalf("the answer was lost: %q, %v, %d answers", refused, ok, len(admitted()))
 	}
-	s.ticks(LAN().Suspect / 2) // it lives: it has asked
+	s.ticks(LAN().Suspect / 2) // its request counted as a sign of life
 	s.open(4, admitted()[1].Snapshot)
 	s.until(40, "all are in the first view", func() bool { return slices.Equal(s.inView(4), []uint64{1, 2, 3, 4}) })
 	if refused, ok := ask(1, s.person(4)); refused != "" || ok || s.cores[1].lost(s.cores[1].peers[4]) {
-		t.Errorf("a question that comes late: %q, %v", refused, ok)
+		t.Errorf("a stale request: %q, %v", refused, ok)
 	}
 }
 
-// A process that is silent for too long after it was admitted is taken out, and learns that it needs another id.
+// A process that stays silent too long after its admission is removed, and must use a new id.
 func TestAdmitTooLate(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train = false
@@ -414,7 +422,7 @@ func TestAdmitTooLate(t *testing.T) {
 		t.Fatal("not asked")
 	}
 	s.collect(1)
-	s.ticks(mostStretch*LAN().Suspect + 1)
+	s.ticks(maxStretch*LAN().Suspect + 1)
 	refused, ok := s.cores[1].Admit(s.person(2))
 	if !ok || refused == "" || !s.cores[1].Removed(2) {
 		t.Errorf("refused %q, %v, removed %v", refused, ok, s.cores[1].Removed(2))

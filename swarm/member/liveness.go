@@ -1,27 +1,34 @@
 package member
 
-import "fmt"
+import (
+	"fmt"
 
-// Timing is in ticks, which a Core counts itself: time in which the process does not run does not count. Zero values mean
-// those of LAN.
+	"go.etcd.io/raft/v3"
+)
+
+// This file decides that a member is dead (docs/protocol.md, rules 13 and 14). Every member runs the failure detector,
+// Core.lost. The leader acts on it in Core.removeDead, and the death is final once the log commits that view.
+
+// Timing holds the protocol's time limits, in ticks. A Core counts only the ticks that it executes, so time in which
+// the process is stopped doesn't count. Fields left at zero get the values of LAN.
 type Timing struct {
-	Beat      int // between two beats to each other member
-	Election  int // without a leader before voters elect one, up to twice that
-	Resend    int // before a Ready that the leader hasn't confirmed is sent again
-	Down      int // silent and its link known to be broken: lost
-	Suspect   int // silent: lost
-	Stuck     int // without a leader that has a quorum: the run is stuck
-	Deadline  int // of an attempt, at least; see deadline
-	LostAfter int // during which nobody lives that holds some range: the run ends
+	Beat      int // interval between heartbeats
+	Election  int // time without a leader before an election; randomised up to twice this
+	Resend    int // time before an unconfirmed Ready is sent again
+	Down      int // silence after which a member with a broken link is lost
+	Suspect   int // silence after which any member is lost
+	Stuck     int // time without a leader and a quorum before the run counts as stuck
+	Deadline  int // shortest deadline of an attempt; see deadline
+	LostAfter int // time without a live holder of some range before the run restores a checkpoint or ends
 }
 
-// LAN is the default: with ticks of 100 ms, a peer whose process ends is lost at once, one whose connection was reset
-// after 1 s, one that is only silent (stopped, asleep, unplugged) after 2.5 s.
+// LAN returns the default timing. With ticks of 100 ms, a peer is lost at once if its process ends, after 1 s if its
+// connection is reset, and after 2.5 s if it is only silent (stopped, asleep or unplugged).
 func LAN() Timing {
 	return Timing{Beat: 2, Election: 10, Resend: 10, Down: 10, Suspect: 25, Stuck: 50, Deadline: 50, LostAfter: 600}
 }
 
-// WAN is for slow and uneven paths, and for machines that have far more processes than cores: silence means death after 6 s.
+// WAN returns a timing for slow, uneven links and overloaded machines. A silent peer is lost after 6 s.
 func WAN() Timing {
 	return Timing{Beat: 5, Election: 20, Resend: 20, Down: 20, Suspect: 60, Stuck: 110, Deadline: 150, LostAfter: 600}
 }
@@ -50,17 +57,56 @@ func (t *Timing) validate() error {
 	return nil
 }
 
-// gone says whether a member is taken for lost that has been silent for so many ticks, where usual ones say nothing.
+// gone reports whether a member is lost after silent ticks without a sign of life. down means that its link is broken,
+// and usual is its typical silence.
 func (t Timing) gone(silent uint64, down bool, usual uint64) bool {
 	return silent >= t.silence(t.Suspect, usual) || down && silent >= t.silence(t.Down, usual)
 }
 
+// lost reports whether this member considers p dead: its process has ended, or it has been silent for too long.
 func (c *Core) lost(p *peer) bool {
 	return p.dead || c.cfg.Timing.gone(c.tick-p.heard, p.down > 0, c.usualOf(p))
 }
 
-// Quiet says whether a member has been silent for a third of the time after which it is lost, and far longer than
-// usual: perhaps only the path to it is broken, and there is another one.
+// removeDead is where the leader declares members dead: it proposes a view without the lost ones. If they were the last
+// holders of a range, it waits for LostAfter ticks, then restores a checkpoint or ends the run.
+//
+// It proposes nothing without a quorum. Such a view could commit only when a lost member came back, and would then
+// expel that very member.
+func (c *Core) removeDead() bool {
+	dead := c.lostInView()
+	if len(dead) == 0 || c.busy() || !c.expendable(raft.None) {
+		return false
+	}
+	p := c.planned(false)
+	if !p.without(dead) {
+		if c.stuck.lacking == 0 || c.tick-c.stuck.lacking < uint64(c.cfg.Timing.LostAfter) {
+			return false
+		}
+		return c.restoreWithout(dead) || c.stopRun(dead[0].ID, c.stuck.reason+": "+c.cfg.LastResort)
+	}
+	p.reason = c.removalReason(dead[0])
+	if len(dead) > 1 {
+		p.reason = fmt.Sprintf("%s, and %d more", p.reason, len(dead)-1)
+	}
+	p.fill()
+	return c.proposeNext(p.record(recordView))
+}
+
+// replacesDead reports whether m is a restart of a member that no longer answers. If so, it marks the old member as
+// dead (docs/protocol.md, rule 13). m can join once the old member is removed.
+func (c *Core) replacesDead(m Member) bool {
+	for _, o := range c.st.Members {
+		if p := c.peers[o.ID]; o.Peer == m.Peer && o.ID != m.ID && p != nil && (p.down > 0 || c.lost(p)) {
+			p.dead = true
+			return true
+		}
+	}
+	return false
+}
+
+// Quiet reports whether a member has been silent for much longer than usual, and for a third of the time after which it
+// is lost. The path to it may be broken, so the caller should look for another.
 func (c *Core) Quiet(id uint64) bool {
 	p := c.peers[id]
 	if p == nil || !p.known {
@@ -70,7 +116,7 @@ func (c *Core) Quiet(id uint64) bool {
 	return c.tick-p.heard >= max(c.cfg.Timing.silence(c.cfg.Timing.Suspect, usual)/3, 2*usual)
 }
 
-// lostInView are the members of the view that are lost, by rank.
+// lostInView returns the lost members of the view, in rank order.
 func (c *Core) lostInView() (list []Member) {
 	for _, id := range c.st.ViewIDs {
 		if p := c.peers[id]; p != nil && c.lost(p) {
@@ -81,55 +127,56 @@ func (c *Core) lostInView() (list []Member) {
 	return list
 }
 
-// LinkDead tells that the process of a member has ended: its stream was reset and nobody listens there any more. It is
-// lost at once, until LinkUp.
+// LinkDead reports that a member's process has ended: its stream was reset and the redial was refused. The member
+// counts as lost from now until LinkUp.
 func (c *Core) LinkDead(id uint64) {
-	defer c.rescue()
+	defer c.catchPanic()
 	p := c.peers[id]
 	if p == nil || c.rn == nil {
 		return
 	}
 	c.LinkDown(id)
 	p.dead = true
-	c.hurry()
+	c.campaignEarly()
 	c.settle()
 }
 
-// LinkDown tells that the stream to a member has broken or was refused; LinkUp, that there is one again.
+// LinkDown reports that the control stream to a member has broken or was refused.
 func (c *Core) LinkDown(id uint64) {
 	if p := c.peers[id]; p != nil && p.down == 0 {
 		p.down = max(c.tick, 1)
 	}
 }
 
+// LinkUp reports that a control stream to a member is open again.
 func (c *Core) LinkUp(id uint64) {
 	if p := c.peers[id]; p != nil {
 		p.down, p.dead = 0, false
 	}
 }
 
-// Alive tells that there was a sign of life from a member other than a message, such as a piece of a tensor: behind a
-// bulk transfer over a slow link, its beats come late.
+// Alive reports a sign of life other than a message, such as tensor data. Heartbeats alone aren't enough, because on a
+// slow link they queue behind bulk transfers.
 func (c *Core) Alive(id uint64) {
 	if p := c.peers[id]; p != nil {
 		c.hear(p)
 	}
 }
 
-// Resume starts all deadlines afresh. It is to be called after a gap in which the process did not run, once everything
-// that was received meanwhile has been stepped (PROTOCOL.md 14). Where there is one gap after another, only the first
-// counts for a while, or nobody would ever be lost.
+// Resume restarts all deadlines after a gap in which the process didn't run. Call it after passing every message
+// received during the gap to Step (docs/protocol.md, rule 14). Further calls are ignored for a while; otherwise a
+// process that stalls repeatedly would never detect a death.
 func (c *Core) Resume() {
 	if c.cfg.broken.noResume || c.resumed > 0 && c.tick < c.resumed+2*c.limit(c.cfg.Timing.Suspect) {
 		return
 	}
 	c.resumed = max(c.tick, 1)
-	c.forgive()
+	c.resetDeadlines()
 }
 
-// forgive starts all deadlines afresh.
-func (c *Core) forgive() {
-	if c.stuck.reason == "" { // or it would seem to go on
+// resetDeadlines treats every member as if it had just been heard.
+func (c *Core) resetDeadlines() {
+	if c.stuck.reason == "" { // a stuck run must not appear to have resumed
 		c.contact = c.tick
 	}
 	for _, p := range c.peers {

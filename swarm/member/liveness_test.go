@@ -18,7 +18,8 @@ func TestGone(t *testing.T) {
 		usual  uint64
 		want   bool
 	}{
-		{0, false, 2, false}, {0, true, 2, false}, {9, true, 2, false}, {10, true, 2, true}, {24, false, 2, false}, {25, false, 2, true}, {25, true, 2, true},
+		{0, false, 2, false}, {0, true, 2, false}, {9, true, 2, false}, {10, true, 2, true}, {24, false, 2, false},
+		{25, false, 2, true}, {25, true, 2, true},
 		{31, true, 8, false}, {32, true, 8, true}, {31, false, 8, false}, {32, false, 8, true}, // all are slow
 		{124, false, 1000, false}, {124, true, 1000, false}, {125, false, 1000, true}, // however slow they are
 	} {
@@ -29,7 +30,8 @@ func TestGone(t *testing.T) {
 }
 
 func TestTimingIsChecked(t *testing.T) {
-	for _, bad := range []Timing{{Beat: -1}, {Suspect: 10, Beat: 5}, {Stuck: 25}, {Election: 1}, {LostAfter: -1}, {Deadline: -1}} {
+	for _, bad := range []Timing{{Beat: -1}, {Suspect: 10, Beat: 5}, {Stuck: 25}, {Election: 1}, {LostAfter: -1},
+		{Deadline: -1}} {
 		if err := bad.validate(); err == nil {
 			t.Errorf("%+v was accepted", bad)
 		}
@@ -44,7 +46,8 @@ func TestTimingIsChecked(t *testing.T) {
 	}
 }
 
-// Whoever dies, the others go on with the very next step, within a few ticks after a reset and within 40 of silence.
+// No matter who dies, the others lose no step. They continue within a few ticks of a reset, or after 40 ticks of
+// silence.
 func TestDeaths(t *testing.T) {
 	for _, x := range []struct {
 		members, backups int
@@ -104,7 +107,8 @@ func TestDeaths(t *testing.T) {
 				if want := min(max(x.backups, 1), len(left)-1); x.backups > 0 && c.Redundancy() != want {
 					t.Errorf("member %d: redundancy %d, want %d again", id, c.Redundancy(), want)
 				}
-				if len(c.Voters()) != votersFor(len(left)) || slices.ContainsFunc(c.Voters(), func(v uint64) bool { return s.dead[v] }) {
+				if len(c.Voters()) != votersFor(len(left)) ||
+					slices.ContainsFunc(c.Voters(), func(v uint64) bool { return s.dead[v] }) {
 					t.Errorf("member %d: voters %v", id, c.Voters())
 				}
 			}
@@ -112,7 +116,7 @@ func TestDeaths(t *testing.T) {
 	}
 }
 
-// One death after another: while each is repaired before the next, any number is survived.
+// The run survives any number of deaths if redundancy is restored between them.
 func TestDeathsInTurn(t *testing.T) {
 	s := newCluster(t, 7)
 	s.decided = never
@@ -127,12 +131,13 @@ func TestDeathsInTurn(t *testing.T) {
 			s.begin()
 			s.train = false
 			lead := s.leader()
-			return lead != 0 && slices.Equal(s.inView(lead), left) && s.cores[lead].Redundancy() == 1 && len(s.cores[lead].Voters()) == votersFor(len(left))
+			return lead != 0 && slices.Equal(s.inView(lead), left) && s.cores[lead].Redundancy() == 1 &&
+				len(s.cores[lead].Voters()) == votersFor(len(left))
 		})
 	}
 }
 
-// Without a quorum nothing is decided. Everybody says so and names the missing; when these come back, the run goes on.
+// Nothing is decided without a quorum. Every member names the missing voters, and the run resumes when they return.
 func TestQuorumLostAndBack(t *testing.T) {
 	for _, x := range []struct {
 		members int
@@ -153,7 +158,8 @@ func TestQuorumLostAndBack(t *testing.T) {
 		})
 		for _, id := range left {
 			e := s.stuck(id)
-			if !strings.Contains(e.Reason, fmt.Sprintf("(rank %d)", x.dead[0]-1)) || len(e.Missing) != len(x.dead) || e.Missing[0].ID != x.dead[0] {
+			if !strings.Contains(e.Reason, fmt.Sprintf("(rank %d)", x.dead[0]-1)) || len(e.Missing) != len(x.dead) ||
+				e.Missing[0].ID != x.dead[0] {
 				t.Errorf("%d of %v: member %d: %+v", x.members, x.dead, id, e)
 			}
 		}
@@ -164,15 +170,16 @@ func TestQuorumLostAndBack(t *testing.T) {
 		s.begin()
 		s.until(60, "the end", s.allDone)
 		for _, id := range s.ids {
-			if e := s.last(id); e.Kind != EntryDone || s.stuck(id).Reason != "" || s.stopped(id) != nil || len(s.cores[id].Faults()) > 0 {
+			if e := s.last(id); e.Kind != EntryDone || s.stuck(id).Reason != "" || s.stopped(id) != nil ||
+				len(s.cores[id].Faults()) > 0 {
 				t.Errorf("%d of %v: member %d: %+v, stuck %+v, stopped %+v", x.members, x.dead, id, e, s.stuck(id), s.stopped(id))
 			}
 		}
 	}
 }
 
-// A range that nobody else holds: nobody is taken out (PROTOCOL.md 8). If its holder comes back, the run goes on; if not,
-// it ends after LostAfter ticks and names the way on.
+// The last holder of a range is never removed (docs/protocol.md, rule 8). If it comes back, the run continues. If not,
+// the run ends after LostAfter ticks and tells the user how to resume.
 func TestLastHolder(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		s := newCluster(t, 4)
@@ -182,7 +189,8 @@ func TestLastHolder(t *testing.T) {
 		s.until(40, "everybody knows", func() bool {
 			return !slices.ContainsFunc(s.alive(), func(id uint64) bool { return s.stuck(id).Reason == "" })
 		})
-		if e := s.stuck(2); !strings.Contains(e.Reason, "nobody else holds 6 of 24 ranges of the model that peer …00000004 (rank 3) had") || len(e.Missing) != 1 {
+		const want = "nobody else holds 6 of 24 ranges of the model that peer …00000004 (rank 3) had"
+		if e := s.stuck(2); !strings.Contains(e.Reason, want) || len(e.Missing) != 1 {
 			t.Errorf("%+v", e)
 		}
 		s.ticks(LAN().LostAfter - 50)
@@ -207,8 +215,8 @@ func TestLastHolder(t *testing.T) {
 	}
 }
 
-// When processes have ended that alone held some range, and the quorum with them, the log can't say that the run is over: the
-// survivors give up by themselves, after LostAfter ticks. Those that are only silent may come back, however long it takes.
+// If the last holders of a range die and take the quorum with them, the log can't end the run. The survivors give up on
+// their own after LostAfter ticks. If the holders are only silent, the survivors wait indefinitely.
 func TestLastHolderAndQuorum(t *testing.T) {
 	for _, killed := range []bool{true, false} {
 		s := newCluster(t, 5)
@@ -225,14 +233,16 @@ func TestLastHolderAndQuorum(t *testing.T) {
 		})
 		s.ticks(LAN().LostAfter - 90)
 		for _, id := range []uint64{4, 5} {
-			if s.stopped(id) != nil || !strings.Contains(s.stuck(id).Reason, "if that is gone for good, go on from the last checkpoint") {
+			if s.stopped(id) != nil ||
+				!strings.Contains(s.stuck(id).Reason, "if that is gone for good, go on from the last checkpoint") {
 				t.Errorf("member %d: stuck %+v, stopped %+v", id, s.stuck(id), s.stopped(id))
 			}
 		}
 		s.ticks(100)
 		for _, id := range []uint64{4, 5} {
 			e := s.stopped(id)
-			if killed && (e == nil || !e.Local || e.Gone || !strings.HasPrefix(e.Reason, words) || !strings.HasSuffix(e.Reason, lastResort) || !s.cores[id].Finished()) {
+			if killed && (e == nil || !e.Local || e.Gone || !strings.HasPrefix(e.Reason, words) ||
+				!strings.HasSuffix(e.Reason, lastResort) || !s.cores[id].Finished()) {
 				t.Errorf("member %d: %+v", id, e)
 			}
 			if !killed && e != nil {
@@ -242,7 +252,7 @@ func TestLastHolderAndQuorum(t *testing.T) {
 	}
 }
 
-// Where the processes of all others have ended, the run has, and the last one doesn't wait for long.
+// If all other processes have exited, the last member soon concludes that the run has ended.
 func TestAllOthersHaveEnded(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train = false
@@ -250,12 +260,13 @@ func TestAllOthersHaveEnded(t *testing.T) {
 	s.kill(1, 2)
 	s.ticks(100)
 	e := s.stopped(3)
-	if e == nil || !e.Local || !strings.HasPrefix(e.Reason, "the run has ended: ") || !strings.HasSuffix(e.Reason, lastResort) {
+	if e == nil || !e.Local || !strings.HasPrefix(e.Reason, "the run has ended: ") ||
+		!strings.HasSuffix(e.Reason, lastResort) {
 		t.Errorf("stuck %+v, stopped %+v", s.stuck(3), e)
 	}
 }
 
-// A member that was taken for dead by mistake is told so by whomever it talks to.
+// A member that was wrongly declared dead learns of its removal from the members that it contacts.
 func TestTakenOutByMistake(t *testing.T) {
 	for _, id := range []uint64{1, 3} { // 1 leads
 		s := newCluster(t, 3)
@@ -274,7 +285,7 @@ func TestTakenOutByMistake(t *testing.T) {
 	}
 }
 
-// Gone is believed only of what this member doesn't know better.
+// A member ignores a Gone message about a log index that it has already applied.
 func TestStaleGone(t *testing.T) {
 	s := newCluster(t, 2)
 	s.train = false
@@ -287,7 +298,7 @@ func TestStaleGone(t *testing.T) {
 	}
 }
 
-// A process that starts again is another member. Its old one is dead when its link is down, and makes room.
+// A restarted process is a new member. If the old member's link is down, it is removed at once to make room.
 func TestNewIncarnation(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train = false
@@ -312,7 +323,7 @@ func TestNewIncarnation(t *testing.T) {
 	}
 }
 
-// PROTOCOL.md 14: a leader that was stopped for a long time, and for most of many short times, expels nobody.
+// A leader that is stopped, once for a long time or repeatedly, expels nobody (docs/protocol.md, rule 14).
 func TestTickGap(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train = false
@@ -322,7 +333,7 @@ func TestTickGap(t *testing.T) {
 		c.Tick() // without input: as after waking
 	}
 	for n := range 200 {
-		if n%10 == 0 { // awake for one tick of ten: drain, start afresh, tick
+		if n%10 == 0 { // awake for one tick in ten: drain, resume, tick
 			s.pump()
 			c.Resume()
 			c.Tick()
@@ -330,7 +341,7 @@ func TestTickGap(t *testing.T) {
 		}
 		held := s.inFlight
 		s.inFlight = nil
-		for _, m := range held { // what goes to the sleeping leader waits in its buffers
+		for _, m := range held { // messages to the sleeping leader wait in its buffers
 			if m.To != 1 {
 				s.inFlight = append(s.inFlight, m)
 			}
@@ -350,7 +361,7 @@ func TestTickGap(t *testing.T) {
 	}
 }
 
-// Without Resume the same gap does cost members: the test above tests something.
+// The control for TestTickGap: without Resume, the same gap does cost members.
 func TestTicksWithoutInputLoseEverybody(t *testing.T) {
 	s := newCluster(t, 2)
 	s.train = false
@@ -364,7 +375,7 @@ func TestTicksWithoutInputLoseEverybody(t *testing.T) {
 	}
 }
 
-// Whoever still gives signs of life is not lost, however late its messages are.
+// A member that gives other signs of life isn't lost, however late its messages are.
 func TestAlive(t *testing.T) {
 	s := newCluster(t, 2)
 	s.train = false

@@ -7,10 +7,10 @@ import (
 	"shoal/internal/place"
 )
 
-// plan is what the leader wants an entry to say about the attempt that begins.
+// plan is the leader's draft of the entry that begins the next attempt.
 type plan struct {
 	c          *Core
-	ids        []uint64 // of the view, in rank order
+	ids        []uint64 // the view's members, in rank order
 	have, want place.Map
 	work       []int64
 	fills      []place.Fill
@@ -21,8 +21,8 @@ type plan struct {
 	reason     string
 }
 
-// planned is the plan that changes nothing; committed: the current attempt ends by a Commit, so its fills count and
-// whoever was late computes again.
+// planned returns a plan that changes nothing. If committed is set, the current attempt ends with a Commit, so its
+// fills take effect and late members get work again.
 func (c *Core) planned(committed bool) *plan {
 	p := &plan{c: c, ids: c.st.ViewIDs, have: c.st.have, want: c.st.want, work: c.st.Work, slow: c.st.Slow,
 		dispute: c.st.Dispute}
@@ -38,17 +38,17 @@ func (c *Core) planned(committed bool) *plan {
 	return p
 }
 
-// afresh is the plan for a view of members that all make, or read, what they are to hold.
-func (c *Core) afresh(ids []uint64, dispute bool) *plan {
+// freshPlan returns a plan for a view in which every member initialises its own ranges or loads them from a checkpoint.
+func (c *Core) freshPlan(ids []uint64, dispute bool) *plan {
 	p := &plan{c: c, view: true, ids: ids, work: make([]int64, len(ids)), dispute: dispute}
-	p.sizeUp(nil)
+	p.findSlowNewcomers(nil)
 	peers, backups := p.holders()
 	p.have = place.Start(c.st.ranges, peers, backups)
 	p.want = p.wanted()
 	return p
 }
 
-// record is the plan as an entry behind the current fence.
+// record turns the plan into an entry that follows the current fence.
 func (p *plan) record(kind recordKind) *record {
 	st := p.c.st
 	r := &record{Kind: kind, Follows: st.Fence, Work: p.work, Fills: flatFills(p.fills), Slow: p.slow,
@@ -63,18 +63,19 @@ func (p *plan) record(kind recordKind) *record {
 	return r
 }
 
-// placePeers is what the placement needs to know of members.
+// placePeers describes members for package place.
 func (c *Core) placePeers(ids []uint64) []place.Peer {
 	var peers []place.Peer
 	for _, id := range ids {
 		m, _ := c.st.find(id)
-		peers = append(peers, place.Peer{Weight: m.Offer.Weight, Browser: m.Offer.Kind != "daemon", Keep: c.farewell(id) == ""})
+		peers = append(peers,
+			place.Peer{Weight: m.Offer.Weight, Browser: m.Offer.Kind != "daemon", Keep: c.leaveReason(id) == ""})
 	}
 	return peers
 }
 
-// holders says who may hold something, and how many backups a range is to have. In a dispute there are two if there is
-// room: should the holders differ again, the third one tells who is wrong.
+// holders returns the peers that may hold ranges, and the number of backups per range. During a dispute a range gets
+// two backups if there is room, so that a third holder can break the tie next time.
 func (p *plan) holders() (peers []place.Peer, backups int) {
 	st, room := p.c.st, p.c.cfg.Room
 	peers, backups = p.c.placePeers(p.ids), st.Backups
@@ -84,27 +85,27 @@ func (p *plan) holders() (peers []place.Peer, backups int) {
 	return place.StandBy(st.ranges, peers, backups, p.slowRanks(), room), backups
 }
 
-// wanted is where things should be.
+// wanted returns the target placement.
 func (p *plan) wanted() place.Map {
 	peers, backups := p.holders()
 	return place.Want(p.c.st.ranges, peers, backups, p.have)
 }
 
-// rethink works that out anew, in a view that stays.
-func (p *plan) rethink() {
+// updateWanted recomputes the target placement without changing the view.
+func (p *plan) updateWanted() {
 	p.want = p.wanted()
 	p.rewant = !p.want.Equal(p.c.st.want)
 }
 
-// move changes the plan to a view of other members, unless that would lose a range; then it says so and does nothing.
-// Members keep their order, and newcomers stand behind them, so that ranks change as little as possible.
+// move changes the plan's view to the members ids. If that would lose a range, it changes nothing and returns false.
+// Callers keep the members' order and append newcomers, so that ranks change as little as possible.
 func (p *plan) move(ids []uint64) bool {
 	st, peers, rank := p.c.st, p.c.placePeers(ids), moves(p.ids, ids)
 	have, lost := p.have.Survive(rank, peers, st.ranges)
 	if len(lost) > 0 && !p.c.cfg.broken.dropLast || len(ids) == 0 {
 		return false
 	}
-	for _, i := range lost { // if that rule is broken
+	for _, i := range lost { // only with broken.dropLast
 		have.Owner[i] = 0
 	}
 	work := make([]int64, len(ids))
@@ -113,25 +114,25 @@ func (p *plan) move(ids []uint64) bool {
 			work[now] = p.work[old]
 		}
 	}
-	if slices.Max(work) < 0 { // only those are left that were late
+	if slices.Max(work) < 0 { // only late members are left
 		clear(work)
 	}
 	before := p.ids
 	p.ids, p.have, p.work, p.view = ids, have, work, true
-	p.sizeUp(before)
+	p.findSlowNewcomers(before)
 	p.want = p.wanted()
 	return true
 }
 
-// without is move to the same view without some members.
+// without removes members from the plan's view. It fails in the same cases as move.
 func (p *plan) without(gone []Member) bool {
 	return p.move(slices.DeleteFunc(slices.Clone(p.ids), func(id uint64) bool {
 		return slices.ContainsFunc(gone, func(m Member) bool { return m.ID == id })
 	}))
 }
 
-// regroup does what waits for a Commit, so that no attempt is ever aborted for it (PROTOCOL.md 17): newcomers come in,
-// members leave, owners change once everything is where it is wanted.
+// regroup adds newcomers, drops leaving members, or changes owners once all fills are done. These changes wait for a
+// Commit, so that they never abort an attempt (docs/protocol.md, rule 17).
 func (p *plan) regroup() {
 	arrived, left := p.c.arrived(), p.leaving()
 	switch {
@@ -143,41 +144,41 @@ func (p *plan) regroup() {
 		p.have, p.view, p.reason = place.Settle(p.have, p.want), true, p.rebalanced()
 		p.want = p.wanted()
 	default:
-		p.emptyOut()
+		p.drainLeavers()
 	}
 }
 
-// emptyOut has what leaving members hold filled to others, so that they can go.
-func (p *plan) emptyOut() {
+// drainLeavers assigns the ranges of leaving members to others in the target placement.
+func (p *plan) drainLeavers() {
 	peers := p.c.placePeers(p.ids)
 	for rank, peer := range peers {
 		for i := range p.want.Owner {
 			if !peer.Keep && p.want.Holds(i, rank) {
-				p.rethink()
+				p.updateWanted()
 				return
 			}
 		}
 	}
 }
 
-// arrived are members that are in no view yet and follow the log. Beats come too seldom to ask more of them than that they
-// have applied their admission: steps may be shorter.
+// arrived returns the members that follow the log but aren't in the view yet. They need only have confirmed the latest
+// admission. Asking for more could keep them out for ever, since steps may be shorter than the heartbeat interval.
 func (c *Core) arrived() (ids []uint64) {
 	caughtUp := c.caughtUp()
 	for _, m := range c.st.Members {
 		p := c.peers[m.ID]
 		here := p == nil || caughtUp[m.ID] && p.index >= c.st.Joined && !c.lost(p)
-		if here && !c.lead.left[m.ID] && c.st.rank(m.ID) < 0 && c.farewell(m.ID) == "" {
+		if here && !c.lead.left[m.ID] && c.st.rank(m.ID) < 0 && c.leaveReason(m.ID) == "" {
 			ids = append(ids, m.ID)
 		}
 	}
 	return ids
 }
 
-// leaving are members of the view that want to leave and can: they vote no more, and others hold all that they hold.
+// leaving returns the leaving members that can go now: they no longer vote, and others hold all their ranges.
 func (p *plan) leaving() (ids []uint64) {
 	for _, id := range p.ids {
-		if p.c.farewell(id) == "" || p.c.votes(id) {
+		if p.c.leaveReason(id) == "" || p.c.votes(id) {
 			continue
 		}
 		stay := slices.DeleteFunc(slices.Clone(p.ids), func(o uint64) bool { return o == id || slices.Contains(ids, o) })
@@ -189,7 +190,7 @@ func (p *plan) leaving() (ids []uint64) {
 	return ids
 }
 
-// regrouped says why a view begins with a Commit.
+// regrouped returns the reason for a view in which members join or leave.
 func (c *Core) regrouped(arrived, left []uint64) string {
 	var what string
 	for _, ids := range [][]uint64{arrived, left} {
@@ -198,7 +199,7 @@ func (c *Core) regrouped(arrived, left []uint64) string {
 			if what != "" {
 				what += ", "
 			}
-			if why := c.farewell(id); why != "" {
+			if why := c.leaveReason(id); why != "" {
 				what += fmt.Sprintf("%s left: %s", c.st.name(id), why)
 			} else {
 				what += fmt.Sprintf("peer %s joined", m.Short())
@@ -211,7 +212,7 @@ func (c *Core) regrouped(arrived, left []uint64) string {
 // fillElement is what a fill sends for one element: the parameter and both moments of AdamW.
 const fillElement = 12 // bytes
 
-// fill chooses what is sent in the next attempt: at least one range, beyond that as much as the pace allows.
+// fill chooses the fills of the next attempt: as many as the budget allows, but at least one.
 func (p *plan) fill() {
 	left := p.c.pace.budget
 	for _, f := range place.Missing(p.have, p.want) {

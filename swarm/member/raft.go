@@ -19,33 +19,35 @@ const (
 	maxUnsettled  = 16 << 20 // bytes of entries that are proposed and not yet committed
 	maxInflight   = 64       // messages with entries on their way to one member
 	maxPerMessage = 1 << 14  // entries in one message
-	maxIndex      = 1 << 62  // of an entry, and of terms; no log gets there
+	maxIndex      = 1 << 62  // bound on indices and terms; no real log reaches it
 )
 
 // logProgress is how far the log has been applied and when it was last compacted.
 type logProgress struct {
-	applied, term uint64 // of the last applied entry
+	applied, term uint64 // index and term of the last applied entry
 	snapshot      uint64 // index of the newest snapshot
-	kept          uint64 // index of the newest one that was made to keep the log short
-	entries       int    // applied since then
+	kept          uint64 // index of the newest snapshot made by compact
+	entries       int    // entries applied since then
 	bytes         int
 }
 
-// firstSnapshot is what the log begins with: the creator's genesis, or what a joiner was given.
+// firstSnapshot returns the start of the log: the creator's genesis, or the snapshot that a joiner received.
 func (c *Config) firstSnapshot() (*raftpb.Snapshot, *state, error) {
 	b := c.Snapshot
 	if b == nil {
 		g := c.Genesis
-		st := &state{Run: g.Run, Peers: g.Peers, Exact: g.Exact, Members: []Member{g.Self}, ranges: g.Ranges, Backups: g.Backups}
+		st := &state{Run: g.Run, Peers: g.Peers, Exact: g.Exact, Members: []Member{g.Self}, ranges: g.Ranges,
+			Backups: g.Backups}
 		st.save(g.Saved)
 		b = snapshotOf(st, 1, 1, &raftpb.ConfState{Voters: []uint64{c.ID}})
 	}
 	return decodeSnapshot(b)
 }
 
-// snapshotOf encodes a state, where in the log it is, and who votes and who learns there.
+// snapshotOf encodes a state with its position in the log and its Raft configuration.
 func snapshotOf(st *state, index, term uint64, conf *raftpb.ConfState) []byte {
-	s := &raftpb.Snapshot{Data: st.encode(), Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term), ConfState: conf}}
+	s := &raftpb.Snapshot{Data: st.encode(),
+		Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term), ConfState: conf}}
 	b, err := proto.Marshal(s)
 	if err != nil {
 		panic(err) // plain fields only: can't happen
@@ -53,14 +55,15 @@ func snapshotOf(st *state, index, term uint64, conf *raftpb.ConfState) []byte {
 	return b
 }
 
-// decodeSnapshot is for what comes from the network.
+// decodeSnapshot decodes and validates a snapshot from the network.
 func decodeSnapshot(b []byte) (*raftpb.Snapshot, *state, error) {
 	s := &raftpb.Snapshot{}
 	if err := (proto.UnmarshalOptions{RecursionLimit: 8}).Unmarshal(b, s); err != nil {
 		return nil, nil, fmt.Errorf("member: snapshot of the log: %w", err)
 	}
 	m := s.GetMetadata()
-	if m.GetIndex() == 0 || m.GetTerm() == 0 || m.GetIndex() > maxIndex || m.GetTerm() > maxIndex || len(m.GetConfState().GetVoters()) == 0 {
+	if m.GetIndex() == 0 || m.GetTerm() == 0 || m.GetIndex() > maxIndex || m.GetTerm() > maxIndex ||
+		len(m.GetConfState().GetVoters()) == 0 {
 		return nil, nil, errors.New("member: snapshot of the log: no index, term or voters")
 	}
 	st, err := decodeState(s.GetData())
@@ -82,7 +85,8 @@ func (c *Core) openLog(s *raftpb.Snapshot) (err error) {
 		return fmt.Errorf("member: snapshot of the log: %w", err)
 	}
 	index, term := s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm()
-	if err := storage.SetHardState(&raftpb.HardState{Term: new(term), Vote: new(raft.None), Commit: new(index)}); err != nil {
+	hard := &raftpb.HardState{Term: new(term), Vote: new(raft.None), Commit: new(index)}
+	if err := storage.SetHardState(hard); err != nil {
 		return fmt.Errorf("member: snapshot of the log: %w", err)
 	}
 	rn, err := raft.NewRawNode(&raft.Config{
@@ -109,9 +113,9 @@ func (c *Core) openLog(s *raftpb.Snapshot) (err error) {
 	return nil
 }
 
-// stepRaft takes a message of the library's own.
+// stepRaft passes a message to the Raft library.
 func (c *Core) stepRaft(m *Message) {
-	if m.Generation != c.st.Generation { // of a log that has been left behind, or that this member has yet to adopt
+	if m.Generation != c.st.Generation { // from an old log, or from one that this member has yet to adopt
 		return
 	}
 	rm, err := decodeRaft(m.Body)
@@ -137,8 +141,8 @@ func (c *Core) stepRaft(m *Message) {
 	}
 }
 
-// usurps says whether a message has a later term, or a leader's part, though its sender has no vote. Raft would follow
-// it. But a member that has lost touch with its leader listens to anybody: the voters may have changed without it.
+// usurps reports whether a non-voter is acting as leader or announcing a later term, which Raft itself would accept. A
+// member that has lost touch with its leader listens to anybody, because the voters may have changed in the meantime.
 func (c *Core) usurps(m *raftpb.Message) bool {
 	from, term := m.GetFrom(), c.rn.BasicStatus().GetTerm()
 	adrift := c.election.open || c.tick-c.contact >= c.limit(c.cfg.Timing.Election)
@@ -147,14 +151,14 @@ func (c *Core) usurps(m *raftpb.Message) bool {
 	}
 	switch m.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow:
-		c.disprove(from, "claimed to lead the run, though it has no vote")
+		c.noteLie(from, "claimed to lead the run, though it has no vote")
 		return true
 	}
 	return m.GetTerm() > term
 }
 
-// decodeRaft decodes a message and refuses those that only a process itself may step, or that cost far more memory
-// decoded than encoded.
+// decodeRaft decodes a Raft message. It rejects types meant for local use only, and messages that would take far more
+// memory decoded than encoded.
 func decodeRaft(b []byte) (*raftpb.Message, error) {
 	if n := countEntries(b); n > maxPerMessage {
 		return nil, fmt.Errorf("log message with %d entries, at most %d", n, maxPerMessage)
@@ -171,7 +175,8 @@ func decodeRaft(b []byte) (*raftpb.Message, error) {
 	}
 	for i, e := range m.GetEntries() {
 		if e.GetIndex() != m.GetIndex()+1+uint64(i) || e.GetTerm() == 0 || e.GetTerm() > m.GetTerm() {
-			return nil, fmt.Errorf("log message: entry %d has index %d, term %d behind %d", i, e.GetIndex(), e.GetTerm(), m.GetIndex())
+			return nil, fmt.Errorf("log message: entry %d has index %d, term %d after index %d",
+				i, e.GetIndex(), e.GetTerm(), m.GetIndex())
 		}
 	}
 	if m.GetTerm() == 0 {
@@ -180,7 +185,7 @@ func decodeRaft(b []byte) (*raftpb.Message, error) {
 	return m, nil
 }
 
-// countEntries counts what repeats in an encoded message: field 7 (entries) and 14 (responses).
+// countEntries counts the repeated fields of an encoded message: 7 (entries) and 14 (responses).
 func countEntries(b []byte) int {
 	n := 0
 	for len(b) > 0 {
@@ -196,7 +201,7 @@ func countEntries(b []byte) int {
 	return n
 }
 
-// drive does what the library has ready: keep, send, apply.
+// drive processes the Raft library's output: it stores entries, sends messages and applies committed entries.
 func (c *Core) drive() {
 	for c.rn != nil && c.rn.HasReady() {
 		rd := c.rn.Ready()
@@ -204,7 +209,7 @@ func (c *Core) drive() {
 			c.restore(rd.Snapshot)
 		}
 		if err := c.storage.Append(rd.Entries); err != nil {
-			panic(err) // memory: never
+			panic(err) // in-memory storage can't fail
 		}
 		if !raft.IsEmptyHardState(rd.HardState) {
 			if err := c.storage.SetHardState(rd.HardState); err != nil {
@@ -222,7 +227,7 @@ func (c *Core) drive() {
 	}
 }
 
-// sendRaft encodes at once: the library goes on to share the entries.
+// sendRaft encodes m immediately, because the library keeps using its entries.
 func (c *Core) sendRaft(m *raftpb.Message) {
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -243,12 +248,12 @@ func (c *Core) applyEntry(e *raftpb.Entry) {
 			panic(err)
 		}
 		c.conf = c.rn.ApplyConfChange(&cc)
-		c.takeSnapshot() // a member ignores a snapshot in whose configuration it is not
+		c.takeSnapshot() // a member ignores a snapshot whose configuration doesn't list it
 		if !c.cfg.broken.confOnce {
-			c.lead.confTick = 0 // seen: another may be proposed
+			c.lead.confTick = 0 // the next change may now be proposed
 		}
 	case raftpb.EntryNormal:
-		if len(e.GetData()) == 0 { // a leader's first, or in place of a configuration change that came too early
+		if len(e.GetData()) == 0 { // a new leader's first entry, or a configuration change that Raft dropped
 			return
 		}
 		r, err := decodeRecord(e.GetData())
@@ -259,8 +264,8 @@ func (c *Core) applyEntry(e *raftpb.Entry) {
 	}
 }
 
-// compact makes a snapshot now and then and drops the entries before the snapshot that came before it, so that a member
-// that is a little behind can still be given entries.
+// compact takes a snapshot when one is due. It keeps the entries since the previous snapshot, so that a member that
+// lags a little can still catch up from the log.
 func (c *Core) compact() {
 	if c.log.entries < c.cfg.SnapshotEntries && c.log.bytes < c.cfg.SnapshotBytes {
 		return
@@ -273,7 +278,7 @@ func (c *Core) compact() {
 	}
 }
 
-// takeSnapshot makes the state as of now what new and lagging members start from.
+// takeSnapshot saves the current state as the starting point for new and lagging members.
 func (c *Core) takeSnapshot() *raftpb.Snapshot {
 	_, err := c.storage.CreateSnapshot(c.log.applied, c.conf, c.st.encode())
 	if err != nil && !errors.Is(err, raft.ErrSnapOutOfDate) {
@@ -287,8 +292,8 @@ func (c *Core) takeSnapshot() *raftpb.Snapshot {
 	return s
 }
 
-// snapshotArrived takes in that a member has applied index. The library sends nothing to a member to which a snapshot is
-// under way; the member's answer may have been lost, and its sender alone learns of that.
+// snapshotArrived tells Raft that a pending snapshot has arrived, if the index in the member's heartbeat shows it. Raft
+// sends the member nothing until then, and the member's own acknowledgement may have been lost.
 func (c *Core) snapshotArrived(id, index uint64) {
 	if !c.isLeader() {
 		return
@@ -302,9 +307,9 @@ func (c *Core) snapshotArrived(id, index uint64) {
 	}
 }
 
-// Unreachable tells that messages to a member were dropped or may have been lost with their stream.
+// Unreachable reports that messages to a member were dropped, or may have been lost with their stream.
 func (c *Core) Unreachable(id uint64) {
-	defer c.rescue()
+	defer c.catchPanic()
 	if c.rn != nil {
 		c.rn.ReportUnreachable(id)
 		c.rn.ReportSnapshot(id, raft.SnapshotFailure)
@@ -312,7 +317,7 @@ func (c *Core) Unreachable(id uint64) {
 	}
 }
 
-// raftLogger sends the library's messages to slog, all at debug level; its panics stay panics (see rescue).
+// raftLogger sends the library's messages to slog at debug level. Panics stay panics; see catchPanic.
 type raftLogger struct{ l *slog.Logger }
 
 var _ raft.Logger = raftLogger{}

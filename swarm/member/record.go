@@ -10,7 +10,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// Member is one process that takes part in the run. A process that is started again is another member.
+// Member is one process in the run. A restarted process is a new member.
 type Member struct {
 	ID    uint64     `cbor:"1,keyasint"` // its Raft id, random, never 0
 	Peer  string     `cbor:"2,keyasint"` // its peer id
@@ -18,10 +18,10 @@ type Member struct {
 	Offer wire.Offer `cbor:"4,keyasint"`
 }
 
-// Short is the end of the peer id, enough for a person to tell peers apart.
+// Short returns the end of the peer id, which is enough for a person to tell peers apart.
 func (m Member) Short() string { return Short(m.Peer) }
 
-// Short is a peer id as people see it: its end, since all begin alike.
+// Short abbreviates a peer id for display. It keeps the end, because all ids begin alike.
 func Short(peer string) string {
 	const tail = 8
 	if len(peer) <= tail {
@@ -30,7 +30,7 @@ func Short(peer string) string {
 	return "…" + peer[len(peer)-tail:]
 }
 
-// host is where m was last known to be, for people: an address that isn't the machine's own, or "".
+// host returns the first host in m's addresses that isn't loopback, or "".
 func (m Member) host() string {
 	for _, a := range m.Addrs {
 		part := strings.Split(a, "/") // "/ip4/192.0.2.7/tcp/4001"
@@ -42,10 +42,10 @@ func (m Member) host() string {
 	return ""
 }
 
-// ValidID says whether Raft has no meaning of its own for id.
+// ValidID reports whether id can be a member id. Raft reserves some values.
 func ValidID(id uint64) bool { return id != 0 && id < 1<<64-16 }
 
-// check is for what came from the network.
+// check validates a Member received from the network.
 func (m Member) check() error {
 	switch {
 	case !ValidID(m.ID):
@@ -66,25 +66,29 @@ const (
 	EntryRetry                        // the same step again
 	EntryDone                         // the run is over
 	EntryStop                         // in a Decision only: end the run with an error; Payload is the reason, as text
-	EntryView                         // the same step again in another view: somebody is lost; or the first view
-	EntryLate                         // the same step again: whoever is late does not compute in it
-	EntryRestore                      // the run goes back to a checkpoint, in another view: Entry.Run says to which
+	EntryView                         // the first view, or the same step again in a new view
+	EntryLate                         // the same step again, with no work for late members
+	EntryRestore                      // back to the checkpoint in Entry.Run, in a new view
 )
 
-// Entry is what ended an attempt, or began the first one. Nothing in it may be changed.
+// Entry ends one attempt and begins the next, or begins the first. It is read-only.
 type Entry struct {
-	Fence   uint64 // names the attempt that begins
-	Kind    EntryKind
-	Payload []byte       // of the last Commit, Retry or Done, from Decide; nil before the first, and before the first after a Restore
-	Work    []int64      // for the attempt that begins, by rank: microseconds of a microbatch, 0 unknown, -w none in this attempt and w before
-	Fills   []place.Fill // for the attempt that begins
-	View    *View        // the view that begins, if this entry begins one
+	Fence uint64 // names the attempt that begins
+	Kind  EntryKind
+	// Payload comes from the last Commit, Retry or Done. It is nil if there has been none since the start or the last
+	// Restore.
+	Payload []byte
+	// Work is each rank's time per microbatch in microseconds, or 0 if unknown. A negative value -w means that the rank
+	// gets no work in this attempt, and that its time was w.
+	Work  []int64
+	Fills []place.Fill // the fills of the attempt that begins
+	View  *View        // the view that begins, if this entry begins one
 
 	Run      []byte // the run's description
-	Restored uint64 // log index of the last Restore; 0: there was none. Whoever has missed that one learns of it by this
+	Restored uint64 // log index of the last Restore, or 0; lets a member notice a Restore that it missed
 }
 
-// Attempt is what the leader knows of the attempt that it ends. Lists are by rank. Nothing in it may be changed.
+// Attempt is the leader's input for a decision. Slices are indexed by rank. It is read-only.
 type Attempt struct {
 	Run     []byte // the run's description
 	Prev    []byte // payload of the last Commit or Retry; nil at first, and after a Restore
@@ -92,46 +96,46 @@ type Attempt struct {
 	Readies [][]byte // nil for a member that stands by and isn't ready yet
 	View    View
 	Slow    []bool
-	Lag     []uint64 // ticks for which only its Ready was missing, if that was most of the attempt
+	Lag     []uint64 // ticks that the leader waited for this rank alone, if that was most of the attempt
 }
 
 // Blame says that members are at fault for an attempt that can't be decided.
 type Blame struct {
 	Ranks   []int  // one member, which is banned; or several, if nobody can tell which of them is wrong
-	What    string // they have done, to follow their names
+	What    string // what they did, worded to follow their names
 	Tainted bool   // committed steps may be wrong: the run goes back to a checkpoint
 }
 
-// Decision is what the leader makes of everybody's Ready.
+// Decision is the leader's verdict on an attempt.
 type Decision struct {
 	Kind    EntryKind // EntryCommit, EntryRetry, EntryDone or EntryStop
 	Payload []byte    // at most wire.MaxPayload
-	Work    []int64   // for the next attempt, as in Entry, by rank of the current view; nil: as it was
-	Saved   *Saved    // of a Commit or Retry: a checkpoint that is whole by it
-	Slow    []bool    // of a Commit, by rank: who would make steps longer by holding state; nil: as it was
+	Work    []int64   // the next attempt's Entry.Work, by rank of the current view; nil: unchanged
+	Saved   *Saved    // Commit or Retry only: a checkpoint that this entry completes
+	Slow    []bool    // Commit only: the ranks that would slow steps down by holding state; nil: unchanged
 
-	// In place of all that:
-	Wait  bool // for a Ready that is missing
+	// Either of these overrides the fields above.
+	Wait  bool // wait for a missing Ready
 	Blame *Blame
 }
 
-// View is a numbered, ordered list of members with what each one holds; their place in it is their rank.
+// View is a numbered list of members with the ranges that each one holds. A member's index is its rank.
 type View struct {
 	Number  uint64
-	Fence   uint64 // of the view's first attempt
+	Fence   uint64 // names the view's first attempt
 	Members []Member
-	Rank    int // one's own; -1 when one is not in it
+	Rank    int // this member's rank, or -1 if it isn't in the view
 	Reason  string
 	Place   place.Map
-	Standby bool // this member holds nothing, and is to hold nothing, since it is slow
+	Standby bool // this member is slow, holds nothing and is assigned nothing
 }
 
-// Fault is a member's removal because it was lost or late.
+// Fault records the removal of a member that was lost, late or banned.
 type Fault struct {
 	Peer   string `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint,omitempty"`
-	Index  uint64 `cbor:"3,keyasint"` // of the entry that removed it
-	Ago    uint64 `cbor:"-"`          // ticks since this member has applied that
+	Index  uint64 `cbor:"3,keyasint"` // index of the entry that removed it
+	Ago    uint64 `cbor:"-"`          // ticks since this member applied that entry
 }
 
 // recordKind is the kind of an entry of the log. Append-only.
@@ -139,19 +143,19 @@ type recordKind uint8
 
 const (
 	recordAdmit  recordKind = 1 // Member becomes a learner
-	recordLeave  recordKind = 2 // ID, which is in no view, is no member any more
+	recordLeave  recordKind = 2 // removes member ID, which is not in the view
 	recordView   recordKind = 3 // a view part; follows a fence
 	recordCommit recordKind = 4 // Body, perhaps a view part; follows a fence
 	recordRetry  recordKind = 5 // Body; follows a fence
 	recordDone   recordKind = 6 // Body; follows a fence
-	recordStop   recordKind = 7 // Reason, and ID when it is about a member; Follows may be 0: whatever the fence
+	recordStop   recordKind = 7 // Reason, and the ID of any member concerned; Follows 0 matches every fence
 	recordLate   recordKind = 8 // follows a fence
 
 	recordRestore recordKind = 9  // Saved's Name, Lost, and a view part; follows a fence
-	recordReadmit recordKind = 10 // the peer of that Name is banned no more
+	recordReadmit recordKind = 10 // lifts the ban on peer Name
 )
 
-// record is an entry of the log. All that follow a fence say what the attempt that begins does (Work, Fills).
+// record is an entry of the log. Entries that follow a fence also describe the next attempt (Work, Fills).
 type record struct {
 	Kind    recordKind `cbor:"1,keyasint"`
 	Follows uint64     `cbor:"2,keyasint,omitempty"` // the fence that must be current, or the entry does nothing
@@ -160,7 +164,7 @@ type record struct {
 	Body    []byte     `cbor:"7,keyasint,omitempty"`
 	Reason  string     `cbor:"8,keyasint,omitempty"`
 
-	// The view part. Number 0: the view stays; Want may be there even so.
+	// The view part. If Number is 0 the view is unchanged, though Want may still be set.
 	Number uint64   `cbor:"5,keyasint,omitempty"`
 	IDs    []uint64 `cbor:"6,keyasint,omitempty"` // in rank order
 	Have   []byte   `cbor:"9,keyasint,omitempty"` // the placement, see encodeMap
@@ -169,13 +173,13 @@ type record struct {
 	Work  []int64 `cbor:"11,keyasint,omitempty"` // by rank
 	Fills []int64 `cbor:"12,keyasint,omitempty"` // range, rank, range, rank, ...
 
-	Saved *Saved   `cbor:"13,keyasint,omitempty"` // that a Commit or Retry has made whole
-	Name  string   `cbor:"14,keyasint,omitempty"` // of the checkpoint that a Restore goes back to
-	Lost  []uint64 `cbor:"15,keyasint,omitempty"` // whom a Restore takes out; others of the view before stay members
+	Saved *Saved   `cbor:"13,keyasint,omitempty"` // a checkpoint that this Commit or Retry completes
+	Name  string   `cbor:"14,keyasint,omitempty"` // the checkpoint of a Restore, or the peer of a Readmit
+	Lost  []uint64 `cbor:"15,keyasint,omitempty"` // the members that a Restore removes
 
-	Slow    []uint64 `cbor:"16,keyasint,omitempty"` // who is slow from now on; in all that follow a fence
-	Ban     uint64   `cbor:"17,keyasint,omitempty"` // whom this entry takes out for good
-	Dispute bool     `cbor:"18,keyasint,omitempty"` // see state; in all that follow a fence
+	Slow    []uint64 `cbor:"16,keyasint,omitempty"` // the slow members; repeated in every entry that follows a fence
+	Ban     uint64   `cbor:"17,keyasint,omitempty"` // the member that this entry bans
+	Dispute bool     `cbor:"18,keyasint,omitempty"` // see state; repeated like Slow
 }
 
 func (r *record) encode() []byte {
@@ -195,7 +199,7 @@ func decodeRecord(b []byte) (*record, error) {
 	case r.Kind < recordAdmit || r.Kind > recordReadmit:
 		return nil, fmt.Errorf("log entry of unknown kind %d: this program is older than the run's", r.Kind)
 	case r.Kind == recordAdmit && r.Member == nil:
-		return nil, errors.New("log entry: admission of nobody")
+		return nil, errors.New("log entry: an admission without a member")
 	case r.Saved != nil && r.Saved.check() != nil:
 		return nil, fmt.Errorf("log entry: %w", r.Saved.check())
 	case len(r.Body) > wire.MaxPayload:
@@ -209,18 +213,20 @@ func decodeRecord(b []byte) (*record, error) {
 	return r, nil
 }
 
-// entryKinds maps the entries that end an attempt between the log and the caller.
+// entryKinds translates the log's kinds into the kinds that the caller sees.
 var entryKinds = map[recordKind]EntryKind{
-	recordCommit: EntryCommit, recordRetry: EntryRetry, recordDone: EntryDone, recordView: EntryView, recordLate: EntryLate,
-	recordRestore: EntryRestore,
+	recordCommit: EntryCommit, recordRetry: EntryRetry, recordDone: EntryDone,
+	recordView: EntryView, recordLate: EntryLate, recordRestore: EntryRestore,
 }
 
-// record is the kind of entry that a decision becomes; 0 for what can't be decided.
+// record returns the log's kind for a decision, or 0 if a decision may not have kind k.
 func (k EntryKind) record() recordKind {
-	return map[EntryKind]recordKind{EntryCommit: recordCommit, EntryRetry: recordRetry, EntryDone: recordDone, EntryStop: recordStop}[k]
+	return map[EntryKind]recordKind{
+		EntryCommit: recordCommit, EntryRetry: recordRetry, EntryDone: recordDone, EntryStop: recordStop,
+	}[k]
 }
 
-// text makes a reason fit for the log, whatever it holds.
+// text truncates s and removes invalid UTF-8, so that it can go into the log.
 func text(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), wire.MaxText/2)], "")
 }

@@ -17,7 +17,8 @@ func TestRecordRoundTrip(t *testing.T) {
 	for _, r := range []*record{
 		{Kind: recordAdmit, Member: &m},
 		{Kind: recordLeave, ID: 7, Reason: "x"},
-		{Kind: recordView, Follows: 1, Number: 2, IDs: []uint64{7, 8}, Reason: "start", Have: []byte{0, 2}, Want: []byte{1, 1}, Work: []int64{0, -1}},
+		{Kind: recordView, Follows: 1, Number: 2, IDs: []uint64{7, 8}, Reason: "start", Have: []byte{0, 2},
+			Want: []byte{1, 1}, Work: []int64{0, -1}},
 		{Kind: recordCommit, Follows: 3, Body: []byte{1, 2}, Work: []int64{7}, Fills: []int64{0, 1}},
 		{Kind: recordLate, Follows: 3, Work: []int64{7, -1}},
 		{Kind: recordStop, ID: 7, Reason: "gone"},
@@ -44,8 +45,10 @@ func TestRecordRoundTrip(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	f.Add((&record{Kind: recordView, Number: 1, IDs: []uint64{1, 2}}).encode())
 	f.Add((&record{Kind: recordAdmit, Member: &Member{ID: 1, Peer: "p"}}).encode())
-	f.Add((&record{Kind: recordView, Number: 1, IDs: []uint64{1, 2}, Have: []byte{0, 2, 1, 1}, Want: []byte{0, 2, 1, 1}, Work: []int64{0, 0}}).encode())
-	f.Add((&record{Kind: recordCommit, Follows: 4, Number: 2, IDs: []uint64{2, 3}, Have: []byte{0, 0, 0, 0}, Want: []byte{0, 0, 1, 0}, Work: []int64{0, 0}, Fills: []int64{1, 1}}).encode())
+	f.Add((&record{Kind: recordView, Number: 1, IDs: []uint64{1, 2}, Have: []byte{0, 2, 1, 1}, Want: []byte{0, 2, 1, 1},
+		Work: []int64{0, 0}}).encode())
+	f.Add((&record{Kind: recordCommit, Follows: 4, Number: 2, IDs: []uint64{2, 3}, Have: []byte{0, 0, 0, 0},
+		Want: []byte{0, 0, 1, 0}, Work: []int64{0, 0}, Fills: []int64{1, 1}}).encode())
 	f.Add((&record{Kind: recordLate, Follows: 4, Work: []int64{0, -1}}).encode())
 	f.Add([]byte{0xa1, 7, 0x5b, 0, 0, 1, 0, 0, 0, 0, 0}) // 2^40 bytes
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -66,14 +69,15 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// someStates are a run before its first view, and one of two ranges and two members behind fence 4.
+// someStates returns two states: one before the first view, and one at fence 4 with two ranges and a view of two.
 func someStates() []*state {
 	ranges := []place.Range{{Size: 256}, {Group: 1, Size: 512}}
 	members := []Member{{ID: 1, Peer: "a"}, {ID: 2, Peer: "b"}, {ID: 3, Peer: "c"}}
 	both := place.Map{Owner: []int{0, 1}, Backups: [][]int{{1}, nil}}
 	return []*state{
 		{Peers: 3, Members: members, ranges: ranges, Backups: 1},
-		{Peers: 3, Members: members, ranges: ranges, Backups: 1, Number: 1, ViewFence: 4, ViewIDs: []uint64{1, 2}, Fence: 4, Last: recordView,
+		{Peers: 3, Members: members, ranges: ranges, Backups: 1, Number: 1, ViewFence: 4, ViewIDs: []uint64{1, 2}, Fence: 4,
+			Last: recordView,
 			Work: []int64{0, 0}, have: both, want: both, fills: []place.Fill{{Range: 1, To: 0}}},
 	}
 }
@@ -96,7 +100,8 @@ func FuzzState(f *testing.F) {
 }
 
 func FuzzRaftMessage(f *testing.F) {
-	m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(1)), Index: new(uint64(3)),
+	m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(1)),
+		Index:   new(uint64(3)),
 		Entries: []*raftpb.Entry{{Index: new(uint64(4)), Term: new(uint64(1)), Data: []byte("x")}}}
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -112,7 +117,7 @@ func FuzzRaftMessage(f *testing.F) {
 		s.open(1, nil)
 		s.admit(2)
 		c := s.cores[2]
-		c.Step(&Message{Kind: wire.ControlRaft, From: 1, To: 2, Body: b}) // may end the run, may not panic
+		c.Step(&Message{Kind: wire.ControlRaft, From: 1, To: 2, Body: b}) // may end the run, but must not panic
 		c.Tick()
 	})
 }
@@ -129,8 +134,9 @@ func TestWhereAMemberWas(t *testing.T) {
 			t.Errorf("%q: %q, want %q", addrs, got, want)
 		}
 	}
-	s := state{Members: []Member{{ID: 7, Peer: "12D3KooWBozdJuNw", Addrs: []string{"/ip4/192.0.2.7/tcp/1"}}}, ViewIDs: []uint64{3, 7}}
-	if got := s.place(7); got != "peer …BozdJuNw (rank 1) at 192.0.2.7" {
+	s := state{Members: []Member{{ID: 7, Peer: "12D3KooWBozdJuNw", Addrs: []string{"/ip4/192.0.2.7/tcp/1"}}},
+		ViewIDs: []uint64{3, 7}}
+	if got := s.nameAndHost(7); got != "peer …BozdJuNw (rank 1) at 192.0.2.7" {
 		t.Errorf("a member is called %q", got)
 	}
 }

@@ -9,28 +9,30 @@ import (
 	"shoal/internal/place"
 )
 
-// Snapshot is all that this member knows of the log, for Recovered.
+// Snapshot returns this member's state of the log, as input for Recovered.
 func (c *Core) Snapshot() []byte {
 	return snapshotOf(c.st, c.log.applied, c.log.term, c.conf)
 }
 
-// NextGeneration is the generation of a log that member self begins anew: the upper half of it counts, the lower is the
-// member's, so that two parts of a mesh that both begin theirs never take one for the other.
+// NextGeneration returns the generation of a log that member self recovers. The upper 32 bits count recoveries. The
+// lower 32 come from self, so that two partitions that both recover get different generations.
 func NextGeneration(generation, self uint64) uint64 {
 	return (generation>>32+1)<<32 | self>>32
 }
 
-// Recoveries is how often a log of that generation was begun anew.
+// Recoveries returns the number of recoveries that led to a generation.
 func Recoveries(generation uint64) uint64 { return generation >> 32 }
 
-// skipped is how many indices a new generation leaves out: only the dead know which attempts began at the first of them,
-// and frames name attempts by nothing else.
+// skipped is how many log indices a new generation leaves out. The dead members may have used the next few as fences,
+// and a frame identifies its attempt by the fence alone.
 const skipped = 1 << 20
 
-// Recovered makes a new generation of a log that has lost the majority of its voters for good, from the Snapshots of the
-// survivors: the longest of the newest generation, followed by a view of those members that are alive. Where they don't hold
-// all ranges it goes back to the newest checkpoint that one of them can read; reads has, by member id, the name of the one
-// that it can. self is the only voter; all who are alive must Adopt the result (PROTOCOL.md 19).
+// Recovered builds a new generation of a log that has permanently lost its quorum (docs/protocol.md, rule 19). It takes
+// the most advanced of the survivors' snapshots and adds a view of the live members, with self as the only voter. Every
+// survivor must Adopt the result.
+//
+// If the survivors don't hold every range, the run goes back to the newest checkpoint that one of them can read. reads
+// maps each member id to the newest checkpoint that the member can read.
 func Recovered(snapshots [][]byte, self uint64, alive []uint64, reads map[uint64]string) ([]byte, error) {
 	var st *state
 	var index, term uint64
@@ -46,10 +48,10 @@ func Recovered(snapshots [][]byte, self uint64, alive []uint64, reads map[uint64
 		}
 	}
 	if st == nil {
-		return nil, errors.New("recover: nobody has told how far the log is")
+		return nil, errors.New("recover: no member has sent its log")
 	}
 	index += skipped
-	if err := st.outlive(index, self, alive, reads); err != nil {
+	if err := st.dropDead(index, self, alive, reads); err != nil {
 		return nil, err
 	}
 	conf := &raftpb.ConfState{Voters: []uint64{self}}
@@ -62,15 +64,15 @@ func Recovered(snapshots [][]byte, self uint64, alive []uint64, reads map[uint64
 	return snapshotOf(st, index, term+1, conf), nil
 }
 
-// outlive goes on at index without those that are not alive.
-func (s *state) outlive(index, self uint64, alive []uint64, reads map[uint64]string) error {
+// dropDead removes the members that aren't alive, as if by an entry at index.
+func (s *state) dropDead(index, self uint64, alive []uint64, reads map[uint64]string) error {
 	m, ok := s.find(self)
 	lives := func(id uint64) bool { return id == self || slices.Contains(alive, id) }
 	switch {
 	case s.ended():
 		return errors.New("recover: the run is over")
 	case !ok:
-		return errors.New("recover: this peer is no member of the run any more: join again")
+		return errors.New("recover: this peer is no longer a member of the run: join again")
 	case m.Offer.Kind != "daemon":
 		return errors.New("recover: a browser can't keep the run's log: recover on another peer")
 	}
@@ -91,7 +93,7 @@ func (s *state) outlive(index, self uint64, alive []uint64, reads map[uint64]str
 	return nil
 }
 
-// survivors is the view of those of the current one that live.
+// survivors returns the entry that reduces the view to its live members.
 func (s *state) survivors(lives func(id uint64) bool, reads map[uint64]string) (*record, error) {
 	r := &record{Kind: recordView, Follows: s.Fence, Number: s.Number + 1, Reason: "recovered from the survivors"}
 	for i, id := range s.ViewIDs {
@@ -102,7 +104,7 @@ func (s *state) survivors(lives func(id uint64) bool, reads map[uint64]string) (
 	peers := s.survivingPeers(r.IDs)
 	have, lost := s.have.Survive(moves(s.ViewIDs, r.IDs), peers, s.ranges)
 	if len(lost) > 0 || len(r.IDs) == 0 {
-		if back := s.survivorsBack(lives, reads); back != nil {
+		if back := s.survivorsRestore(lives, reads); back != nil {
 			return back, nil
 		}
 		return nil, fmt.Errorf("recover: no survivor holds %d of %d ranges of the model", len(lost), len(s.ranges))
@@ -112,8 +114,8 @@ func (s *state) survivors(lives func(id uint64) bool, reads map[uint64]string) (
 	return r, nil
 }
 
-// survivorsBack is the Restore of those that live, or nil if none of them can read a checkpoint.
-func (s *state) survivorsBack(lives func(id uint64) bool, reads map[uint64]string) *record {
+// survivorsRestore returns a Restore for the live members, or nil if none of them can read a checkpoint.
+func (s *state) survivorsRestore(lives func(id uint64) bool, reads map[uint64]string) *record {
 	alive := slices.DeleteFunc(slices.Clone(s.ViewIDs), func(id uint64) bool { return !lives(id) })
 	saved, ids := s.newest(alive, func(id uint64) string { return reads[id] })
 	if saved == nil {
@@ -121,9 +123,13 @@ func (s *state) survivorsBack(lives func(id uint64) bool, reads map[uint64]strin
 	}
 	peers := s.survivingPeers(ids)
 	have := place.Start(s.ranges, peers, s.Backups)
-	return &record{Kind: recordRestore, Follows: s.Fence, Name: saved.Name, Number: s.Number + 1, IDs: ids, Work: make([]int64, len(ids)),
-		Lost: slices.DeleteFunc(slices.Clone(s.ViewIDs), lives), Have: encodeMap(have, len(ids)),
-		Want: encodeMap(place.Want(s.ranges, peers, s.Backups, have), len(ids)), Reason: "recovered from the survivors: " + saved.goingBack()}
+	want := place.Want(s.ranges, peers, s.Backups, have)
+	return &record{
+		Kind: recordRestore, Follows: s.Fence, Name: saved.Name, Number: s.Number + 1,
+		IDs: ids, Work: make([]int64, len(ids)), Lost: slices.DeleteFunc(slices.Clone(s.ViewIDs), lives),
+		Have: encodeMap(have, len(ids)), Want: encodeMap(want, len(ids)),
+		Reason: "recovered from the survivors: " + saved.goingBack(),
+	}
 }
 
 func (s *state) survivingPeers(ids []uint64) (peers []place.Peer) {
@@ -134,9 +140,9 @@ func (s *state) survivingPeers(ids []uint64) (peers []place.Peer) {
 	return peers
 }
 
-// Adopt goes on with a newer generation of the log, made by Recovered, and tells what is different there.
+// Adopt switches to a newer generation of the log, made by Recovered, and emits events for what has changed.
 func (c *Core) Adopt(snapshot []byte) error {
-	defer c.rescue()
+	defer c.catchPanic()
 	s, st, err := decodeSnapshot(snapshot)
 	switch {
 	case err != nil:
@@ -144,20 +150,21 @@ func (c *Core) Adopt(snapshot []byte) error {
 	case c.over:
 		return errors.New("member: the run is over here")
 	case st.Generation <= c.st.Generation || s.GetMetadata().GetIndex() <= c.log.applied:
-		return fmt.Errorf("member: generation %d of the log at %d is no successor of generation %d at %d", st.Generation, s.GetMetadata().GetIndex(), c.st.Generation, c.log.applied)
+		return fmt.Errorf("member: generation %d of the log at %d does not follow generation %d at %d",
+			st.Generation, s.GetMetadata().GetIndex(), c.st.Generation, c.log.applied)
 	}
 	if err := c.openLog(s); err != nil {
 		return err
 	}
 	c.lead, c.election, c.contact = leadership{}, election{}, c.tick
-	c.forgive()
+	c.resetDeadlines()
 	c.jump(st)
 	if slices.Equal(c.conf.GetVoters(), []uint64{c.cfg.ID}) {
 		if err := c.rn.Campaign(); err != nil {
 			return fmt.Errorf("member: start the log: %w", err)
 		}
 	}
-	c.watch() // or this member could still be told to recover, a log that has just begun
+	c.watch() // clear the stuck state now, or this member could agree to recover the new log too
 	c.settle()
 	return nil
 }

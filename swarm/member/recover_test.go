@@ -8,7 +8,7 @@ import (
 	"shoal/internal/place"
 )
 
-// recovered has the living begin the log anew, by self.
+// recovered has member self recover the log, and all live members adopt it.
 func (s *cluster) recovered(self uint64) error {
 	var snapshots [][]byte
 	for _, id := range s.alive() {
@@ -23,7 +23,7 @@ func (s *cluster) recovered(self uint64) error {
 			s.t.Errorf("member %d: %v", id, err)
 		}
 		if s.cores[id].Adopt(b) == nil {
-			s.t.Errorf("member %d adopts the same twice", id)
+			s.t.Errorf("member %d adopted the same log twice", id)
 		}
 		s.collect(id)
 	}
@@ -60,7 +60,8 @@ func TestRecover(t *testing.T) {
 		}
 		for rank, id := range left {
 			e := s.last(id)
-			if e.Kind != EntryView || e.View == nil || e.View.Rank != rank || string(e.Payload) != "7.0" || e.View.Reason != "recovered from the survivors" {
+			if e.Kind != EntryView || e.View == nil || e.View.Rank != rank || string(e.Payload) != "7.0" ||
+				e.View.Reason != "recovered from the survivors" {
 				t.Errorf("%+v: member %d: %+v", x, id, e)
 			}
 			if c := s.cores[id]; Recoveries(c.Generation()) != 1 || len(c.Members()) != len(left) || !c.Removed(x.dead[0]) {
@@ -74,7 +75,7 @@ func TestRecover(t *testing.T) {
 				t.Errorf("%+v: member %d: %+v, stuck %+v", x, id, e, s.stuck(id))
 			}
 		}
-		// Whoever comes back from the old log has no effect, and is told that it is out.
+		// A member that returns with the old log has no effect, and is told that it was removed.
 		s.wake(x.dead[0])
 		s.ticks(30)
 		if e := s.stopped(x.dead[0]); e == nil || !e.Gone {
@@ -83,7 +84,7 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// The longest log of the newest generation wins; what nobody holds can't be recovered.
+// The longest log of the newest generation wins. Recovery fails if a range has no surviving holder.
 func TestRecoverChooses(t *testing.T) {
 	s := newCluster(t, 3)
 	s.backups, s.train = place.All, false
@@ -101,10 +102,12 @@ func TestRecoverChooses(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, st, err := decodeSnapshot(b)
-	if err != nil || string(st.Payload) != "newer" || st.Generation != NextGeneration(0, 2) || m.GetMetadata().GetIndex() != s.cores[2].Applied()+skipped {
+	if err != nil || string(st.Payload) != "newer" || st.Generation != NextGeneration(0, 2) ||
+		m.GetMetadata().GetIndex() != s.cores[2].Applied()+skipped {
 		t.Errorf("%+v, %v", st, err)
 	}
-	if conf := m.GetMetadata().GetConfState(); !slices.Equal(conf.GetVoters(), []uint64{2}) || !slices.Equal(conf.GetLearners(), []uint64{3}) {
+	if conf := m.GetMetadata().GetConfState(); !slices.Equal(conf.GetVoters(), []uint64{2}) ||
+		!slices.Equal(conf.GetLearners(), []uint64{3}) {
 		t.Errorf("configuration %v", conf)
 	}
 	if again, err := Recovered([][]byte{s.cores[3].Snapshot(), b}, 3, nil, nil); err != nil {
@@ -113,9 +116,9 @@ func TestRecoverChooses(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 	for what, f := range map[string]func() ([]byte, error){
-		"nobody has told":      func() ([]byte, error) { return Recovered(nil, 1, nil, nil) },
-		"no member of the run": func() ([]byte, error) { return Recovered([][]byte{short}, 9, nil, nil) },
-		"snapshot of the log":  func() ([]byte, error) { return Recovered([][]byte{{1, 2}}, 1, nil, nil) },
+		"no member has sent":  func() ([]byte, error) { return Recovered(nil, 1, nil, nil) },
+		"no longer a member":  func() ([]byte, error) { return Recovered([][]byte{short}, 9, nil, nil) },
+		"snapshot of the log": func() ([]byte, error) { return Recovered([][]byte{{1, 2}}, 1, nil, nil) },
 	} {
 		if _, err := f(); err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("%v, want something about %q", err, what)

@@ -8,17 +8,18 @@ import (
 	"shoal/swarm/wire"
 )
 
-// When nobody is left who holds some range, the run goes back to the newest checkpoint that a living member can read
-// (PROTOCOL.md 8, 22). The log knows which checkpoints are whole, by the Commit or Retry that has made them so; members say
-// in their beats which one they can read. A Restore is a View whose members all begin with that checkpoint, as those of a
-// run that is started with it: all that was decided after it counts no more, and nothing is under way. Who can't read it
-// stays a member and comes in with the next Commit.
+// When a range has no holder left, the run goes back to the newest checkpoint that a live member can read
+// (docs/protocol.md, rules 8 and 22). The log records which checkpoints are complete, and each member's heartbeat says
+// which one it can read.
+//
+// A Restore is a View whose members all load that checkpoint, just as in a resumed run. It discards later decisions and
+// cancels all fills. A member that can't read the checkpoint stays in the run and enters the view with the next Commit.
 
-// Saved is a checkpoint of which the log knows that it is whole.
+// Saved is a checkpoint that the log records as complete.
 type Saved struct {
-	Name string `cbor:"1,keyasint"` // its own, such as a hash
-	Step int    `cbor:"2,keyasint"` // for people: steps before it
-	Run  []byte `cbor:"3,keyasint"` // the description of a run that goes on from it
+	Name string `cbor:"1,keyasint"` // a unique name, such as a hash
+	Step int    `cbor:"2,keyasint"` // steps committed before it, for messages
+	Run  []byte `cbor:"3,keyasint"` // the description of a run that resumes from it
 }
 
 // maxSaved is how many checkpoints the log remembers.
@@ -47,8 +48,7 @@ func (s *state) save(c *Saved) {
 	s.Saved = s.Saved[max(0, len(s.Saved)-maxSaved):]
 }
 
-// goBack makes the run one that goes on from a checkpoint and has decided nothing yet. Newer checkpoints are none any more:
-// the run comes to their steps again.
+// goBack resets the run to the named checkpoint. It forgets newer checkpoints, since the run will repeat their steps.
 func (s *state) goBack(index uint64, name string) error {
 	i := slices.IndexFunc(s.Saved, func(c Saved) bool { return c.Name == name })
 	if i < 0 {
@@ -62,7 +62,7 @@ func (s *state) goBack(index uint64, name string) error {
 	return nil
 }
 
-// newest is the newest checkpoint that any of ids can read, and those that can; nil if there is none.
+// newest returns the newest checkpoint that any of ids can read, or nil, and the members that can read it.
 func (s *state) newest(ids []uint64, reads func(id uint64) string) (*Saved, []uint64) {
 	for i := range slices.Backward(s.Saved) {
 		can := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return reads(id) != s.Saved[i].Name })
@@ -73,14 +73,14 @@ func (s *state) newest(ids []uint64, reads func(id uint64) string) (*Saved, []ui
 	return nil, nil
 }
 
-// SetSaved says which is the newest checkpoint of the run that this member can read, all by itself; "" is none. Others are
-// told by the next beat.
+// SetSaved names the newest checkpoint that this member can read in full, or "" for none. The next heartbeat carries
+// the name.
 func (c *Core) SetSaved(name string) { c.saved = name }
 
-// CanRead is what SetSaved was told last.
+// CanRead returns the name last passed to SetSaved.
 func (c *Core) CanRead() string { return c.saved }
 
-// reads is the newest checkpoint that a member can read, as far as that is known.
+// reads returns the newest checkpoint that a member is known to be able to read.
 func (c *Core) reads(id uint64) string {
 	if p := c.peers[id]; p != nil {
 		return p.saved
@@ -88,22 +88,21 @@ func (c *Core) reads(id uint64) string {
 	return c.saved
 }
 
-// livingInView are the members of the view that are neither lost nor leaving, by rank.
+// livingInView returns the members of the view that are neither lost nor leaving, in rank order.
 func (c *Core) livingInView() []uint64 {
 	return slices.DeleteFunc(slices.Clone(c.st.ViewIDs), func(id uint64) bool {
 		p := c.peers[id]
-		return p != nil && c.lost(p) || c.farewell(id) != ""
+		return p != nil && c.lost(p) || c.leaveReason(id) != ""
 	})
 }
 
-// restoreWithout proposes that the run go back to a checkpoint, without those of the view that are lost.
+// restoreWithout proposes a Restore that removes the dead members.
 func (c *Core) restoreWithout(dead []Member) bool {
 	r := c.restoration(dead, c.nobodyHolds(c.unheld(dead), dead), c.st.Dispute)
 	return r != nil && c.proposeNext(r)
 }
 
-// restoration is the entry that takes the run back to a checkpoint, without some members; nil if nobody else can read
-// one.
+// restoration returns a Restore that removes the given members, or nil if no other member can read a checkpoint.
 func (c *Core) restoration(without []Member, why string, dispute bool) *record {
 	var lost []uint64
 	for _, m := range without {
@@ -119,16 +118,16 @@ func (c *Core) restoration(without []Member, why string, dispute bool) *record {
 	if c.cfg.broken.allRestore {
 		ids = alive
 	}
-	p := c.afresh(ids, dispute)
+	p := c.freshPlan(ids, dispute)
 	p.reason = why + ": " + saved.goingBack()
 	r := p.record(recordRestore)
 	r.Name, r.Lost = saved.Name, lost
 	return r
 }
 
-// startOver forgets how long attempts took, if the run has gone back to a checkpoint since the Restore at index before: who
-// is to read one may take its time, as at the beginning.
-func (c *Core) startOver(before uint64) {
+// resetPace forgets the times of past attempts if there has been a Restore since the one at index before. Members can
+// then load the checkpoint without a deadline, as at the start.
+func (c *Core) resetPace(before uint64) {
 	if c.st.Restored != before {
 		c.pace = newPace()
 		c.pace.since = c.tick

@@ -9,25 +9,29 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// TestRulesMatter turns one rule of PROTOCOL.md off at a time and asserts that the simulation finds an invariant violated.
+// TestRulesMatter turns off one rule of docs/protocol.md at a time, and expects the simulation to find a violation.
 func TestRulesMatter(t *testing.T) {
 	for _, x := range []struct {
 		name   string
-		want   []string // the invariants of which one must be found violated
-		from   uint64   // seed to begin with: found by one run of all
+		want   []string // one of these invariants must be violated
+		from   uint64   // first seed to try; skips seeds known to find nothing
 		change func(*setup)
 	}{
-		{"1 fence, with 2 off too", []string{"1", "2", "3", "5"}, 0, func(s *setup) { s.flaps, s.broken.noFence, s.broken.early = true, true, true }},
+		{"1 fence, with 2 off too", []string{"1", "2", "3", "5"}, 0,
+			func(s *setup) { s.flaps, s.broken.noFence, s.broken.early = true, true, true }},
 		{"2 own term first", []string{"12"}, 340, func(s *setup) { s.flaps, s.broken.early = true, true }},
 		{"5 ready is repeated", []string{"12"}, 0, func(s *setup) { s.broken.readyOnce = true }},
 		{"6 fillers are no holders", []string{"3", "4", "5"}, 0, func(s *setup) { s.broken.fillersOwn = true }},
 		{"6 holders have their copies", []string{"5"}, 0, func(s *setup) { s.hasty = true }},
 		{"8 the last holder stays", []string{"4"}, 0, func(s *setup) { s.broken.dropLast = true }},
-		{"22 who restores can read", []string{"8"}, 0, func(s *setup) { s.saving(uint64(s.peers)); s.broken.allRestore = true }},
-		{"22 a restore goes back", []string{"3", "4"}, 0, func(s *setup) { s.saving(uint64(s.peers)); s.broken.keepStep = true }},
+		{"22 who restores can read", []string{"8"}, 0,
+			func(s *setup) { s.saving(uint64(s.peers)); s.broken.allRestore = true }},
+		{"22 a restore goes back", []string{"3", "4"}, 0,
+			func(s *setup) { s.saving(uint64(s.peers)); s.broken.keepStep = true }},
 		{"14 a gap is no silence", []string{"14"}, 240, func(s *setup) { s.broken.noResume, s.burst = true, true }},
 		{"17 joins wait for a Commit", []string{"13"}, 0, func(s *setup) { s.broken.act = joinAtOnce }},
-		{"18 voters are proposed again", []string{"12"}, 0, func(s *setup) { s.broken.confOnce, s.broken.act = true, crowdOut() }},
+		{"18 voters are proposed again", []string{"12"}, 0,
+			func(s *setup) { s.broken.confOnce, s.broken.act = true, crowdOut() }},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			const most = 3000
@@ -43,12 +47,12 @@ func TestRulesMatter(t *testing.T) {
 	}
 }
 
-// violates says whether a fault is about one of the invariants.
+// violates reports whether a fault is about one of the invariants.
 func violates(fault string, invariants []string) bool {
 	return regexp.MustCompile(`(member|moment) \d+: (` + strings.Join(invariants, "|") + `): `).MatchString(fault)
 }
 
-// A change of voters that vanishes is proposed until it is seen: the schedules come to their end.
+// Schedules still finish when a change of voters is dropped, because the leader proposes it again.
 func TestCrowdedOutVoters(t *testing.T) {
 	for seed := range uint64(20) {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -72,8 +76,8 @@ func joinAtOnce(c *Core) bool {
 	return c.proposeNext(p.record(recordView))
 }
 
-// crowdOut has each leader propose, once, a change of the configuration that changes nothing in front of a real one,
-// which the library then drops silently.
+// crowdOut makes each leader propose one no-op configuration change ahead of a real one, which Raft then drops
+// silently.
 func crowdOut() func(*Core) bool {
 	done := map[*Core]bool{}
 	return func(c *Core) bool {

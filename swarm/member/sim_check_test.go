@@ -8,9 +8,10 @@ import (
 	"shoal/internal/place"
 )
 
-// chronicle is what a world knows of the log: the first member to apply an entry writes it down, all others are compared.
+// chronicle is the simulation's reference copy of the log. The first member to apply an entry records it, and all the
+// others are compared with that.
 //
-// Which invariant of PROTOCOL.md is asserted where, by its number:
+// These functions assert the invariants of docs/protocol.md:
 //
 //	1   compareLog (raft's entries), entry (what members were told)
 //	2   final: one Commit for each step, equal to the one-member run's; score: the values at the end
@@ -19,13 +20,13 @@ import (
 //	5   engine.apply
 //	6   engine.add, toy.decide
 //	7   engine.apply, toy.decide
-//	8   check: a value is that of the one-member run at its step; only apply, enter and goBack write one; goneBack, engine.goBack
+//	8   check (values match the one-member run's), goneBack, engine.goBack
 //	9   check, engine.accept
 //	10  engine.take
 //	11  check
 //	12  score
 //	13  view
-//	14  view: nobody is taken out who was well (not in PROTOCOL.md's list; its rule 14)
+//	14  view
 type chronicle struct {
 	generation uint64
 	log        map[uint64][]byte  // by index: raft's entry
@@ -40,17 +41,18 @@ type chronicle struct {
 
 type final struct{ fence, follows uint64 }
 
-// moment is the run as of a fence.
+// moment is the state of the run at a fence.
 type moment struct {
 	entry   Entry
 	ids     []uint64
 	place   place.Map
-	step    int64 // that is tried
+	step    int64 // the step being attempted
 	payload []byte
 }
 
 func newChronicle() chronicle {
-	return chronicle{log: map[uint64][]byte{}, follows: map[uint64]uint64{}, fences: map[uint64]*moment{}, finals: map[int64]final{}, abandoned: map[uint64]bool{}}
+	return chronicle{log: map[uint64][]byte{}, follows: map[uint64]uint64{}, fences: map[uint64]*moment{},
+		finals: map[int64]final{}, abandoned: map[uint64]bool{}}
 }
 
 // compareLog compares what a member has newly applied with what others have.
@@ -59,8 +61,8 @@ func (w *world) compareLog(p *proc) {
 	if c.Generation() < w.generation {
 		return
 	}
-	if c.Generation() > w.generation { // begun anew from what survives
-		w.begunAnew(c.Generation())
+	if c.Generation() > w.generation { // the log was recovered
+		w.newGeneration(c.Generation())
 	}
 	first, err := c.storage.FirstIndex()
 	if err != nil {
@@ -88,14 +90,14 @@ func (w *world) compareLog(p *proc) {
 				w.follows[i] = r.Follows
 			}
 		} else if !bytes.Equal(known, b) {
-			w.fault(p, "1: another entry %d than other members have", i)
+			w.fault(p, "1: entry %d differs from the other members'", i)
 		}
 	}
 	p.seen = hi - 1
 }
 
-// begunAnew forgets what only the dead knew of the log that a new generation goes on from.
-func (w *world) begunAnew(generation uint64) {
+// newGeneration forgets the entries that only the dead members knew, since a recovery discards them.
+func (w *world) newGeneration(generation uint64) {
 	w.note("generation %d begins", generation)
 	w.generation, w.log, w.follows, w.newest = generation, map[uint64][]byte{}, map[uint64]uint64{}, nil
 	for _, p := range w.procs {
@@ -115,7 +117,7 @@ func (w *world) begunAnew(generation uint64) {
 	}
 }
 
-// entry compares what a member was told of the log's course, and takes down what is new.
+// entry compares a member's entry with the chronicle, or records it if it is new.
 func (w *world) entry(p *proc, e Entry) {
 	w.note("%d: %s", p.id, describe(e))
 	if p.core.Generation() < w.generation {
@@ -126,7 +128,7 @@ func (w *world) entry(p *proc, e Entry) {
 		return
 	}
 	if n := w.newest; n != nil && e.Fence < n.entry.Fence {
-		w.fault(p, "1: fence %d, which nobody saw who is at fence %d", e.Fence, n.entry.Fence)
+		w.fault(p, "1: fence %d is unknown to the members at fence %d", e.Fence, n.entry.Fence)
 		return
 	}
 	m := &moment{entry: e, payload: e.Payload}
@@ -155,13 +157,15 @@ func (w *world) entry(p *proc, e Entry) {
 
 func (w *world) sameEntry(p *proc, m *moment, e Entry) {
 	same := bytes.Equal(m.payload, e.Payload) && slices.Equal(m.entry.Work, e.Work) && slices.Equal(m.entry.Fills, e.Fills)
-	if e.Kind == EntryView && m.entry.Kind != EntryView { // by a snapshot: all of it at once
+	if e.Kind == EntryView && m.entry.Kind != EntryView { // a snapshot turned several entries into one
 		same = same && e.View != nil && e.View.Place.Equal(m.place)
 	} else {
 		same = same && e.Kind == m.entry.Kind && (e.View == nil) == (m.entry.View == nil)
 	}
 	if e.View != nil {
-		same = same && e.View.Place.Equal(m.place) && slices.EqualFunc(e.View.Members, m.ids, func(x Member, id uint64) bool { return x.ID == id })
+		same = same && e.View.Place.Equal(m.place) && slices.EqualFunc(e.View.Members, m.ids, func(x Member, id uint64) bool {
+			return x.ID == id
+		})
 		if rank := slices.Index(m.ids, p.id); rank != e.View.Rank {
 			same = false
 		}
@@ -171,7 +175,7 @@ func (w *world) sameEntry(p *proc, m *moment, e Entry) {
 	}
 }
 
-// goneBack asserts that the run goes back to a checkpoint only where nobody holds some range, and forgets what was decided
+// goneBack asserts that the run goes back to a checkpoint only if a range has no holder. It then forgets the steps
 // after that checkpoint.
 func (w *world) goneBack(p *proc, e Entry) {
 	w.restores++
@@ -194,7 +198,7 @@ func (w *world) goneBack(p *proc, e Entry) {
 	}
 }
 
-// final takes down that a step was committed.
+// final records that a step was committed.
 func (w *world) final(p *proc, e Entry) {
 	o := unpack[outcome](e.Payload)
 	if old, ok := w.finals[o.Step]; ok {
@@ -209,7 +213,7 @@ func (w *world) final(p *proc, e Entry) {
 	w.finals[o.Step] = final{e.Fence, w.follows[e.Fence]}
 }
 
-// view asserts invariant 13, and that nobody is taken out who did nothing wrong, or was the last to have something.
+// view asserts invariants 4, 13 and 14 for a new view.
 func (w *world) view(p *proc, e Entry, m *moment, back bool) {
 	old := w.newest
 	if old == nil {
@@ -221,9 +225,9 @@ func (w *world) view(p *proc, e Entry, m *moment, back bool) {
 			continue
 		}
 		removed++
-		_, stays := p.core.st.find(id) // whoever can't read what the others have gone back to
+		_, stays := p.core.st.find(id) // true for a member that merely can't read the checkpoint
 		if x := w.procs[id]; x != nil && !x.troubled() && !(back && stays) {
-			w.fault(p, "14: view %d takes out %d, which was well: %s", e.View.Number, id, e.View.Reason)
+			w.fault(p, "14: view %d removes %d, which was healthy: %s", e.View.Number, id, e.View.Reason)
 		}
 	}
 	for _, id := range m.ids {
@@ -241,7 +245,7 @@ func (w *world) view(p *proc, e Entry, m *moment, back bool) {
 	}
 }
 
-// patience is how long after a trouble has passed a member may still be taken out for it.
+// patience returns how long after a fault has ended a member may still be removed for it.
 func (w *world) patience() int64 { return int64(5*w.setup.timing.Suspect) * perTick }
 
 // check asserts what must hold for a member at any moment.
@@ -255,7 +259,8 @@ func (w *world) check(p *proc) {
 	if limit := 16 * (len(w.ids) + 1) * (len(w.toy.ranges) + 2); len(en.ahead) > limit {
 		w.fault(p, "11: %d frames are kept, at most %d", len(en.ahead), limit)
 	}
-	if first, _ := p.core.storage.FirstIndex(); w.setup.snapshots > 0 && p.core.log.applied > first+uint64(3*w.setup.snapshots)+20 {
+	if first, _ := p.core.storage.FirstIndex(); w.setup.snapshots > 0 &&
+		p.core.log.applied > first+uint64(3*w.setup.snapshots)+20 {
 		w.fault(p, "11: the log is kept from %d to %d", first, p.core.log.applied)
 	}
 	if en.view == nil || en.att == nil || en.done || p.over {
@@ -267,7 +272,8 @@ func (w *world) check(p *proc) {
 		}
 		have, ok := en.shard[r]
 		if !ok || have.step != en.att.step {
-			w.fault(p, "3: fence %d: it holds range %d, step %d wanted: has step %d, %v", en.att.fence, r, en.att.step, have.step, ok)
+			w.fault(p, "3: fence %d: it holds range %d, step %d wanted: has step %d, %v",
+				en.att.fence, r, en.att.step, have.step, ok)
 			continue
 		}
 		if have.value != w.truth.values[have.step][r] {

@@ -12,12 +12,12 @@ type frameKind int
 const (
 	frameGather   frameKind = iota // the sender's own ranges: values
 	frameGradient                  // sums over the sender's microbatches, for the receiver's ranges
-	frameForward                   // reduced gradients of the sender's ranges, for a backup or for one that is being filled
+	frameForward                   // reduced gradients of the sender's ranges, for a current or new backup
 	frameState                     // a range's value: a fill
 	frameAck                       // the receiver has been filled with a range
 )
 
-// frame is a piece of data between two members. Links carry frames whole and perhaps twice, in any order.
+// frame is data between two members. Links deliver frames intact, but may duplicate or reorder them.
 type frame struct {
 	kind   frameKind
 	fence  uint64
@@ -25,16 +25,16 @@ type frame struct {
 	step   int64
 	ranges []int
 	values []uint64
-	micro  uint64 // of a gradient
+	micro  uint64 // a gradient's microbatches, one bit each
 }
 
-// piece is what a member holds of a range: its value before step.
+// piece is a member's copy of a range: its value before step.
 type piece struct {
 	value uint64
 	step  int64
 }
 
-// attempt is what an engine has gathered since a fence.
+// attempt is an engine's state for one fence.
 type attempt struct {
 	fence  uint64
 	step   int64
@@ -64,15 +64,15 @@ type engine struct {
 	p     *proc
 	shard map[int]piece
 	place place.Map
-	view  *View // nil: in none yet
+	view  *View // nil while this member is in no view
 	att   *attempt
-	ahead []*frame // of fences that this member's log has not reached
+	ahead []*frame // frames for fences that this member's log hasn't reached
 	done  bool
 
 	restored uint64 // log index of the last Restore
 }
 
-// ended takes in what the log says.
+// ended handles an entry of the log.
 func (en *engine) ended(e Entry) {
 	if en.done {
 		en.w.fault(en.p, "an entry after the end: %+v", e)
@@ -100,14 +100,15 @@ func (en *engine) ended(e Entry) {
 	}
 }
 
-// apply updates all that this member holds: state changes here only, by fills, and by goBack (invariant 8).
+// apply updates every range that this member holds. Only apply, fills and goBack change state (invariant 8).
 func (en *engine) apply(o outcome) {
 	a := en.att
 	if !a.ready {
 		en.w.fault(en.p, "5: Commit of step %d although this member was not ready for it", o.Step)
 	}
 	if f := en.w.finals[o.Step]; f.follows != a.fence {
-		en.w.fault(en.p, "5: step %d was committed behind fence %d, but the gradients here are those of %d", o.Step, f.follows, a.fence)
+		en.w.fault(en.p, "5: step %d was committed behind fence %d, but the gradients here are those of %d",
+			o.Step, f.follows, a.fence)
 	}
 	if o.Used != a.exps {
 		en.w.fault(en.p, "7: Commit of step %d with exponents %v, tried with %v", o.Step, o.Used, a.exps)
@@ -124,7 +125,7 @@ func (en *engine) apply(o outcome) {
 	}
 }
 
-// goBack drops all that is here, and reads what the log says that this member begins with.
+// goBack drops this member's state and loads the checkpoint that the entry names.
 func (en *engine) goBack(e Entry) {
 	en.restored, en.view, en.att, en.place, en.shard = e.Restored, nil, nil, place.Map{}, map[int]piece{}
 	if e.Payload != nil || e.View == nil || e.View.Rank < 0 {
@@ -139,14 +140,14 @@ func (en *engine) goBack(e Entry) {
 	}
 }
 
-// enter begins another view. What it doesn't name as this member's is dropped.
+// enter begins a new view, and drops the ranges that this member no longer holds.
 func (en *engine) enter(e Entry) {
 	v := e.View
 	if v.Rank < 0 {
 		en.view, en.att = nil, nil
 		return
 	}
-	if en.view == nil && e.Restored == 0 && (v.Number == 1 || e.Payload == nil) { // it can be made from the seed
+	if en.view == nil && e.Restored == 0 && (v.Number == 1 || e.Payload == nil) { // the initial state comes from the seed
 		for r := range en.w.toy.ranges {
 			en.shard[r] = piece{value: en.w.toy.first(r)}
 		}
@@ -167,8 +168,9 @@ func (en *engine) begin(e Entry) {
 		return
 	}
 	en.att = &attempt{fence: e.Fence, step: step, exps: exps, fills: e.Fills, shares: en.w.toy.deal(step, work),
-		params: make([]uint64, len(en.w.toy.ranges)), sums: map[int]uint64{}, sources: map[uint64]bool{}, reduced: map[int]uint64{},
-		filled: map[int]piece{}, owed: map[uint64]int{}, acks: map[[2]uint64]bool{}, report: report{Step: step, Exps: exps}}
+		params: make([]uint64, len(en.w.toy.ranges)), sums: map[int]uint64{}, sources: map[uint64]bool{},
+		reduced: map[int]uint64{},
+		filled:  map[int]piece{}, owed: map[uint64]int{}, acks: map[[2]uint64]bool{}, report: report{Step: step, Exps: exps}}
 	en.fill()
 	en.giveParams()
 	waiting := en.ahead
@@ -189,11 +191,11 @@ func (en *engine) owned(rank int) (list []int) {
 	return list
 }
 
-// value is what this member has of a range that it holds.
+// value returns this member's copy of a range that it holds.
 func (en *engine) value(r int) uint64 {
 	p, ok := en.shard[r]
 	if !ok || p.step != en.att.step {
-		en.w.fault(en.p, "4: it is to have range %d at step %d, has %+v, %v", r, en.att.step, p, ok)
+		en.w.fault(en.p, "4: it should have range %d at step %d, has %+v, %v", r, en.att.step, p, ok)
 	}
 	return p.value
 }
@@ -212,7 +214,7 @@ func (en *engine) giveParams() {
 	}
 }
 
-// fill sends the ranges that the log says are to travel from here.
+// fill sends this member's share of the attempt's fills.
 func (en *engine) fill() {
 	for _, x := range en.att.fills {
 		if en.place.Owner[x.Range] == en.view.Rank {
@@ -221,7 +223,7 @@ func (en *engine) fill() {
 	}
 }
 
-// send gives a frame of the current attempt to a member, oneself included.
+// send sends a frame of the current attempt to a member, which may be this one.
 func (en *engine) send(id uint64, f frame) {
 	f.fence, f.from, f.step = en.att.fence, en.p.id, en.att.step
 	if id == en.p.id {
@@ -231,14 +233,14 @@ func (en *engine) send(id uint64, f frame) {
 	en.w.carry(en.p.id, id, &f)
 }
 
-// owe sends what Ready waits for an acknowledgement of.
+// owe sends a frame that must be acknowledged before this member is ready.
 func (en *engine) owe(rank int, f frame) {
 	id := en.view.Members[rank].ID
 	en.att.owed[id]++
 	en.send(id, f)
 }
 
-// take accepts a frame of the current fence, keeps one that is ahead, and drops an older one (PROTOCOL.md 3).
+// take accepts a frame of the current fence, keeps a newer one and drops an older one (docs/protocol.md, rule 3).
 func (en *engine) take(f *frame) {
 	switch {
 	case en.done || en.att != nil && f.fence < en.att.fence:
@@ -280,7 +282,7 @@ func (en *engine) accept(f *frame) {
 	}
 }
 
-// add counts a member's microbatches once, however often they come (PROTOCOL.md 4).
+// add counts a member's microbatches once, however often they arrive (docs/protocol.md, rule 4).
 func (en *engine) add(f *frame) {
 	a := en.att
 	if a.sources[f.from] {
@@ -296,7 +298,7 @@ func (en *engine) add(f *frame) {
 	}
 }
 
-// progress does what has become possible.
+// progress advances the attempt as far as it can.
 func (en *engine) progress() {
 	a := en.att
 	if a == nil || a.ready || en.done {
@@ -349,7 +351,7 @@ func (en *engine) compute() {
 	}
 }
 
-// reduce forwards the whole gradients of the own ranges to all who hold them, or will when this attempt is committed.
+// reduce forwards the complete gradients of this member's ranges to their backups, including those being filled.
 func (en *engine) reduce(mine []int) {
 	a := en.att
 	for _, r := range mine {
@@ -371,7 +373,7 @@ func (en *engine) reduce(mine []int) {
 	}
 }
 
-// finish says Ready: everything is here that a Commit will need.
+// finish sends Ready, once this member has everything that a Commit needs.
 func (en *engine) finish() {
 	a := en.att
 	a.ready = true
@@ -419,7 +421,7 @@ func (en *engine) waiting() (ids []uint64) {
 	return ids
 }
 
-// blockers are those whom it waits for right now: nobody while it is computing.
+// blockers is like waiting, but returns nobody while this member is computing.
 func (en *engine) blockers() []uint64 {
 	if a := en.att; a.due > 0 && !a.computed {
 		return nil
@@ -427,7 +429,7 @@ func (en *engine) blockers() []uint64 {
 	return en.waiting()
 }
 
-// phase is what SetWaiting tells.
+// phase returns the phase for SetWaiting.
 func (en *engine) phase() string {
 	switch a := en.att; {
 	case a.ready:

@@ -10,9 +10,9 @@ import (
 	"shoal/internal/place"
 )
 
-// toy is what simulated members train: one number for each range. A step's gradients depend on all of them, as those of
-// a network do, and on the exponents in force; an update depends on the gradient of its range and on the decision. So
-// whatever is lost, counted twice or taken from another attempt shows in all numbers that follow.
+// toy is the model that simulated members train, with one number per range. As in a real network, the gradients depend
+// on every range and on the current exponents. An update depends on the range's gradient and on the decision. So any
+// data that is lost, counted twice or taken from another attempt changes all later numbers.
 type toy struct {
 	seed   uint64
 	ranges []place.Range // at most 64
@@ -24,11 +24,11 @@ type toy struct {
 // outcome is the payload of a Commit, Retry or Done.
 type outcome struct {
 	Kind, Step int64
-	Used, Next [2]int64 // exponents: of the attempt that ends, of the one that begins
+	Used, Next [2]int64 // exponents of this attempt and of the next
 	Scale      uint64
 	Loss       uint64
 	Samples    int64
-	Hash       uint64 // of all ranges before the step
+	Hash       uint64 // hash of all ranges before the step
 }
 
 // report is the payload of a Ready.
@@ -39,8 +39,8 @@ type report struct {
 	Max   [2]int64
 	Loss  uint64
 	Owned uint64 // the ranges owned here, a bit each
-	Norm  uint64 // of their gradients
-	State uint64 // of their values before the step
+	Norm  uint64 // digest of their gradients
+	State uint64 // digest of their values before the step
 }
 
 func pack(v any) []byte {
@@ -75,13 +75,13 @@ func (o outcome) final() bool {
 	return EntryKind(o.Kind) == EntryCommit || EntryKind(o.Kind) == EntryDone
 }
 
-// point is where a run goes on from a checkpoint; its description has it behind the word "run".
+// point is the position of a checkpoint. A resumed run's description is "run" followed by a point.
 type point struct {
 	Step int64
 	Exps [2]int64
 }
 
-// following is which step comes after a payload, in a run with that description, and the exponents in force; -1: none yet.
+// following returns the step that comes after payload, and its exponents, which are -1 at the start.
 func following(run, payload []byte) (step int64, exps [2]int64) {
 	if payload == nil {
 		if from := run[len("run"):]; len(from) > 0 {
@@ -99,7 +99,7 @@ func following(run, payload []byte) (step int64, exps [2]int64) {
 
 func (y *toy) first(r int) uint64 { return mix(y.seed, 1, uint64(r)) }
 
-// params is what computing sees of all ranges.
+// params hashes all ranges into the input of a step's computation.
 func (y *toy) params(values []uint64) uint64 { return mix(append([]uint64{y.seed, 2}, values...)...) }
 
 func (y *toy) gradient(params uint64, step int64, exps [2]int64, m, r int) uint64 {
@@ -108,7 +108,7 @@ func (y *toy) gradient(params uint64, step int64, exps [2]int64, m, r int) uint6
 
 func (y *toy) loss(params uint64, m int) uint64 { return mix(params, 4, uint64(m)) >> 16 }
 
-// maxima are a microbatch's largest gradients in each of two tensors; they jump in every seventh step or so.
+// maxima returns a microbatch's largest gradients in each of two tensors; they jump in every seventh step or so.
 func (y *toy) maxima(params uint64, step int64, m int) (top [2]int64) {
 	for t := range top {
 		top[t] = int64(mix(params, 5, uint64(m), uint64(t)) % 4)
@@ -126,7 +126,7 @@ func (y *toy) update(value uint64, o outcome, r int, sum uint64) uint64 {
 func (y *toy) norm(r int, sum uint64) uint64    { return mix(8, uint64(r), sum) }
 func (y *toy) state(r int, value uint64) uint64 { return mix(9, uint64(r), value) }
 
-// deal gives microbatches to ranks: each rank whose work isn't -1 takes turns, beginning with another one in each step.
+// deal assigns microbatches round-robin to the ranks that have work, starting with a different rank in each step.
 func (y *toy) deal(step int64, work []int64) []uint64 {
 	var able []int
 	for r, w := range work {
@@ -141,21 +141,25 @@ func (y *toy) deal(step int64, work []int64) []uint64 {
 	return share
 }
 
-// all has a bit for each of n.
+// all returns a mask of n bits.
 func all(n int) uint64 { return 1<<n - 1 }
 
-// decide is Config.Decide. It also asserts what it is told, by fault.
-func (y *toy) decide(run, prev []byte, work []int64, readies [][]byte, fault func(format string, args ...any)) Decision {
+// decide implements Config.Decide. It also checks its inputs, and reports violations to fault.
+func (y *toy) decide(
+	run, prev []byte, work []int64, readies [][]byte, fault func(format string, args ...any),
+) Decision {
 	step, exps := following(run, prev)
 	o := outcome{Kind: int64(EntryCommit), Step: step, Used: exps}
 	var micro, owned, norm uint64
 	for rank, b := range readies {
 		r := unpack[report](b)
 		if r.Step != step || r.Exps != exps {
-			fault("7: decided on step %d with exponents %v, but rank %d is ready for step %d with %v", step, exps, rank, r.Step, r.Exps)
+			fault("7: decided on step %d with exponents %v, but rank %d is ready for step %d with %v",
+				step, exps, rank, r.Step, r.Exps)
 		}
 		if micro&r.Micro != 0 || owned&r.Owned != 0 {
-			fault("6: step %d: rank %d counts microbatches %b or ranges %b that others have counted", step, rank, r.Micro, r.Owned)
+			fault("6: step %d: rank %d counts microbatches %b or ranges %b that others have counted",
+				step, rank, r.Micro, r.Owned)
 		}
 		micro, owned = micro|r.Micro, owned|r.Owned
 		norm, o.Loss, o.Hash = norm+r.Norm, o.Loss+r.Loss, o.Hash+r.State
@@ -185,7 +189,7 @@ func (y *toy) decide(run, prev []byte, work []int64, readies [][]byte, fault fun
 	return d
 }
 
-// saved is the checkpoint of the state before a step, whole once the first attempt at the step has ended.
+// saved returns the checkpoint before a step, if one is due. It is complete when the step's first attempt ends.
 func (y *toy) saved(prev []byte, step int64, exps [2]int64) *Saved {
 	if y.saves == 0 || step == 0 || step%int64(y.saves) != 0 || prev == nil || !unpack[outcome](prev).final() {
 		return nil
@@ -195,7 +199,7 @@ func (y *toy) saved(prev []byte, step int64, exps [2]int64) *Saved {
 
 func savedName(step int64) string { return fmt.Sprintf("step %d", step) }
 
-// pace is the work of the next attempt: mostly as before, sometimes other costs, sometimes none for one rank.
+// pace returns the work of the next attempt: mostly as before, sometimes other costs, sometimes none for one rank.
 func (y *toy) pace(step int64, work []int64) []int64 {
 	h := mix(y.seed, 10, uint64(step))
 	if h%3 > 0 {
@@ -211,10 +215,10 @@ func (y *toy) pace(step int64, work []int64) []int64 {
 	return next
 }
 
-// truth is the run of one member, which every other must repeat.
+// truth is the one-member run, which every other run must match.
 type truth struct {
-	payload [][]byte   // by step: of its Commit or Done
-	values  [][]uint64 // by step: of all ranges before it; one more for the end
+	payload [][]byte   // by step: the payload of its Commit or Done
+	values  [][]uint64 // by step: the ranges' values before it, plus the final values
 }
 
 func (y *toy) solve() *truth {
@@ -239,7 +243,9 @@ func (y *toy) solve() *truth {
 			rep.Norm += y.norm(r, sums[r])
 			rep.State += y.state(r, values[r])
 		}
-		d := y.decide([]byte("run"), prev, []int64{0}, [][]byte{pack(rep)}, func(string, ...any) { panic("one member disagrees with itself") })
+		d := y.decide([]byte("run"), prev, []int64{0}, [][]byte{pack(rep)}, func(string, ...any) {
+			panic("one member disagrees with itself")
+		})
 		prev = d.Payload
 		if o := unpack[outcome](prev); o.final() {
 			tr.payload, tr.values = append(tr.payload, prev), append(tr.values, slices.Clone(values))
@@ -252,7 +258,7 @@ func (y *toy) solve() *truth {
 	return &tr
 }
 
-// add takes a microbatch into a Ready.
+// add adds a microbatch to a Ready.
 func (rep *report) add(y *toy, params uint64, m int) {
 	rep.Micro |= 1 << m
 	rep.Loss += y.loss(params, m)
@@ -261,7 +267,7 @@ func (rep *report) add(y *toy, params uint64, m int) {
 	}
 }
 
-// same says whether a final payload is the one of the one-member run.
+// same reports whether a final payload matches the one-member run's.
 func (tr *truth) same(payload []byte) bool {
 	o := unpack[outcome](payload)
 	return o.final() && o.Step < int64(len(tr.payload)) && bytes.Equal(payload, tr.payload[o.Step])

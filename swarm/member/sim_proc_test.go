@@ -6,7 +6,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// proc is a simulated process: a Core, an engine, and what befalls it.
+// proc is a simulated process: a Core, an engine, and the faults injected into it.
 type proc struct {
 	w     *world
 	id    uint64
@@ -20,23 +20,23 @@ type proc struct {
 	silent  bool     // it ended without a reset: its machine is gone
 	stopped bool     // SIGSTOP
 	missed  int      // ticks while stopped
-	inbox   []func() // what has arrived meanwhile
-	slow    int      // ticks that computing takes beside the usual
+	inbox   []func() // deliveries that arrived while it was stopped
+	slow    int      // extra ticks that computing takes
 	disk    bool     // it has the folder with the checkpoints
 	trouble int64    // last moment at which it may have looked dead or late
 	leaving bool
 
-	reset  map[uint64]bool // whose end its links have told it
+	reset  map[uint64]bool // members whose death it has noticed
 	stuck  string
-	voters string // as noted last
+	voters string // the voters last written to the trace
 	gone   string // why it is out
 	seen   uint64 // entries of the log compared
 }
 
-// runs says whether the process is there and not stopped.
+// runs reports whether the process is alive and not stopped.
 func (p *proc) runs() bool { return !p.over && !p.stopped }
 
-// healthy says whether all processes have run and reached each other for a while: then nobody misses the end.
+// healthy reports whether all processes have been running and connected for a while, so that none can miss the end.
 func (w *world) healthy() bool {
 	for _, p := range w.procs {
 		if p.stopped && !p.over {
@@ -46,7 +46,7 @@ func (w *world) healthy() bool {
 	return len(w.cut) == 0 && w.now-w.hurt > w.patience()/2
 }
 
-// troubled says whether a member may be taken for dead or late, with reason.
+// troubled reports whether the others have good reason to consider p dead or late.
 func (p *proc) troubled() bool {
 	if !p.runs() || p.leaving || p.slow > 0 {
 		return true
@@ -59,10 +59,10 @@ func (p *proc) troubled() bool {
 	return p.trouble > 0 && p.w.now-p.trouble < p.w.patience()
 }
 
-// delay is how many ticks computing takes.
+// delay returns how many ticks computing takes.
 func (p *proc) delay() int { return p.w.rng.IntN(3) + p.slow }
 
-// receive has something arrive: now, or when the process goes on.
+// receive runs a delivery now, or when the process resumes.
 func (p *proc) receive(what func()) {
 	switch {
 	case p.over:
@@ -74,7 +74,7 @@ func (p *proc) receive(what func()) {
 	}
 }
 
-// clock is one tick and the wait for the next.
+// clock runs one tick and schedules the next.
 func (p *proc) clock() {
 	if p.over {
 		return
@@ -118,14 +118,14 @@ func (p *proc) notice() {
 	}
 }
 
-// hello is a handshake with a member's peer where another process answers by now: if that one knows better, it says that
-// this member is none any more.
+// hello simulates a handshake with a peer that has restarted. If the new process knows that p was removed, it says so.
 func (p *proc) hello() {
 	for _, m := range p.core.Members() {
 		for _, id := range p.w.ids {
 			o := p.w.procs[id]
 			if o.self.Peer == m.Peer && o.id != m.ID && o.runs() && p.w.reaches(o, p) && o.core.Removed(p.id) {
-				p.core.Step(&Message{Kind: wire.ControlGone, From: m.ID, To: p.id, Index: o.core.Applied(), Reason: "it was taken out"})
+				p.core.Step(&Message{Kind: wire.ControlGone, From: m.ID, To: p.id, Index: o.core.Applied(),
+					Reason: "it was taken out"})
 				p.collect()
 				return
 			}
@@ -133,7 +133,7 @@ func (p *proc) hello() {
 	}
 }
 
-// collect sends and handles what the Core has to say, then checks what must hold.
+// collect handles the Core's output and then checks the invariants.
 func (p *proc) collect() {
 	for !p.over {
 		out := p.core.Take()
@@ -170,7 +170,7 @@ func (p *proc) handle(e Event) {
 		p.readable()
 	case Stuck:
 		if e.Reason == "" {
-			p.w.tell("%d is stuck no more", p.id)
+			p.w.tell("%d is no longer stuck", p.id)
 		} else {
 			p.w.tell("%d is stuck: %s", p.id, e.Reason)
 		}
@@ -191,12 +191,12 @@ func (p *proc) end(how string) {
 	p.w.tell("%d %s", p.id, how)
 }
 
-// reads says whether it has all of the checkpoint before a step: one in four it lacks.
+// reads reports whether p can read the checkpoint before a step. Unless setup.disks is set, it lacks one in four.
 func (p *proc) reads(step int64) bool {
 	return p.disk && (p.w.setup.disks || mix(p.w.toy.seed, 13, p.id, uint64(step))%4 > 0)
 }
 
-// readable tells the newest checkpoint that it can read.
+// readable tells the Core the newest checkpoint that p can read.
 func (p *proc) readable() {
 	name := ""
 	for _, s := range p.core.st.Saved {
@@ -207,7 +207,8 @@ func (p *proc) readable() {
 	p.core.SetSaved(name)
 }
 
-// halt is SIGSTOP, resume SIGCONT: what has arrived is taken in before time goes on (PROTOCOL.md 14).
+// halt simulates SIGSTOP, and resume SIGCONT. resume delivers the waiting input before the next tick (docs/protocol.md,
+// rule 14).
 func (p *proc) halt() {
 	if p.runs() {
 		p.w.note("%d is stopped", p.id)

@@ -17,27 +17,27 @@ import (
 	"shoal/swarm/wire"
 )
 
-var update = flag.Bool("update", false, "write what scripts print into testdata")
+var update = flag.Bool("update", false, "rewrite the expected output in testdata")
 
-// script is a cluster that does what a text file says. Each line is a command; what comes of it stands below,
-// indented. Members are named by their ids, or as leader or follower (the first that doesn't lead).
+// script is a cluster driven by a text file. Each line is a command, followed by its indented output. WHO is a member
+// id, "leader" or "follower" (the first member that doesn't lead).
 //
-//	start PEERS [backups N] [steps N] [browsers N] [saves N]   a checkpoint every so many steps, which all can read
+//	start PEERS [backups N] [steps N] [browsers N] [saves N]   a checkpoint every N steps, which all can read
 //	tick N                     let time pass
-//	until step N | view N | done | voters N ...   let time pass until the log is there, at most 400 ticks
+//	until step N | view N | done | voters N ...   wait for that state, at most 400 ticks
 //	kill WHO ...               processes end, links are reset
 //	vanish WHO ...             their machines end: silence
 //	stop WHO, continue WHO     SIGSTOP, SIGCONT
-//	cut WHO ... | WHO ...      no path between these and those; mend is its end
+//	cut WHO ... | WHO ...      partition the two groups; mend undoes it
 //	slow WHO TICKS             computing takes longer
 //	join NAME, leave WHO       a process joins; a member leaves
 //	hold KIND FROM TO          control messages (raft, ready, beat or all) are kept back; FROM and TO may be *
-//	release, lose              what was held arrives, or never does; nothing is held any more
+//	release, lose              deliver or drop the held messages, and stop holding
 //	forget WHO ...             they can't read checkpoints any more
-//	recover WHO                the survivors begin the log anew
+//	recover WHO                the survivors start a new log
 //	ends                       the run may end with an error
 //	expect stuck WHO | view N WHO ... | leader WHO | holds WHO RANGE ... | nothing
-//	show                       where everybody is
+//	show                       print every member's state
 type script struct {
 	*world
 	t    *testing.T
@@ -67,7 +67,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// play runs the commands of a script and gives it back with what they print.
+// play runs a script's commands and returns the script with fresh output.
 func play(t *testing.T, text []byte) []byte {
 	cryptotest.SetGlobalRandom(t, 1)
 	s := &script{t: t}
@@ -75,7 +75,7 @@ func play(t *testing.T, text []byte) []byte {
 	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
 		line := lines.Text()
 		if strings.HasPrefix(line, "\t") {
-			continue // what it printed before
+			continue // old output
 		}
 		fmt.Fprintln(&out, line)
 		words := strings.Fields(line)
@@ -227,11 +227,11 @@ func (s *script) whoAll(words []string) (list []*proc) {
 	return list
 }
 
-func (s *script) wait(what string, so func() bool) {
+func (s *script) wait(what string, cond func() bool) {
 	s.t.Helper()
-	if !s.ticks(400, so) && !so() && len(s.failed) == 0 {
+	if !s.ticks(400, cond) && !cond() && len(s.failed) == 0 {
 		s.show()
-		s.t.Fatalf("%q: %s does not come:\n%s", s.line, what, strings.Join(s.told, "\n"))
+		s.t.Fatalf("%q: timed out waiting for %s:\n%s", s.line, what, strings.Join(s.told, "\n"))
 	}
 }
 
@@ -257,7 +257,8 @@ func (s *script) until(args []string) {
 			return !slices.ContainsFunc(s.ids, func(id uint64) bool { return !s.procs[id].over })
 		},
 		"voters": func() bool {
-			return strings.Join(args[1:], " ") == strings.Trim(fmt.Sprint(slices.Sorted(slices.Values(s.who("leader").core.Voters()))), "[]")
+			voters := slices.Sorted(slices.Values(s.who("leader").core.Voters()))
+			return strings.Join(args[1:], " ") == strings.Trim(fmt.Sprint(voters), "[]")
 		},
 	}[args[0]])
 }
@@ -310,11 +311,11 @@ func (s *script) expect(args []string) {
 	}
 	if !ok {
 		s.show()
-		s.t.Errorf("%q is not so:\n%s", s.line, strings.Join(s.told, "\n"))
+		s.t.Errorf("%q does not hold:\n%s", s.line, strings.Join(s.told, "\n"))
 	}
 }
 
-// show tells where everybody is.
+// show prints every member's state.
 func (s *script) show() {
 	for _, id := range s.ids {
 		p := s.procs[id]

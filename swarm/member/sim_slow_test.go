@@ -6,8 +6,8 @@ import (
 	"testing/cryptotest"
 )
 
-// starve has a process run only now and then, as where far more programs are busy than there are cores: it has its
-// turn, takes in what has arrived, and waits for up to four ticks.
+// starve simulates an overloaded machine. The process runs briefly, handles its input, and then stops for up to four
+// ticks.
 func (w *world) starve(p *proc) {
 	if p.over {
 		return
@@ -19,7 +19,7 @@ func (w *world) starve(p *proc) {
 	})
 }
 
-// starved is a run on starved machines, in its first view.
+// starved returns a run on starved machines, in its first view.
 func starved(t *testing.T, seed uint64, steps int) *world {
 	cryptotest.SetGlobalRandom(t, seed)
 	y, _, _ := shape(seed)
@@ -32,7 +32,7 @@ func starved(t *testing.T, seed uint64, steps int) *world {
 	return w
 }
 
-// lost lists why members were taken out.
+// lost lists the reasons for which members were removed.
 func (w *world) lost() (reasons []string) {
 	for _, f := range w.procs[w.newest.ids[0]].core.Faults() {
 		reasons = append(reasons, f.Reason)
@@ -40,7 +40,7 @@ func (w *world) lost() (reasons []string) {
 	return reasons
 }
 
-// Where machines have more and more to do, beats come later and later from everybody, and nobody is taken for dead.
+// As the load rises, all heartbeats come later and later, but nobody is declared dead.
 func TestStarvedMembersLive(t *testing.T) {
 	for seed := range uint64(5) {
 		w := starved(t, seed, 200)
@@ -54,7 +54,7 @@ func TestStarvedMembersLive(t *testing.T) {
 	}
 }
 
-// A machine that is gone is noticed there, too.
+// A real death is still noticed under load.
 func TestStarvedDeathIsNoticed(t *testing.T) {
 	for seed := range uint64(5) {
 		w := starved(t, seed, 1000)

@@ -13,21 +13,22 @@ import (
 
 var (
 	schedules = flag.Int("schedules", 0, "number of random schedules; 0: as many as fit a usual test run")
-	seedFlag  = flag.Uint64("seed", 0, "first seed of the random schedules; of one schedule alone, all that happens is told")
+	seedFlag  = flag.Uint64("seed", 0, "first seed of the random schedules; a single schedule is traced")
 )
 
-// schedule is a world in which things go wrong at random, until calm; then it must end well.
+// schedule is a world with random faults until the moment calm. After that, the run must finish correctly.
 type schedule struct {
 	*world
 	calm int64      // moment after which nothing more goes wrong
 	more *rand.Rand // for disasters
-	doom int        // how often one is tried before other mischief
+	doom int        // disasters to attempt before any other fault
 }
 
 // shape makes a world from a seed.
 func shape(seed uint64) (toy, setup, *rand.Rand) {
 	rng := rand.New(rand.NewPCG(seed, 3))
-	s := setup{peers: 1 + rng.IntN(5), backups: rng.IntN(4) - 1, late: 0.03 * float64(rng.IntN(3)), snapshots: []int{3, 12, 1000}[rng.IntN(3)]}
+	s := setup{peers: 1 + rng.IntN(5), backups: rng.IntN(4) - 1, late: 0.03 * float64(rng.IntN(3)),
+		snapshots: []int{3, 12, 1000}[rng.IntN(3)]}
 	if s.backups == 0 && rng.IntN(2) == 0 {
 		s.backups = 1
 	}
@@ -49,7 +50,7 @@ func shape(seed uint64) (toy, setup, *rand.Rand) {
 	return y, s, rng
 }
 
-// saving makes a setup one with checkpoints, in which there may be a disaster.
+// saving adds checkpoints to a setup, which makes disasters possible.
 func (s *setup) saving(seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	s.saves, s.timing.LostAfter = 1+rng.IntN(3), 100
@@ -61,21 +62,22 @@ func newSchedule(t testing.TB, seed uint64, change func(*setup)) *schedule {
 	if change != nil {
 		change(&s)
 	}
-	d := &schedule{world: newWorld(t, seed, y, s), calm: int64(30+rng.IntN(120)) * perTick, more: rand.New(rand.NewPCG(seed, 9))}
+	d := &schedule{world: newWorld(t, seed, y, s), calm: int64(30+rng.IntN(120)) * perTick,
+		more: rand.New(rand.NewPCG(seed, 9))}
 	if d.toy.saves > 0 {
 		d.doom = 1 + d.more.IntN(12)
 	}
 	return d
 }
 
-// run lets it happen and says what was wrong, or "".
+// run runs the schedule and returns the first violation, or "".
 func (d *schedule) run() string {
 	d.start()
 	d.at(perTick*int64(2+d.rng.IntN(20)), d.mischief)
 	d.at(d.calm, d.settleDown)
 	limit := int(d.calm/perTick) + 60*d.toy.steps + 700
 	if d.toy.saves > 0 {
-		limit += 1000 // until the run goes back, and to come there again
+		limit += 1000 // time to go back and repeat the lost steps
 	}
 	d.ticks(limit, d.over)
 	d.score(limit)
@@ -85,7 +87,7 @@ func (d *schedule) run() string {
 	return ""
 }
 
-// over says whether the run is at its end for all who are there.
+// over reports whether every live process has finished the run.
 func (d *schedule) over() bool {
 	ended := false
 	for _, id := range d.ids {
@@ -98,7 +100,7 @@ func (d *schedule) over() bool {
 	return ended
 }
 
-// score asserts that it has ended well (invariants 2 and 12).
+// score asserts that the run finished correctly (invariants 2 and 12).
 func (d *schedule) score(limit int) {
 	if len(d.failed) > 0 {
 		return
@@ -124,7 +126,7 @@ func (d *schedule) score(limit int) {
 	}
 }
 
-// mischief does one thing that can go wrong, and plans the next.
+// mischief injects one fault and schedules the next.
 func (d *schedule) mischief() {
 	if d.newest != nil && d.newest.entry.Kind == EntryDone {
 		d.settleDown()
@@ -150,7 +152,7 @@ func (d *schedule) mischief() {
 	}
 	what := d.rng.IntN(10)
 	if what < 7 && !d.settled() {
-		return // a death and somebody thrown out by mistake are two deaths
+		return // a mistaken removal on top of a death would count as two deaths
 	}
 	switch what {
 	case 0, 1:
@@ -230,7 +232,7 @@ func ids(list []*proc) (v []uint64) {
 	return v
 }
 
-// sever breaks the paths between some members and others: their streams break, or all is just silent.
+// sever cuts the paths between two groups. At random, their streams either break or fall silent.
 func (w *world) sever(here, there []*proc) {
 	w.note("no path between %v and %v", ids(here), ids(there))
 	broken := w.rng.IntN(2) == 0
@@ -257,7 +259,7 @@ func (w *world) mend(here, there []*proc) {
 	}
 }
 
-// link tells of a stream that has broken, or that there is one again.
+// link tells the Core that a stream has broken or reopened.
 func (p *proc) link(to uint64, up bool) {
 	p.receive(func() {
 		o := p.w.procs[to]
@@ -269,11 +271,11 @@ func (p *proc) link(to uint64, up bool) {
 		} else if !up {
 			p.core.LinkDown(to)
 		}
-		p.core.Unreachable(to) // what was sent meanwhile is lost
+		p.core.Unreachable(to) // messages sent in the meantime are lost
 	})
 }
 
-// quiet says whether the run is as redundant as it should be and nobody is in trouble.
+// quiet reports whether the run is as redundant as it should be and nobody is in trouble.
 func (d *schedule) quiet() bool {
 	if d.newest == nil || len(d.cut) > 0 {
 		return false
@@ -291,7 +293,7 @@ func (d *schedule) quiet() bool {
 	return true
 }
 
-// settled says whether everybody whose death matters lives: members of the view, and voters.
+// settled reports whether all voters and all members of the view are alive.
 func (d *schedule) settled() bool {
 	ids := slices.Clone(d.newest.ids)
 	for _, id := range d.ids {
@@ -302,17 +304,17 @@ func (d *schedule) settled() bool {
 	return !slices.ContainsFunc(ids, func(id uint64) bool { return d.procs[id].over })
 }
 
-// replaceable says whether the log can do without a member: another daemon is in the view.
+// replaceable reports whether the log can do without a member: another daemon is in the view.
 func (d *schedule) replaceable(p *proc) bool {
 	return slices.ContainsFunc(d.newest.ids, func(id uint64) bool {
 		return id != p.id && d.procs[id].self.Offer.Kind == "daemon"
 	})
 }
 
-// kill ends a process, or two, if it was promised that the run survives that.
+// kill ends one or two processes, if the run promises to survive that.
 func (d *schedule) kill(p *proc) {
 	victims := []*proc{p}
-	if d.rng.IntN(3) == 0 && p.core.Promise() >= 2 { // with fewer, voters may just be changing to those that die
+	if d.rng.IntN(3) == 0 && p.core.Promise() >= 2 { // with a lower promise, both victims might be about to become voters
 		if o := d.pick(func(o *proc) bool { return !o.over && o != p }); o != nil {
 			victims = append(victims, o)
 		}
@@ -325,13 +327,15 @@ func (d *schedule) kill(p *proc) {
 		v.silent = silent
 		v.end("is killed")
 		if d.rng.IntN(2) == 0 {
-			d.at(perTick*int64(1+d.rng.IntN(20)), func() { d.join(v.self.Peer, v.self.Offer.Kind == "browser", v.self.Offer.Weight) })
+			d.at(perTick*int64(1+d.rng.IntN(20)), func() {
+				d.join(v.self.Peer, v.self.Offer.Kind == "browser", v.self.Offer.Weight)
+			})
 		}
 	}
 }
 
-// disaster kills all who hold some range, where the others are a quorum and one of them can read a checkpoint: they go back to
-// that (PROTOCOL.md 8).
+// disaster kills every holder of one range, provided that the survivors have a quorum and a checkpoint. They must then
+// go back to that checkpoint (docs/protocol.md, rule 8).
 func (d *schedule) disaster() {
 	m := d.newest
 	var victims []*proc
@@ -349,8 +353,8 @@ func (d *schedule) disaster() {
 	}
 }
 
-// massacre kills so many voters that there is no quorum, while somebody has each range: then the survivors begin the log
-// anew (PROTOCOL.md 19).
+// massacre kills enough voters to lose the quorum, but leaves every range a holder. The survivors then recover the log
+// (docs/protocol.md, rule 19).
 func (d *schedule) massacre() bool {
 	var victims []*proc
 	daemons := 0
@@ -371,18 +375,18 @@ func (d *schedule) massacre() bool {
 	return true
 }
 
-// rescue has the survivors begin the log anew.
+// rescue has a random survivor recover the log.
 func (d *schedule) rescue() {
 	self := d.pick(func(p *proc) bool {
 		return p.runs() && p.stuck != "" && p.self.Offer.Kind == "daemon" && slices.Contains(d.newest.ids, p.id)
 	})
 	if self == nil {
-		return // the voters had just changed, and there is one
+		return // the voters had just changed, so there is a quorum after all
 	}
 	d.rescueBy(self)
 }
 
-// rescueBy begins the log anew with a member and all others that it reaches.
+// rescueBy has self recover the log with all running members.
 func (w *world) rescueBy(self *proc) {
 	var snapshots [][]byte
 	var alive []uint64
@@ -412,7 +416,7 @@ func (w *world) rescueBy(self *proc) {
 	}
 }
 
-// survivable says whether each range has a holder, and each configuration a quorum, without the victims.
+// survivable reports whether each range has a holder, and each configuration a quorum, without the victims.
 func (d *schedule) survivable(victims []*proc) bool { return d.held(victims) && d.quorate(victims) }
 
 func (d *schedule) lives(id uint64, victims []*proc) bool {
@@ -464,7 +468,7 @@ func (d *schedule) settleDown() {
 	}
 }
 
-// stopped is told why a member is out. One that was taken out comes again.
+// stopped handles a Stopped event. A removed member joins again.
 func (w *world) stopped(p *proc, e Stopped) {
 	if !e.Gone {
 		if w.ends {
@@ -477,14 +481,16 @@ func (w *world) stopped(p *proc, e Stopped) {
 	w.at(1+w.rng.Int64N(4*perTick), func() { w.join(p.self.Peer, p.self.Offer.Kind == "browser", p.self.Offer.Weight) })
 }
 
-// describe says for a person where a member is.
+// describe returns a member's state in one line.
 func (p *proc) describe() string {
-	s := fmt.Sprintf("%v, leader %d, voters %v, members", p.core.rn.BasicStatus().RaftState, p.core.Leader(), p.core.Voters())
+	s := fmt.Sprintf("%v, leader %d, voters %v, members",
+		p.core.rn.BasicStatus().RaftState, p.core.Leader(), p.core.Voters())
 	for _, m := range p.core.Members() {
 		s += fmt.Sprintf(" %d", m.ID)
 	}
 	if a := p.en.att; a != nil {
-		s += fmt.Sprintf(", view %d as rank %d, step %d, %s, waits for %v", p.en.view.Number, p.en.view.Rank, a.step, p.en.phase(), p.en.waiting())
+		s += fmt.Sprintf(", view %d as rank %d, step %d, %s, waits for %v",
+			p.en.view.Number, p.en.view.Rank, a.step, p.en.phase(), p.en.waiting())
 	}
 	if p.stuck != "" {
 		s += ", stuck: " + p.stuck
@@ -492,9 +498,10 @@ func (p *proc) describe() string {
 	return s
 }
 
-// describe is an entry in one line.
+// describe formats an entry in one line.
 func describe(e Entry) string {
-	s := fmt.Sprintf("%d %s", e.Fence, map[EntryKind]string{EntryCommit: "commit", EntryRetry: "retry", EntryDone: "done", EntryView: "again", EntryLate: "late", EntryRestore: "restore"}[e.Kind])
+	s := fmt.Sprintf("%d %s", e.Fence, map[EntryKind]string{EntryCommit: "commit", EntryRetry: "retry", EntryDone: "done",
+		EntryView: "again", EntryLate: "late", EntryRestore: "restore"}[e.Kind])
 	step, _ := following(e.Run, e.Payload)
 	if e.Kind == EntryCommit || e.Kind == EntryDone {
 		step--
@@ -514,7 +521,7 @@ func describe(e Entry) string {
 	return s
 }
 
-// layout is a placement: for each range its owner, then its backups.
+// layout formats a placement: each range's owner, then its backups.
 func layout(m place.Map) (s string) {
 	for r, o := range m.Owner {
 		s += fmt.Sprintf(" %d", o)
@@ -525,7 +532,7 @@ func layout(m place.Map) (s string) {
 	return s
 }
 
-// TestSchedules runs random schedules and asserts the invariants of PROTOCOL.md after each event.
+// TestSchedules runs random schedules and asserts the invariants of docs/protocol.md after each event.
 func TestSchedules(t *testing.T) {
 	n, first := *schedules, *seedFlag
 	switch {
@@ -545,12 +552,14 @@ func TestSchedules(t *testing.T) {
 				t.Log(line)
 			}
 			wrong++
-			t.Errorf("seed %d: %s\nreplay: go test ./swarm/member -run '^TestSchedules$' -schedules 1 -seed %d -v", seed, fault, seed)
+			t.Errorf("seed %d: %s\nreplay: go test ./swarm/member -run '^TestSchedules$' -schedules 1 -seed %d -v",
+				seed, fault, seed)
 		}
 	}
 }
 
-// TestDisasters runs schedules with checkpoints, in which all holders of some range die now and then: the run goes back.
+// TestDisasters runs schedules in which all holders of a range sometimes die, so that the run goes back to a
+// checkpoint.
 func TestDisasters(t *testing.T) {
 	n, back := uint64(150), 0
 	if testing.Short() || raceEnabled {
@@ -570,7 +579,7 @@ func TestDisasters(t *testing.T) {
 	}
 }
 
-// TestReplay runs schedules twice: a seed says all that happens.
+// TestReplay runs each schedule twice, to show that the seed determines everything.
 func TestReplay(t *testing.T) {
 	for seed := range uint64(20) {
 		var sums [2]uint64

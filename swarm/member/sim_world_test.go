@@ -17,7 +17,7 @@ const (
 	resets  = 3 // moments until a killed process's links are reset
 )
 
-// world is a run in which time, links and processes are made up: all that happens follows from its seed.
+// world is a run with simulated time, links and processes. Its seed determines everything that happens.
 type world struct {
 	t     testing.TB
 	rng   *rand.Rand
@@ -28,19 +28,19 @@ type world struct {
 	now    int64 // moment
 	queue  events
 	posted uint64
-	procs  map[uint64]*proc // by member id, also those that have ended
-	ids    []uint64         // of procs, in the order of their beginnings
+	procs  map[uint64]*proc // by member id, including ended processes
+	ids    []uint64         // keys of procs, in starting order
 	asks   []*ask           // processes that want to join
 	given  uint64           // the highest member id given
 	cut    map[[2]uint64]bool
-	free   map[[2]uint64]int64 // when the path from one member to another moves again
-	hurt   int64               // last moment at which a process went on or a path was mended
+	free   map[[2]uint64]int64 // when each stalled path starts delivering again
+	hurt   int64               // last moment at which a process resumed or a path was mended
 
 	chronicle
 	hold   func(m *Message) bool // control messages to keep back, in held
 	held   []*Message
 	ends   bool     // the run may end with an error
-	told   []string // what a script's reader is told
+	told   []string // a script's output
 	trace  []string // what happened, if traced
 	traced bool
 	sum    uint64 // hash of all that happened
@@ -51,21 +51,21 @@ type world struct {
 type setup struct {
 	peers, backups int
 	weights        []int64
-	browsers       int // the last ones
+	browsers       int // how many of the peers, counted from the end, are browsers
 	drop, double   float64
 	late           float64 // share of messages that take long
-	starved        int64   // ticks for which a path stands still now and then, at most; 0: machines are idle
+	starved        int64   // longest stall of a path, in ticks; 0: machines are idle
 	timing         Timing
 	snapshots      int  // Config.SnapshotEntries
 	saves          int  // steps from one checkpoint to the next; 0: there are none
 	disks          bool // every daemon can read every checkpoint
 	flaps          bool // leaders are cut off again and again, for about as long as an election takes
 	broken         broken
-	hasty          bool // nobody waits for the sums of what it holds for others (against PROTOCOL.md 6)
-	burst          bool // after a stop, missed ticks come in one burst before all input (against PROTOCOL.md 14)
+	hasty          bool // backups don't wait for their gradient sums (breaks rule 6)
+	burst          bool // after a stop, the missed ticks come before all input (breaks rule 14)
 }
 
-// happening is something at a moment.
+// happening is a scheduled event.
 type happening struct {
 	at   int64
 	tie  uint64
@@ -88,19 +88,20 @@ func (q *events) Pop() any {
 }
 
 func newWorld(t testing.TB, seed uint64, y toy, s setup) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 5)), toy: y, setup: s, procs: map[uint64]*proc{}, cut: map[[2]uint64]bool{}, free: map[[2]uint64]int64{}, chronicle: newChronicle()}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 5)), toy: y, setup: s, procs: map[uint64]*proc{},
+		cut: map[[2]uint64]bool{}, free: map[[2]uint64]int64{}, chronicle: newChronicle()}
 	w.toy.saves = s.saves
 	w.truth = y.solve()
 	return w
 }
 
-// at has something happen after some moments. What happens at the same moment does so in random order.
+// at schedules a function after delay moments. Functions due at the same moment run in random order.
 func (w *world) at(delay int64, what func()) {
 	heap.Push(&w.queue, happening{w.now + delay, w.rng.Uint64()>>20<<20 | w.posted&(1<<20-1), what})
 	w.posted++
 }
 
-// step lets the next thing happen.
+// step runs the next event.
 func (w *world) step() bool {
 	if len(w.queue) == 0 || len(w.failed) > 0 {
 		return false
@@ -111,7 +112,7 @@ func (w *world) step() bool {
 	return true
 }
 
-// ticks runs for so many ticks, or until something is wrong or done says so.
+// ticks runs for n ticks, or until an invariant is violated or done returns true.
 func (w *world) ticks(n int, done func() bool) bool {
 	for end := w.now + int64(n)*perTick; len(w.queue) > 0 && w.queue[0].at <= end; {
 		if done != nil && done() {
@@ -149,9 +150,10 @@ func (w *world) fault(p *proc, format string, args ...any) {
 	w.failed = append(w.failed, fmt.Sprintf("at moment %d: %s", w.now, line))
 }
 
-// person is the member that a process becomes; the same name means the same identity.
+// person returns the member that a process becomes; the same name means the same identity.
 func (w *world) person(id uint64, name string, browser bool, weight int64) Member {
-	m := Member{ID: id, Peer: name, Addrs: []string{"/memory/x"}, Offer: wire.Offer{Kind: "daemon", Weight: weight, ModelHash: "m", Fingerprint: "f"}}
+	m := Member{ID: id, Peer: name, Addrs: []string{"/memory/x"},
+		Offer: wire.Offer{Kind: "daemon", Weight: weight, ModelHash: "m", Fingerprint: "f"}}
 	if browser {
 		m.Offer.Kind = "browser"
 	}
@@ -179,8 +181,10 @@ func (w *world) start() {
 func (w *world) open(self Member, snapshot []byte) {
 	p := &proc{w: w, id: self.ID, self: self, reset: map[uint64]bool{}}
 	p.en = &engine{w: w, p: p, shard: map[int]piece{}}
-	cfg := Config{LastResort: lastResort, ID: self.ID, Snapshot: snapshot, Timing: w.setup.timing, SnapshotEntries: w.setup.snapshots, broken: w.setup.broken,
-		Genesis: Genesis{Self: self, Peers: w.setup.peers, Run: []byte("run"), Ranges: w.toy.ranges, Backups: w.setup.backups}}
+	cfg := Config{LastResort: lastResort, ID: self.ID, Snapshot: snapshot, Timing: w.setup.timing,
+		SnapshotEntries: w.setup.snapshots, broken: w.setup.broken,
+		Genesis: Genesis{Self: self, Peers: w.setup.peers, Run: []byte("run"), Ranges: w.toy.ranges,
+			Backups: w.setup.backups}}
 	cfg.Decide = func(run, prev []byte, work []int64, readies [][]byte) Decision {
 		return w.toy.decide(run, prev, work, readies, func(format string, args ...any) { w.fault(p, format, args...) })
 	}
@@ -198,21 +202,21 @@ func (w *world) open(self Member, snapshot []byte) {
 	w.at(1+w.rng.Int64N(perTick), p.clock)
 }
 
-// join has a process ask to be let in until it is, or is refused for good.
+// join starts a process that asks for admission until it succeeds or the run is over.
 func (w *world) join(name string, browser bool, weight int64) {
 	a := &ask{w: w, name: name, browser: browser, weight: weight}
 	w.asks = append(w.asks, a)
 	w.at(1+w.rng.Int64N(perTick), a.try)
 }
 
-// ask is a process that is no member yet.
+// ask is a process that isn't a member yet.
 type ask struct {
 	w       *world
 	name    string
 	browser bool
 	weight  int64
-	id      uint64 // names the process, however often it asks; another one only after it was taken out
-	since   int64  // of the newest request that the log answers
+	id      uint64 // the same in every retry, unless it was removed
+	since   int64  // when the pending request was made
 	done    bool
 	refused string
 }
@@ -248,7 +252,7 @@ func (a *ask) try() {
 	via.collect()
 }
 
-// answered tells the asking process what the log has said about it.
+// answered passes the log's answer to the asking process.
 func (w *world) answered(id uint64, snapshot []byte, refused string) {
 	for _, a := range w.asks {
 		if a.id != id || a.done {
@@ -283,7 +287,7 @@ func (w *world) pick(fit func(p *proc) bool) *proc {
 
 func pair(a, b uint64) [2]uint64 { return [2]uint64{min(a, b), max(a, b)} }
 
-// travel is how long something takes from one member to another.
+// travel returns a random transit time.
 func (w *world) travel() int64 {
 	if w.rng.Float64() < w.setup.late {
 		return 1 + w.rng.Int64N(5*perTick)
@@ -291,8 +295,8 @@ func (w *world) travel() int64 {
 	return 1 + w.rng.Int64N(4)
 }
 
-// along is how long something takes from one member to another. On starved machines it takes a while until there is a
-// stream at all, which now and then stands still afterwards; nothing overtakes there.
+// along returns the transit time on one path. On starved machines the stream is slow to open, stalls now and then, and
+// delivers in order.
 func (w *world) along(from, to uint64) int64 {
 	if w.setup.starved == 0 {
 		return w.travel()
@@ -309,13 +313,13 @@ func (w *world) along(from, to uint64) int64 {
 	return w.free[path] - w.now
 }
 
-// tell is note for what the readers of scripts see.
+// tell is like note, but also adds the line to a script's output.
 func (w *world) tell(format string, args ...any) {
 	w.note(format, args...)
 	w.told = append(w.told, fmt.Sprintf(format, args...))
 }
 
-// post sends a control message, which may be lost, doubled and overtaken.
+// post sends a control message, which may be lost, duplicated or reordered.
 func (w *world) post(m *Message) {
 	if w.hold != nil && w.hold(m) {
 		w.held = append(w.held, m)
@@ -327,7 +331,7 @@ func (w *world) post(m *Message) {
 	if w.rng.Float64() < w.setup.double {
 		copies = 2
 	}
-	if w.rng.Float64() < w.setup.drop { // with its stream; the sender finds out
+	if w.rng.Float64() < w.setup.drop { // lost with its stream, which the sender notices
 		copies = 0
 		w.at(1+w.rng.Int64N(2*perTick), func() { from.receive(func() { from.core.Unreachable(m.To) }) })
 	}
@@ -343,13 +347,13 @@ func (w *world) post(m *Message) {
 	}
 }
 
-// reaches says whether what from sent arrives.
+// reaches reports whether a message between two processes arrives.
 func (w *world) reaches(from, to *proc) bool {
 	return !to.over && !(from.over && w.now > from.endedAt+resets) && !w.cut[pair(from.id, to.id)]
 }
 
-// carry sends data: over a broken path they wait until it is mended, as a stream does,
-// and for a receiver that has yet to adopt the sender's log.
+// carry sends a frame. As on a real stream, it waits while the path is cut or the receiver has yet to adopt the
+// sender's log.
 func (w *world) carry(from, to uint64, f *frame) {
 	gen := w.procs[from].core.Generation()
 	copies := 1

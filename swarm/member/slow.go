@@ -2,17 +2,18 @@ package member
 
 import "slices"
 
+// On overloaded machines all heartbeats come late. Time limits therefore stretch with the silences seen recently.
 const (
-	silenceSpan  = 25 // ticks
-	silenceSpans = 16 // that are remembered
-	silenceTimes = 4  // as long as usual: something is wrong
-	mostStretch  = 5  // times a time limit, at most
+	silenceSpan  = 25 // ticks in one span
+	silenceSpans = 16 // spans remembered
+	silenceTimes = 4  // a silence is suspect at this multiple of the usual one
+	maxStretch   = 5  // a time limit grows by at most this factor
 )
 
-// silences are how long one member was silent between two signs of life.
+// silences tracks the gaps between one member's signs of life, in ticks.
 type silences struct {
-	longest [silenceSpans]uint64 // of each span of time, this one first
-	usual   uint64               // in ticks; the second longest: one alone says nothing, since any process may stop for a moment
+	longest [silenceSpans]uint64 // the longest gap in each span, newest first
+	usual   uint64               // the second longest of those, since any process may stall once
 }
 
 func (s *silences) ended(ticks uint64) {
@@ -20,13 +21,13 @@ func (s *silences) ended(ticks uint64) {
 	s.usual = slices.Sorted(slices.Values(s.longest[:]))[silenceSpans-2]
 }
 
-// next begins another span of time.
+// next begins a new span.
 func (s *silences) next() {
 	copy(s.longest[1:], s.longest[:])
 	s.longest[0] = 0
 }
 
-// hear takes in a sign of life.
+// hear records a sign of life.
 func (c *Core) hear(p *peer) {
 	if p.known {
 		p.silences.ended(c.tick - p.heard)
@@ -34,8 +35,8 @@ func (c *Core) hear(p *peer) {
 	p.heard, p.known = c.tick, true
 }
 
-// lookAround finds out how slow everybody is: beats come late where all machines have more to do than they can.
-func (c *Core) lookAround() {
+// updateUsualSilence sets c.usual to the median of the other members' usual silences.
+func (c *Core) updateUsualSilence() {
 	var usual []uint64
 	for _, p := range c.peers {
 		if c.tick%silenceSpan == 0 {
@@ -52,28 +53,27 @@ func (c *Core) lookAround() {
 	}
 }
 
-// usualOf is for how many ticks a member may be silent without anything being wrong. One that was never heard may still
-// be about to open its stream, which takes longest where all of them begin at once.
+// usualOf returns how many ticks of silence are normal for a member. One that has never been heard gets the maximum: it
+// may still be opening its stream, which is slow when all members start at once.
 func (c *Core) usualOf(p *peer) uint64 {
 	if !p.known {
-		return uint64(mostStretch * c.cfg.Timing.Suspect)
+		return uint64(maxStretch * c.cfg.Timing.Suspect)
 	}
 	return max(c.usual, p.silences.usual)
 }
 
-// silence is for how many ticks, at least so many, nothing must be heard to mean something where usual ones say
-// nothing.
+// silence returns how many ticks of silence are suspect, given the usual silence. least is the limit on idle machines.
 func (t Timing) silence(least int, usual uint64) uint64 {
-	return min(max(uint64(least), silenceTimes*usual), uint64(mostStretch*t.Suspect))
+	return min(max(uint64(least), silenceTimes*usual), uint64(maxStretch*t.Suspect))
 }
 
-// limit is a time limit for everybody, as slow as they are.
+// limit stretches a time limit to match how slowly the members are responding.
 func (c *Core) limit(ticks int) uint64 {
 	t := c.cfg.Timing
 	return uint64(ticks) * t.silence(t.Suspect, c.usual) / uint64(t.Suspect)
 }
 
-// tickLog lets time pass for the log, whose elections and heartbeats have limits, too: more slowly where all are slow.
+// tickLog advances Raft's clock. It slows the clock when all members are slow, which stretches Raft's timeouts too.
 func (c *Core) tickLog() {
 	c.logTick++
 	if c.logTick >= c.limit(1) {

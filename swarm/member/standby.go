@@ -7,14 +7,14 @@ import (
 	"shoal/internal/place"
 )
 
-// A member that is slow stands by, if the others can do without it: it stays in the view and follows the log, but holds
-// nothing, and no step waits for it unless it has work. Decisions say who is slow, by the times of steps. A newcomer is
-// judged by the rate that it has measured itself.
+// A slow member stands by if the others can do without it (docs/protocol.md, rule 31). It stays in the view and follows
+// the log, but it holds nothing, and a step waits for it only if it has work. Decision.Slow names the slow members,
+// based on step times. A newcomer is judged by its Offer.Rate instead.
 
-// slowRate is how many times slower than the usual daemon a newcomer must move bytes to be taken for slow.
+// A newcomer counts as slow if the median daemon's rate is more than slowRate times its own.
 const slowRate = 4
 
-// StandsBy says whether a member holds nothing, and is to hold nothing, since it is slow.
+// StandsBy reports whether a member is slow, holds nothing and is assigned nothing.
 func (c *Core) StandsBy(id uint64) bool { return c.st.standsBy(id) }
 
 func (s *state) standsBy(id uint64) bool {
@@ -30,13 +30,13 @@ func (s *state) slowRanks() []bool {
 	return slow
 }
 
-// excused says whether the current attempt may end without a member's Ready.
+// excused reports whether the current attempt may end without a member's Ready.
 func (c *Core) excused(id uint64) bool {
 	rank := c.st.rank(id)
 	return c.st.standsBy(id) && !slices.ContainsFunc(c.st.fills, func(f place.Fill) bool { return f.To == rank })
 }
 
-// lags is Attempt.Lag. It goes by when the other holders were ready, since they wait for everybody's gradient.
+// lags computes Attempt.Lag. It measures from when the other holders were ready, since they wait for all gradients.
 func (c *Core) lags() []uint64 {
 	at := make([]uint64, len(c.st.ViewIDs))
 	for r, id := range c.st.ViewIDs {
@@ -52,15 +52,16 @@ func (c *Core) lags() []uint64 {
 	}
 	lags := make([]uint64, len(at))
 	if len(others) > 0 {
-		if done := slices.Max(others); at[last] > done+(done-c.pace.since)+1 { // ticks are coarse: one is nothing
+		if done := slices.Max(others); at[last] > done+(done-c.pace.since)+1 { // +1 because ticks are coarse
 			lags[last] = at[last] - done
 		}
 	}
 	return lags
 }
 
-// sizeUp finds the slow ones among those who were not in the view before. They get no work until a decision says so.
-func (p *plan) sizeUp(before []uint64) {
+// findSlowNewcomers marks the slow members among those not in before. They get no work until a decision gives them
+// some.
+func (p *plan) findSlowNewcomers(before []uint64) {
 	p.slow = slices.DeleteFunc(slices.Clone(p.slow), func(id uint64) bool { return !slices.Contains(p.ids, id) })
 	if !p.c.cfg.Standby {
 		return
@@ -76,7 +77,7 @@ func (p *plan) sizeUp(before []uint64) {
 		return
 	}
 	slices.Sort(daemons)
-	usual := daemons[(len(daemons)-1)/2] // not the best, which is one member's word
+	usual := daemons[(len(daemons)-1)/2] // the median, because one member could overstate the maximum
 	for r, id := range p.ids {
 		if !slices.Contains(before, id) && rates[r] > 0 && rates[r] < usual/slowRate {
 			p.slow, p.work[r] = append(p.slow, id), -1
@@ -87,7 +88,7 @@ func (p *plan) sizeUp(before []uint64) {
 	}
 }
 
-// setSlow takes over who is slow by a decision.
+// setSlow adopts a decision's list of slow ranks.
 func (p *plan) setSlow(slow []bool) {
 	if len(slow) != len(p.ids) || slices.Equal(slow, p.c.st.slowRanks()) {
 		return
@@ -98,24 +99,24 @@ func (p *plan) setSlow(slow []bool) {
 			p.slow = append(p.slow, id)
 		}
 	}
-	p.rethink()
+	p.updateWanted()
 }
 
-// slowRanks are those of the slow members, in the order in which they are called on: who holds something already, so
-// that nothing moves to and fro; then the quicker one.
+// slowRanks returns the slow ranks in the order in which they are called on to hold state. Those that already hold some
+// come first, so that ranges don't move back and forth. After that, faster ranks come first.
 func (p *plan) slowRanks() []int {
 	if !p.c.cfg.Standby {
 		return nil
 	}
 	ranks := moves(p.slow, p.ids)
 	slices.SortStableFunc(ranks, func(a, b int) int {
-		return cmp.Or(ahead(p.have.HoldsAny(a), p.have.HoldsAny(b)), ahead(p.work[a] > 0, p.work[b] > 0),
+		return cmp.Or(trueFirst(p.have.HoldsAny(a), p.have.HoldsAny(b)), trueFirst(p.work[a] > 0, p.work[b] > 0),
 			cmp.Compare(p.work[a], p.work[b]))
 	})
 	return ranks
 }
 
-// rebalanced says why a view begins in which things are where they are wanted.
+// rebalanced returns the reason for a view that adopts the target placement.
 func (p *plan) rebalanced() string {
 	var spared []Member
 	for _, rank := range p.slowRanks() {

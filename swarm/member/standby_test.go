@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A member whose Ready comes late is noticed. Once it is slow it hands over, and steps go on without its Ready.
+// A member whose Ready comes late is marked slow. It hands over its ranges, and steps no longer wait for it.
 func TestStraggler(t *testing.T) {
 	s := newCluster(t, 3)
 	s.config = func(c *Config) {

@@ -10,56 +10,56 @@ import (
 )
 
 const (
-	// MaxPeers is the most members that a log can speak of: a rank fits in a byte.
+	// MaxPeers is the most members that the log's format allows: a rank must fit in a byte.
 	MaxPeers = place.MaxPeers
-	// MaxMembers is the most that a run lets in: each one exchanges with each other one.
+	// MaxMembers is the most members that a run admits. It is low because every pair exchanges data.
 	MaxMembers = 32
 
-	maxFaults = 16  // removals that are remembered for people
-	maxPast   = 256 // members that are remembered, to be told that they are none any more
+	maxFaults = 16  // removals remembered for the status
+	maxPast   = 256 // former members remembered, so that they can be told of their removal
 )
 
-// state is the state machine. apply is its only change, and depends on nothing but the log; a snapshot is its encoding.
-// Slices and maps in it are replaced and never changed, so that copies may share them.
+// state is the replicated state machine. Only apply changes it, based on the log alone, and a snapshot is its encoding.
+// Its slices and maps are replaced rather than modified, so copies may share them.
 type state struct {
 	Run     []byte   `cbor:"1,keyasint,omitempty"` // the run's description
 	Peers   int      `cbor:"2,keyasint"`           // members that the first view waits for
 	Exact   bool     `cbor:"3,keyasint,omitempty"` // members need the first one's kernel fingerprint
-	Members []Member `cbor:"4,keyasint"`           // by admission; before the first view the creator is the first
+	Members []Member `cbor:"4,keyasint"`           // in order of admission
 
-	Number    uint64   `cbor:"5,keyasint,omitempty"` // of the current view; 0 before the first
+	Number    uint64   `cbor:"5,keyasint,omitempty"` // the current view's number; 0 before the first
 	ViewFence uint64   `cbor:"6,keyasint,omitempty"`
 	ViewIDs   []uint64 `cbor:"7,keyasint,omitempty"` // in rank order
-	Reason    string   `cbor:"8,keyasint,omitempty"` // of the view
+	Reason    string   `cbor:"8,keyasint,omitempty"` // why the view began
 
 	Fence   uint64     `cbor:"9,keyasint,omitempty"`  // current; 0 before the first view
-	Last    recordKind `cbor:"11,keyasint,omitempty"` // what began the current fence
-	Payload []byte     `cbor:"12,keyasint,omitempty"` // of the last Commit, Retry or Done
+	Last    recordKind `cbor:"11,keyasint,omitempty"` // kind of the entry that began the current attempt
+	Payload []byte     `cbor:"12,keyasint,omitempty"` // from the last Commit, Retry or Done
 	Stop    *stop      `cbor:"13,keyasint,omitempty"` // the run has ended with an error
 	Joined  uint64     `cbor:"14,keyasint,omitempty"` // log index of the last admission
 
 	Ranges  []int64 `cbor:"15,keyasint,omitempty"` // what the model is cut into, see rangeList
-	Backups int     `cbor:"16,keyasint,omitempty"` // of each range; place.All: everybody
+	Backups int     `cbor:"16,keyasint,omitempty"` // backups per range, or place.All
 	Have    []byte  `cbor:"17,keyasint,omitempty"` // the placement, by rank of the view; see encodeMap
-	Want    []byte  `cbor:"18,keyasint,omitempty"` // where things should be
-	Work    []int64 `cbor:"19,keyasint,omitempty"` // of the current attempt, by rank
-	Fills   []int64 `cbor:"20,keyasint,omitempty"` // of the current attempt, see fillList
+	Want    []byte  `cbor:"18,keyasint,omitempty"` // the target placement
+	Work    []int64 `cbor:"19,keyasint,omitempty"` // the current attempt's Entry.Work
+	Fills   []int64 `cbor:"20,keyasint,omitempty"` // the current attempt's fills; see fillList
 	Tries   int     `cbor:"21,keyasint,omitempty"` // attempts of this step that have failed
-	Lates   int     `cbor:"22,keyasint,omitempty"` // of these, for lateness
+	Lates   int     `cbor:"22,keyasint,omitempty"` // how many of those ended with Late
 
-	Generation uint64   `cbor:"23,keyasint,omitempty"` // of the log, see NextGeneration
+	Generation uint64   `cbor:"23,keyasint,omitempty"` // see NextGeneration
 	Faults     []Fault  `cbor:"24,keyasint,omitempty"` // the last removals
-	Past       []uint64 `cbor:"25,keyasint,omitempty"` // the last members that are none any more
+	Past       []uint64 `cbor:"25,keyasint,omitempty"` // the most recent former members
 
-	Saved    []Saved `cbor:"26,keyasint,omitempty"` // the last checkpoints that became whole, the newest last
+	Saved    []Saved `cbor:"26,keyasint,omitempty"` // the latest complete checkpoints, newest last
 	Restored uint64  `cbor:"27,keyasint,omitempty"` // log index of the last Restore
 
 	Slow []uint64 `cbor:"28,keyasint,omitempty"` // members of the view that would make steps longer by holding state
 	Bans []Ban    `cbor:"29,keyasint,omitempty"` // the newest last
-	// Dispute says that the run has gone back since two holders differed, and has not got past that yet.
+	// Dispute is set when the run goes back because two holders differ. The next checkpoint clears it.
 	Dispute bool `cbor:"30,keyasint,omitempty"`
 
-	// Have, Want, Ranges and Fills as they are worked with; encode and decodeState convert them.
+	// The working forms of Ranges, Have, Want and Fills. encode and decodeState convert them.
 	ranges     []place.Range
 	have, want place.Map
 	fills      []place.Fill
@@ -69,7 +69,7 @@ type state struct {
 
 // stop is why a run has ended early.
 type stop struct {
-	ID     uint64 `cbor:"1,keyasint,omitempty"` // the member that it is about, or 0
+	ID     uint64 `cbor:"1,keyasint,omitempty"` // the member concerned, or 0
 	Reason string `cbor:"2,keyasint"`
 }
 
@@ -84,10 +84,10 @@ func (s *state) find(id uint64) (Member, bool) {
 	return s.Members[i], true
 }
 
-// rank is the place of id in the current view, or -1.
+// rank returns the index of id in the current view, or -1.
 func (s *state) rank(id uint64) int { return slices.Index(s.ViewIDs, id) }
 
-// name is how messages for a person call a member.
+// name returns a member's name for use in messages.
 func (s *state) name(id uint64) string {
 	m, ok := s.find(id)
 	switch rank := s.rank(id); {
@@ -100,8 +100,8 @@ func (s *state) name(id uint64) string {
 	}
 }
 
-// place is name, with the address where a member was that doesn't answer any more.
-func (s *state) place(id uint64) string {
+// nameAndHost is like name but adds the member's host, so that a user can find a machine that no longer answers.
+func (s *state) nameAndHost(id uint64) string {
 	m, _ := s.find(id)
 	if at := m.host(); at != "" {
 		return s.name(id) + " at " + at
@@ -109,10 +109,10 @@ func (s *state) place(id uint64) string {
 	return s.name(id)
 }
 
-// Over is why nobody is admitted any more. Those who ask know the words: they don't change.
+// Over is the refusal after the run has ended. Joiners compare this text, so it must not change.
 const Over = "the run is over"
 
-// refuse says in one line why m can't become a member, or "".
+// refuse returns a one-line reason why m can't become a member, or "".
 func (s *state) refuse(m Member) string {
 	if err := m.check(); err != nil {
 		return "not admitted: " + err.Error()
@@ -131,14 +131,16 @@ func (s *state) refuse(m Member) string {
 	case slices.Contains(s.Past, m.ID):
 		return "this process was in the run before: it needs a new member id"
 	case m.Offer.ModelHash != first.Offer.ModelHash:
-		return fmt.Sprintf("the model differs from the run's (hash %.12s, want %.12s): use the same program version and run file", m.Offer.ModelHash, first.Offer.ModelHash)
+		return fmt.Sprintf("the model differs from the run's (hash %.12s, want %.12s): "+
+			"use the same program version and run file", m.Offer.ModelHash, first.Offer.ModelHash)
 	case s.Exact && m.Offer.Fingerprint != first.Offer.Fingerprint:
-		return fmt.Sprintf("this peer's kernels give other bits than the run's (fingerprint %.12s, want %.12s)", m.Offer.Fingerprint, first.Offer.Fingerprint)
+		return fmt.Sprintf("this peer's kernels give different results from the run's (fingerprint %.12s, want %.12s)",
+			m.Offer.Fingerprint, first.Offer.Fingerprint)
 	}
 	return ""
 }
 
-// apply changes the state by the entry at index, and says whether it did.
+// apply applies the entry at index, and reports whether it took effect.
 func (s *state) apply(index uint64, r *record) bool {
 	culprit, bans := s.find(r.Ban)
 	if s.ended() || !s.change(index, r) {
@@ -179,7 +181,7 @@ func (s *state) change(index uint64, r *record) bool {
 	}
 }
 
-// leave takes out a member that is in no view; before the first one the creator never leaves without ending the run.
+// leave removes a member that is not in the view. The creator can't be removed before the first view.
 func (s *state) leave(id uint64) bool {
 	if _, ok := s.find(id); !ok || s.rank(id) >= 0 || !s.started() && id == s.Members[0].ID {
 		return false
@@ -188,15 +190,15 @@ func (s *state) leave(id uint64) bool {
 	return true
 }
 
-// advance ends the current attempt and begins the next. After an error the state is useless.
+// advance ends the current attempt and begins the next. After an error, s must be discarded.
 func (s *state) advance(index uint64, r *record) error {
 	if !s.started() && r.Kind != recordView {
-		return errors.New("nothing is to be decided before the first view")
+		return errors.New("nothing can be decided before the first view")
 	}
 	s.Tries++
 	switch r.Kind {
 	case recordCommit, recordDone:
-		if len(s.fills) > 0 { // whoever was filled is a holder now
+		if len(s.fills) > 0 { // the members that were filled are holders now
 			s.have = s.have.Apply(s.fills)
 		}
 		s.Payload, s.Tries, s.Lates = r.Body, 0, 0
@@ -231,7 +233,7 @@ func (s *state) advance(index uint64, r *record) error {
 	return nil
 }
 
-// next takes over what r says about the attempt that begins.
+// next copies r's description of the next attempt into the state.
 func (s *state) next(r *record) (err error) {
 	n := len(s.ViewIDs)
 	if r.Want != nil || r.Number > 0 {
@@ -262,7 +264,7 @@ func (s *state) encode() []byte {
 	return b
 }
 
-// decodeState believes nothing: a snapshot comes from the network.
+// decodeState validates everything, because snapshots come from the network.
 func decodeState(b []byte) (*state, error) {
 	s := &state{}
 	err := wire.Unmarshal(b, s)
@@ -287,12 +289,12 @@ func (s *state) checkMembers() error {
 			return err
 		}
 		if slices.ContainsFunc(s.Members[:i], func(o Member) bool { return o.ID == m.ID || o.Peer == m.Peer }) {
-			return fmt.Errorf("%s is in it twice", m.Short())
+			return fmt.Errorf("%s is listed twice", m.Short())
 		}
 	}
 	for i, id := range s.ViewIDs {
 		if _, ok := s.find(id); !ok || slices.Contains(s.ViewIDs[:i], id) {
-			return fmt.Errorf("the view has member %x that is none, or twice", id)
+			return fmt.Errorf("the view has an unknown or duplicate member %x", id)
 		}
 	}
 	if len(s.Bans) > maxBans {
@@ -306,14 +308,15 @@ func (s *state) checkMembers() error {
 			return err
 		}
 	}
-	if s.started() != (len(s.ViewIDs) > 0) || s.Tries < 0 || s.Lates < 0 || len(s.Faults) > maxFaults || len(s.Past) > maxPast {
-		return fmt.Errorf("view %d of %d members, %d failed tries, %d of them late, %d faults and %d past members make no sense",
+	if s.started() != (len(s.ViewIDs) > 0) || s.Tries < 0 || s.Lates < 0 || len(s.Faults) > maxFaults ||
+		len(s.Past) > maxPast {
+		return fmt.Errorf("invalid counts: view %d of %d members, %d failed tries (%d late), %d faults, %d past members",
 			s.Number, len(s.ViewIDs), s.Tries, s.Lates, len(s.Faults), len(s.Past))
 	}
 	return nil
 }
 
-// unpack fills in what is not encoded.
+// unpack builds the working forms of the encoded fields.
 func (s *state) unpack() (err error) {
 	n := len(s.ViewIDs)
 	if s.Backups < place.All || s.Backups > MaxPeers {

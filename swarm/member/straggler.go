@@ -6,24 +6,24 @@ import (
 )
 
 const (
-	firstBudget = 4 << 20 // bytes of fills in an attempt, to begin with
-	mostBudget  = 1 << 40
-	recentSteps = 8 // committed attempts by which a step is judged
-	mostShift   = 6 // doublings of the deadline
+	firstBudget = 4 << 20 // initial bytes of fills per attempt
+	maxBudget   = 1 << 40
+	recentSteps = 8 // committed attempts that the deadline is based on
+	maxShift    = 6 // doublings of the deadline
 )
 
-// pace is how long attempts take, in the own ticks of this member.
+// pace tracks how long attempts take, in this member's ticks.
 type pace struct {
 	since   uint64   // when the current attempt began
-	untimed uint64   // when some member last got on with work that no step has; see SetUntimed
-	recent  []uint64 // what the last committed attempts took, the newest last
-	plain   uint64   // what one without fills takes, smoothed, in sixteenths; 0: unknown
+	untimed uint64   // when a member last made progress on work outside the steps; see SetUntimed
+	recent  []uint64 // durations of the last committed attempts, newest last
+	plain   uint64   // smoothed duration of an attempt without fills, in 1/16 ticks; 0: unknown
 	budget  int64    // bytes of fills in an attempt
 }
 
 func newPace() pace { return pace{budget: firstBudget} }
 
-// measure takes in that the current attempt has ended.
+// measure records the end of the current attempt.
 func (c *Core) measure(kind EntryKind, filled bool) {
 	took := c.tick - c.pace.since
 	c.pace.since = c.tick
@@ -32,8 +32,8 @@ func (c *Core) measure(kind EntryKind, filled bool) {
 	}
 }
 
-// committed learns from an attempt how much may be filled in the next: more while fills cost less than a tenth of the
-// time, less when they cost more than a fifth. Ticks are coarse, so one of them is nothing.
+// committed records an attempt's duration and adjusts the fill budget. The budget doubles if fills added less than 10%
+// to the time, and halves if they added more than 20%. Ticks are coarse, so a difference of one is ignored.
 func (p *pace) committed(took uint64, filled bool) {
 	p.recent = append(p.recent, took)
 	p.recent = p.recent[max(0, len(p.recent)-recentSteps):]
@@ -46,25 +46,27 @@ func (p *pace) committed(took uint64, filled bool) {
 		p.plain = max((3*p.plain+took)/4, 1)
 	case p.plain == 0:
 	case 10*took < 11*p.plain+10*tick:
-		p.budget = min(2*p.budget, mostBudget)
+		p.budget = min(2*p.budget, maxBudget)
 	case 10*took > 12*p.plain+10*tick:
 		p.budget = max(p.budget/2, 1)
 	}
 }
 
-// deadline is how long an attempt may take, at least so long; none before one was committed. It doubles with each try
-// of a step (PROTOCOL.md 15).
+// deadline returns how long an attempt may take. There is no deadline until a step has been committed. It doubles with
+// each failed attempt of a step (docs/protocol.md, rule 15).
 func deadline(least uint64, recent []uint64, tries int) (ticks uint64, ok bool) {
 	if len(recent) == 0 {
 		return 0, false
 	}
-	return max(least, 3*slices.Max(recent)) << min(tries, mostShift), true
+	return max(least, 3*slices.Max(recent)) << min(tries, maxShift), true
 }
 
-// overdue ends an attempt that has taken too long. First those at fault compute nothing in the next; if there is a second
-// deadline in one step, the worst of them is removed. A new leader first lets everybody tell it how far they are. The
-// time begins anew while anybody gets on with work that no step has: who hangs there is late once the others are done
-// with it.
+// overdue ends an attempt that has missed its deadline. The first time, the stragglers get no work in the next attempt.
+// If the same step misses another deadline, the worst straggler is removed. A new leader first waits to hear from
+// everybody.
+//
+// The clock restarts whenever a member makes progress on work outside the steps. A member that hangs in such work
+// becomes late after the others have finished it.
 func (c *Core) overdue() bool {
 	limit, ok := deadline(c.limit(c.cfg.Timing.Deadline), c.pace.recent, c.st.Tries)
 	fresh := c.tick-c.lead.since < c.limit(c.cfg.Timing.Suspect)
@@ -78,7 +80,7 @@ func (c *Core) overdue() bool {
 	return c.st.Lates > 0 && !c.lacksData(late[0]) && c.expel(late[0]) || c.passOver(late)
 }
 
-// lacksData says whether a rank still waits for its samples. Others may lack them as well: to remove it helps nobody.
+// lacksData reports whether a rank is waiting for its samples. Removing it wouldn't help: others may lack them too.
 func (c *Core) lacksData(rank int) bool {
 	w := c.waits
 	if p := c.peers[c.st.ViewIDs[rank]]; p != nil {
@@ -87,8 +89,8 @@ func (c *Core) lacksData(rank int) bool {
 	return w.fence == c.st.Fence && w.phase == "data"
 }
 
-// late are the ranks at fault for the current attempt's delay, the worst first; on ties one that doesn't vote, then the
-// higher rank.
+// late returns the ranks that are delaying the current attempt, worst first. On a tie, non-voters come first, then
+// higher ranks.
 func (c *Core) late() []int {
 	n := len(c.st.ViewIDs)
 	ready, waits := make([]bool, n), make([][]int, n)
@@ -107,16 +109,16 @@ func (c *Core) late() []int {
 	late, blocks := culprits(ready, waits)
 	slices.SortFunc(late, func(a, b int) int {
 		return cmp.Or(
-			ahead(c.st.Work[a] < 0, c.st.Work[b] < 0), // was late before
+			trueFirst(c.st.Work[a] < 0, c.st.Work[b] < 0), // was late before
 			cmp.Compare(blocks[b], blocks[a]),
-			ahead(!c.votes(c.st.ViewIDs[a]), !c.votes(c.st.ViewIDs[b])),
+			trueFirst(!c.votes(c.st.ViewIDs[a]), !c.votes(c.st.ViewIDs[b])),
 			cmp.Compare(b, a))
 	})
 	return late
 }
 
-// ahead sorts those first for which something is so.
-func ahead(a, b bool) int {
+// trueFirst is a comparison that sorts true before false.
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -126,10 +128,10 @@ func ahead(a, b bool) int {
 	return 1
 }
 
-// culprits are those of n members that hold the others up: not ready, and waiting for nobody, or only for one another.
-// Whoever waits for such a one is held up itself. blocks counts, for each, those that wait for it. While all are at work
-// and nobody waits, nobody holds anybody up, however long it takes. A wait for one that is ready counts as none: the data
-// were given, so it is as much a fault of the receiver.
+// culprits returns the ranks that hold the others up: they aren't ready, and they wait for nobody or only for each
+// other. blocks counts, for each rank, the members that wait for it. If everybody is working and nobody waits, there is
+// no culprit, however long it takes. Waiting for a ready member is no excuse: that member has sent its data, so the
+// receiver is just as likely to be at fault.
 func culprits(ready []bool, waits [][]int) (late, blocks []int) {
 	n := len(ready)
 	blocks = make([]int, n)
@@ -166,8 +168,8 @@ func culprits(ready []bool, waits [][]int) (late, blocks []int) {
 	return late, blocks
 }
 
-// passOver proposes the same step again, in which those that are late compute nothing; the last of them does if there is
-// nobody else.
+// passOver proposes another attempt in which the late ranks get no work. If that would leave nobody to compute, the
+// last of them keeps its work.
 func (c *Core) passOver(late []int) bool {
 	p := c.planned(false)
 	p.work = slices.Clone(p.work)
@@ -183,8 +185,8 @@ func (c *Core) passOver(late []int) bool {
 	return c.proposeNext(p.record(recordLate))
 }
 
-// expel proposes a view without one member, if the log and the model can do without it. A leader that is at fault itself
-// has another one lead, which will judge by itself.
+// expel proposes a view without a straggler, if the quorum and every range survive that. If the straggler is the
+// leader, it hands over to another voter, which then judges for itself.
 func (c *Core) expel(rank int) bool {
 	id := c.st.ViewIDs[rank]
 	if id == c.cfg.ID {

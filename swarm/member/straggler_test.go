@@ -19,7 +19,7 @@ func TestDeadline(t *testing.T) {
 		{[]uint64{2, 40, 3}, 0, 120, true},
 		{[]uint64{2}, 1, 100, true},
 		{[]uint64{40}, 3, 960, true},
-		{[]uint64{1}, 1000, 50 << mostShift, true},
+		{[]uint64{1}, 1000, 50 << maxShift, true},
 	} {
 		if got, ok := deadline(50, x.recent, x.tries); got != x.want || ok != x.ok {
 			t.Errorf("%v, try %d: %d, %v", x.recent, x.tries, got, ok)
@@ -80,12 +80,12 @@ func TestPace(t *testing.T) {
 		p.committed(3, false)
 		p.committed(3, true)
 	}
-	if p.budget != mostBudget || len(p.recent) != recentSteps {
+	if p.budget != maxBudget || len(p.recent) != recentSteps {
 		t.Errorf("%+v", p)
 	}
 }
 
-// hang has a member of a run of n do nothing more, though its heart beats: the others wait for it.
+// hang returns a run of n members in which one has stopped working but still sends heartbeats.
 func hang(t *testing.T, n int, who uint64) *cluster {
 	s := newCluster(t, n)
 	s.decided, s.train = never, false
@@ -99,7 +99,7 @@ func hang(t *testing.T, n int, who uint64) *cluster {
 	return s
 }
 
-// At the first deadline whoever holds the others up gets no work; once it is ready again it gets some.
+// After the first deadline, a straggler gets no work. It gets work again once it is ready.
 func TestLateIsPassedOver(t *testing.T) {
 	for _, who := range []uint64{1, 2, 4} {
 		s := hang(t, 4, who)
@@ -119,7 +119,7 @@ func TestLateIsPassedOver(t *testing.T) {
 	}
 }
 
-// At the second deadline it is removed, and told so; when it leads, another one leads first.
+// After the second deadline, a straggler is removed and told so. If it is the leader, it hands over first.
 func TestLateIsRemoved(t *testing.T) {
 	for _, who := range []uint64{4, 2, 1} {
 		s := hang(t, 4, who)
@@ -131,7 +131,8 @@ func TestLateIsRemoved(t *testing.T) {
 			}
 		}
 		f := s.cores[3].Faults()
-		if late != 1 || slices.Contains(s.inView(3), who) || len(f) != 1 || f[0].Peer != s.person(who).Peer || !strings.Contains(f[0].Reason, "held the others up") {
+		if late != 1 || slices.Contains(s.inView(3), who) || len(f) != 1 || f[0].Peer != s.person(who).Peer ||
+			!strings.Contains(f[0].Reason, "held the others up") {
 			t.Errorf("member %d: %d times late, view %v, faults %+v", who, late, s.inView(3), f)
 		}
 		if e := s.stopped(who); e == nil || !e.Gone {
@@ -141,7 +142,7 @@ func TestLateIsRemoved(t *testing.T) {
 	}
 }
 
-// The only voter and the last holder can't be removed: they are passed over again, later and later.
+// A sole voter or a last holder can't be removed. It is passed over repeatedly, with growing deadlines.
 func TestLateStays(t *testing.T) {
 	for _, x := range []struct {
 		n, backups int
@@ -171,7 +172,7 @@ func TestLateStays(t *testing.T) {
 	}
 }
 
-// While nobody waits, nobody is late, however long a step takes; and before a Commit nobody knows how long it may.
+// If nobody waits, nobody is late, however long a step takes. And there is no deadline before the first Commit.
 func TestSlowIsNotLate(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided, s.train = never, false
@@ -180,7 +181,7 @@ func TestSlowIsNotLate(t *testing.T) {
 	s.ticks(500)
 	s.begin()
 	s.train = false
-	s.ticks(500) // nobody is ready with the next one
+	s.ticks(500) // nobody finishes the next step
 	for _, e := range s.entries[1][1:] {
 		if e.Kind != EntryCommit {
 			t.Errorf("%+v", e)
@@ -188,7 +189,7 @@ func TestSlowIsNotLate(t *testing.T) {
 	}
 }
 
-// Whom one waits for is known by beats, and blamed: not whoever waits.
+// Heartbeats show who waits for whom. The blame goes to the member that causes the wait.
 func TestWhoeverWaitsIsNotLate(t *testing.T) {
 	s := hang(t, 3, 3)
 	s.idle[2] = true
@@ -196,19 +197,20 @@ func TestWhoeverWaitsIsNotLate(t *testing.T) {
 	s.cores[2].own = ownReady{}
 	s.cores[1].peers[2].hasReady = false
 	s.cores[2].SetWaiting(fence, "gather", 7, []uint64{3})
-	s.cores[3].SetWaiting(fence-1, "gather", 7, []uint64{2}) // of an older attempt: says nothing
+	s.cores[3].SetWaiting(fence-1, "gather", 7, []uint64{2}) // from an older attempt, so it is ignored
 	s.until(60, "another attempt", func() bool { return s.last(1).Kind == EntryLate })
 	if e := s.last(1); !slices.Equal(e.Work, []int64{0, 0, -1}) {
 		t.Errorf("%+v", e)
 	}
-	if w := s.cores[1].peers[2].waits; w.phase != "" && fmt.Sprint(w) != fmt.Sprint(waits{fence, "gather", 7, []uint64{3}}) {
+	if w := s.cores[1].peers[2].waits; w.phase != "" &&
+		fmt.Sprint(w) != fmt.Sprint(waits{fence, "gather", 7, []uint64{3}}) {
 		t.Errorf("%+v", w)
 	}
 }
 
-// Whoever gets on with work that no step has isn't late, however long that takes; once it hangs there it is.
+// A member isn't late while it makes progress on work outside the steps. It becomes late if it hangs there.
 func TestUntimedWorkIsNotLate(t *testing.T) {
-	for _, who := range []uint64{1, 4} { // who leads, and another one
+	for _, who := range []uint64{1, 4} { // the leader and a follower
 		s := hang(t, 4, who)
 		fence := s.last(3).Fence
 		for n := range uint64(1000) {

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// stuck is why the run can't go on, as far as this member sees.
+// stuck records why the run can't continue, as this member sees it.
 type stuck struct {
 	reason  string
-	lacking uint64 // tick since when no living member holds some range; 0: it isn't so
+	lacking uint64 // tick at which a range lost its last live holder; 0: every range has one
 }
 
-// watch looks whether the run is stuck, and says so when that has changed. Voters that were stopped or cut off
-// may come back (PROTOCOL.md 19), so nobody gives up because of them.
+// watch checks whether the run is stuck, and emits Stuck when the reason changes. Missing voters alone never end the
+// run, because they may come back (docs/protocol.md, rule 19).
 func (c *Core) watch() {
 	if c.over {
 		return
@@ -49,7 +49,7 @@ func (c *Core) watch() {
 	c.event(Stuck{Missing: lost, Reason: reason})
 }
 
-// unheld counts the ranges that nobody but lost holds.
+// unheld counts the ranges whose holders are all in lost.
 func (c *Core) unheld(lost []Member) (n int) {
 	if len(lost) == 0 {
 		return 0
@@ -70,7 +70,7 @@ func (c *Core) unheld(lost []Member) (n int) {
 	return n
 }
 
-// lostMembers are all members that are lost, by admission.
+// lostMembers returns all lost members, in order of admission.
 func (c *Core) lostMembers() (list []Member) {
 	for _, m := range c.st.Members {
 		if p := c.peers[m.ID]; p != nil && c.lost(p) {
@@ -80,8 +80,8 @@ func (c *Core) lostMembers() (list []Member) {
 	return list
 }
 
-// CutOff says whether no leader with a quorum has been seen for too long: nothing can be decided then, also not that
-// somebody was lost. Where so many voters are known to be gone that there can't be a quorum, there is less to wait for.
+// CutOff reports whether this member has gone too long without seeing a leader that has a quorum. Nothing can be
+// decided then, not even a death. The wait is shorter if broken links already rule out a quorum.
 func (c *Core) CutOff() bool {
 	limit := c.limit(c.cfg.Timing.Stuck)
 	if c.quorumDown() {
@@ -90,10 +90,9 @@ func (c *Core) CutOff() bool {
 	return c.tick-c.contact >= limit
 }
 
-// giveUp ends this member's part if the processes have ended that alone held some range, and so many voters with them that
-// the log can't say so. Not where somebody has a checkpoint who may live: the others may go back to that, with a quorum, or
-// this member by a recovery. Where all others have ended, so has the run, perhaps while this process was stopped: then
-// there is little to wait for.
+// giveUp stops this member if every holder of some range has exited and there is no quorum to end the run through the
+// log. It keeps waiting if a member that may be alive has a checkpoint, which a Restore or a recovery could use. If all
+// the other processes have exited, it waits only briefly: the run may have finished while this one was stopped.
 func (c *Core) giveUp() {
 	wait, ended := c.cfg.Timing.LostAfter, ""
 	if c.alone() {
@@ -108,7 +107,9 @@ func (c *Core) giveUp() {
 			dead = append(dead, m)
 		}
 	}
-	may := slices.DeleteFunc(slices.Clone(c.st.ViewIDs), func(id uint64) bool { return c.peers[id] != nil && c.peers[id].dead })
+	may := slices.DeleteFunc(slices.Clone(c.st.ViewIDs), func(id uint64) bool {
+		return c.peers[id] != nil && c.peers[id].dead
+	})
 	if saved, _ := c.st.newest(may, c.reads); saved != nil {
 		return
 	}
@@ -118,7 +119,7 @@ func (c *Core) giveUp() {
 	}
 }
 
-// alone says whether the processes of all other members are known to have ended.
+// alone reports whether the processes of all other members are known to have ended.
 func (c *Core) alone() bool {
 	for _, p := range c.peers {
 		if !p.dead {
@@ -129,7 +130,8 @@ func (c *Core) alone() bool {
 }
 
 func (c *Core) nobodyHolds(unheld int, lost []Member) string {
-	return fmt.Sprintf("nobody else holds %d of %d ranges of the model that %s had", unheld, len(c.st.ranges), c.names(lost))
+	return fmt.Sprintf("nobody else holds %d of %d ranges of the model that %s had",
+		unheld, len(c.st.ranges), c.names(lost))
 }
 
 func (c *Core) lostContact(missing []Member, unheld int) string {
@@ -144,18 +146,19 @@ func (c *Core) lostContact(missing []Member, unheld int) string {
 			help = fmt.Sprintf("shoal recover goes back to the checkpoint of step %d", saved.Step)
 		}
 	}
-	return fmt.Sprintf("waiting for %s, without which the run can't go on (%s); if that is gone for good, %s", c.names(missing), why, help)
+	return fmt.Sprintf("waiting for %s, without which the run can't go on (%s); if that is gone for good, %s",
+		c.names(missing), why, help)
 }
 
 func (c *Core) names(members []Member) string {
 	var names []string
 	for _, m := range members {
-		names = append(names, c.st.place(m.ID))
+		names = append(names, c.st.nameAndHost(m.ID))
 	}
 	return strings.Join(names, " and ")
 }
 
-// votersInWords says why the log can't go on without those that are missing.
+// votersInWords explains why the log needs the missing members.
 func (c *Core) votersInWords() string {
 	n := len(c.conf.GetVoters())
 	if n == 1 {
@@ -164,7 +167,7 @@ func (c *Core) votersInWords() string {
 	return fmt.Sprintf("more than half of its %d voters must be there", n)
 }
 
-// quorumDown says whether the links to so many voters are known to be broken that the others are no majority.
+// quorumDown reports whether the links to at least half of the voters are known to be broken.
 func (c *Core) quorumDown() bool {
 	for _, voters := range [][]uint64{c.conf.GetVoters(), c.conf.GetVotersOutgoing()} {
 		down := 0
@@ -180,7 +183,7 @@ func (c *Core) quorumDown() bool {
 	return false
 }
 
-// quorumHeard is the latest tick up to which a majority of the voters, this leader included, has been heard.
+// quorumHeard returns the latest tick up to which a majority of the voters, this leader included, has been heard.
 func (c *Core) quorumHeard() uint64 {
 	oldest := c.tick
 	for _, voters := range [][]uint64{c.conf.GetVoters(), c.conf.GetVotersOutgoing()} {

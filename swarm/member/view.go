@@ -26,7 +26,7 @@ func encodeMap(m place.Map, n int) []byte {
 	return b
 }
 
-// decodeMap unpacks the placement of so many ranges among n members, in which every range has an owner.
+// decodeMap reverses encodeMap, and checks that every range has an owner.
 func decodeMap(b []byte, ranges, n int) (place.Map, error) {
 	size := 1 + (n+7)/8
 	if len(b) != ranges*size {
@@ -45,7 +45,7 @@ func decodeMap(b []byte, ranges, n int) (place.Map, error) {
 	return m, m.Check(ranges, n)
 }
 
-// rangeList and flatRanges are the two forms of what the model is cut into; the log has pairs of group and size.
+// rangeList decodes ranges from the log's pairs of group and size. flatRanges encodes them.
 func rangeList(flat []int64) ([]place.Range, error) {
 	if len(flat)%2 != 0 || len(flat) > 2*MaxRanges {
 		return nil, fmt.Errorf("%d ranges, at most %d", len(flat)/2, MaxRanges)
@@ -70,12 +70,13 @@ func flatRanges(list []place.Range) []int64 {
 
 func fillList(flat []int64, ranges, n int) ([]place.Fill, error) {
 	if len(flat)%2 != 0 {
-		return nil, fmt.Errorf("fills in %d numbers", len(flat))
+		return nil, fmt.Errorf("a fill list of odd length %d", len(flat))
 	}
 	var list []place.Fill
 	for i := 0; i < len(flat); i += 2 {
 		if flat[i] < 0 || flat[i] >= int64(ranges) || flat[i+1] < 0 || flat[i+1] >= int64(n) {
-			return nil, fmt.Errorf("fill of range %d for rank %d: there are %d ranges and %d members", flat[i], flat[i+1], ranges, n)
+			return nil, fmt.Errorf("fill of range %d for rank %d: there are %d ranges and %d members",
+				flat[i], flat[i+1], ranges, n)
 		}
 		list = append(list, place.Fill{Range: int(flat[i]), To: int(flat[i+1])})
 	}
@@ -90,7 +91,7 @@ func flatFills(list []place.Fill) []int64 {
 	return flat
 }
 
-// checkWork is for the work of n members: somebody must do it.
+// checkWork checks that work covers n members and that at least one of them computes.
 func checkWork(work []int64, n int) error {
 	if len(work) != n {
 		return fmt.Errorf("work for %d members of %d", len(work), n)
@@ -101,7 +102,7 @@ func checkWork(work []int64, n int) error {
 	return nil
 }
 
-// moves gives each old rank its new one, or -1.
+// moves maps each old rank to its new one, or to -1.
 func moves(from, to []uint64) []int {
 	rank := make([]int, len(from))
 	for i, id := range from {
@@ -110,28 +111,28 @@ func moves(from, to []uint64) []int {
 	return rank
 }
 
-// onlyHolders says whether every holder in now, a placement among to, was a holder in before, a placement among from.
-// So no holder is made up, and no range loses its last one (PROTOCOL.md 6, 8).
+// onlyHolders checks that every holder in now already held that range in before. from and to list the members of the
+// old and the new view. So a view can't invent a holder or drop a range's last one (docs/protocol.md, rules 6 and 8).
 func onlyHolders(before, now place.Map, from, to []uint64) error {
 	old := moves(to, from)
 	for i := range now.Owner {
 		for r := range now.Holders(i) {
 			if old[r] < 0 || !before.Holds(i, old[r]) {
-				return fmt.Errorf("placement: rank %d is to hold range %d without having it", r, i)
+				return fmt.Errorf("placement: rank %d is assigned range %d but has no copy of it", r, i)
 			}
 		}
 	}
 	return nil
 }
 
-// view begins the view that r describes, in place of the one before it.
+// view replaces the current view with the one in r.
 func (s *state) view(index uint64, r *record) error {
 	if r.Number != s.Number+1 || len(r.IDs) == 0 || len(r.IDs) > MaxPeers {
 		return fmt.Errorf("view %d of %d members after view %d", r.Number, len(r.IDs), s.Number)
 	}
 	for i, id := range r.IDs {
 		if _, ok := s.find(id); !ok || slices.Contains(r.IDs[:i], id) {
-			return fmt.Errorf("view %d has member %x that is none, or twice", r.Number, id)
+			return fmt.Errorf("view %d has an unknown or duplicate member %x", r.Number, id)
 		}
 	}
 	have, err := decodeMap(r.Have, len(s.ranges), len(r.IDs))
@@ -148,8 +149,8 @@ func (s *state) view(index uint64, r *record) error {
 	return nil
 }
 
-// removeOthers takes out the members that were in the view and are not in the next one. After a Restore those stay that
-// only couldn't read the checkpoint: they come in as newcomers do.
+// removeOthers removes the members that the next view leaves out. After a Restore, those that merely couldn't read the
+// checkpoint stay, and re-enter the view like newcomers.
 func (s *state) removeOthers(index uint64, r *record) {
 	for _, id := range s.ViewIDs {
 		if slices.Contains(r.IDs, id) || r.Kind == recordRestore && !slices.Contains(r.Lost, id) {
@@ -164,14 +165,14 @@ func (s *state) removeOthers(index uint64, r *record) {
 	}
 }
 
-// remove takes out a member, and remembers it so that it can be told.
+// remove removes a member, and remembers its id so that it can be told later.
 func (s *state) remove(id uint64) {
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return m.ID == id })
 	s.Past = append(slices.Clip(s.Past), id)
 	s.Past = s.Past[max(0, len(s.Past)-maxPast):]
 }
 
-// current is the view as self sees it.
+// current returns the view as self sees it.
 func (s *state) current(self uint64) View {
 	v := View{Number: s.Number, Fence: s.ViewFence, Rank: s.rank(self), Reason: s.Reason, Place: s.have}
 	v.Standby = s.standsBy(self)
@@ -183,9 +184,10 @@ func (s *state) current(self uint64) View {
 	return v
 }
 
-// entry is the current attempt's beginning as self sees it.
+// entry returns the Entry that began the current attempt, as self sees it.
 func (s *state) entry(self uint64) Entry {
-	e := Entry{Fence: s.Fence, Kind: entryKinds[s.Last], Payload: s.Payload, Work: s.Work, Fills: s.fills, Run: s.Run, Restored: s.Restored}
+	e := Entry{Fence: s.Fence, Kind: entryKinds[s.Last], Payload: s.Payload, Work: s.Work, Fills: s.fills, Run: s.Run,
+		Restored: s.Restored}
 	if s.ViewFence == s.Fence {
 		v := s.current(self)
 		e.View = &v

@@ -85,13 +85,14 @@ func TestListsFromTheNetwork(t *testing.T) {
 	}
 }
 
-// PROTOCOL.md 6 and 8: only holders of the last Commit may hold, and no range loses its last one.
+// A view may name only existing holders, and no range loses its last one (docs/protocol.md, rules 6 and 8).
 func TestOnlyHoldersOwn(t *testing.T) {
 	m := func(owner int, backups ...int) place.Map {
 		return place.Map{Owner: []int{owner, 1}, Backups: [][]int{backups, nil}}
 	}
 	view := func(kind recordKind, have place.Map, ids ...uint64) *record {
-		return &record{Kind: kind, Follows: 4, Number: 2, IDs: ids, Have: encodeMap(have, len(ids)), Want: encodeMap(have, len(ids)), Work: make([]int64, len(ids))}
+		return &record{Kind: kind, Follows: 4, Number: 2, IDs: ids, Have: encodeMap(have, len(ids)),
+			Want: encodeMap(have, len(ids)), Work: make([]int64, len(ids))}
 	}
 	for _, x := range []struct {
 		name string
@@ -105,10 +106,14 @@ func TestOnlyHoldersOwn(t *testing.T) {
 		{"a newcomer backs up", view(recordCommit, m(0, 2), 1, 2, 3), false},
 		{"the first is out", view(recordView, place.Map{Owner: []int{0, 0}, Backups: make([][]int, 2)}, 2), true},
 		{"the last holder is out", view(recordView, place.Map{Owner: []int{0, 0}, Backups: make([][]int, 2)}, 1), false},
-		{"it was filled in the committed attempt", view(recordCommit, place.Map{Owner: []int{0, 0}, Backups: make([][]int, 2)}, 1), true},
-		{"a placement of too few ranges", &record{Kind: recordView, Follows: 4, Number: 2, IDs: []uint64{1}, Have: []byte{0, 0}, Want: []byte{0, 0}, Work: []int64{0}}, false},
-		{"a placement is wanted that can't be", &record{Kind: recordCommit, Follows: 4, Want: []byte{0, 0, 9, 0}, Work: []int64{0, 0}}, false},
-		{"another placement is wanted", &record{Kind: recordCommit, Follows: 4, Want: []byte{0, 0, 0, 2}, Work: []int64{0, 0}}, true},
+		{"it was filled in the committed attempt",
+			view(recordCommit, place.Map{Owner: []int{0, 0}, Backups: make([][]int, 2)}, 1), true},
+		{"a placement of too few ranges", &record{Kind: recordView, Follows: 4, Number: 2, IDs: []uint64{1},
+			Have: []byte{0, 0}, Want: []byte{0, 0}, Work: []int64{0}}, false},
+		{"an invalid target placement",
+			&record{Kind: recordCommit, Follows: 4, Want: []byte{0, 0, 9, 0}, Work: []int64{0, 0}}, false},
+		{"another placement is wanted",
+			&record{Kind: recordCommit, Follows: 4, Want: []byte{0, 0, 0, 2}, Work: []int64{0, 0}}, true},
 		{"a fill for a stranger", &record{Kind: recordCommit, Follows: 4, Fills: []int64{0, 2}, Work: []int64{0, 0}}, false},
 	} {
 		st := someStates()[1]

@@ -8,17 +8,20 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// confRetry is the number of ticks after which a change of voters and learners that hasn't been seen in the
-// configuration is proposed again: the library drops one silently while another is pending (PROTOCOL.md 18).
+// confRetry is how many ticks the leader waits for a configuration change before it proposes it again. Raft silently
+// drops a change while another is pending (docs/protocol.md, rule 18).
 const confRetry = 5
 
-// reconfigure proposes the voters and learners that the members call for, if the log has others, by one joint change:
-// every member is at least a learner, whoever is no member is nothing. A dead voter votes until a living one takes its
-// place or it is no member any more, so at each moment there is the quorum that there was. Without a quorum nothing is
-// proposed: it could come to pass later, when other members are there. Nor is it behind a view that is on its way.
+// reconfigure proposes one joint change that brings Raft's voters and learners in line with the member list. Every
+// member is at least a learner. A dead voter keeps its vote until it is replaced or removed, so the quorum stays the
+// same meanwhile.
+//
+// Nothing is proposed without a quorum, because the change could commit much later, among different members. Nothing is
+// proposed while a view may be pending, either.
 func (c *Core) reconfigure() bool {
 	changes := c.confChanges()
-	if len(changes) == 0 || c.busy() || !c.quorumWithout(raft.None) || c.lead.confTick > 0 && (c.cfg.broken.confOnce || c.tick < c.lead.confTick+confRetry) {
+	if len(changes) == 0 || c.busy() || !c.quorumWithout(raft.None) ||
+		c.lead.confTick > 0 && (c.cfg.broken.confOnce || c.tick < c.lead.confTick+confRetry) {
 		return false
 	}
 	if err := c.rn.ProposeConfChange(&raftpb.ConfChangeV2{Changes: changes}); err != nil {
@@ -29,7 +32,7 @@ func (c *Core) reconfigure() bool {
 }
 
 func (c *Core) confChanges() (changes []*raftpb.ConfChangeSingle) {
-	if len(c.conf.GetVotersOutgoing()) > 0 { // joint: the library leaves that by itself
+	if len(c.conf.GetVotersOutgoing()) > 0 { // Raft leaves a joint configuration by itself
 		return nil
 	}
 	change := func(t raftpb.ConfChangeType, id uint64) {
@@ -53,8 +56,7 @@ func (c *Core) confChanges() (changes []*raftpb.ConfChangeSingle) {
 	return changes
 }
 
-// votersFor is the number of voters among so many daemons: a majority that survives a death needs three, two deaths
-// five.
+// votersFor returns how many of the daemons should vote. Surviving one death takes three voters, and two take five.
 func votersFor(daemons int) int {
 	switch {
 	case daemons >= 5:
@@ -65,9 +67,9 @@ func votersFor(daemons int) int {
 	return 1
 }
 
-// wantedVoters are as many of the daemons as there may be voters: the leader, those that vote already, other living ones,
-// and those that vote and are lost only if there is nobody else. A leader that is leaving needs another voter who can
-// lead. While others are about to be fit, who votes goes on voting: fewer voters would survive fewer deaths.
+// wantedVoters chooses the voters. It prefers the leader, then current voters, then other live daemons, and lost voters
+// last. A leader that is stepping down needs a second voter to hand over to. The set doesn't shrink while other daemons
+// are about to become eligible, since fewer voters survive fewer deaths.
 func (c *Core) wantedVoters() []uint64 {
 	fit, soon := c.fitVoters()
 	slices.SortStableFunc(fit, func(a, b uint64) int { return c.preference(a) - c.preference(b) })
@@ -81,13 +83,13 @@ func (c *Core) wantedVoters() []uint64 {
 	return fit[:n]
 }
 
-// fitVoters are the daemons that may vote: in the view, not leaving. One that doesn't vote yet must have caught up, and
-// everybody must have applied its admission: a member refuses streams from strangers, so one that doesn't know its leader
-// would never hear of it. soon counts those that only lack that.
+// fitVoters returns the daemons that may vote: those that are in the view and not leaving. A new voter must also have
+// caught up, and every member must have applied its admission. Members refuse streams from strangers, so they would
+// never hear from a leader that they don't know. soon counts the daemons that fail only these last two conditions.
 func (c *Core) fitVoters() (fit []uint64, soon int) {
 	caughtUp, introduced := c.caughtUp(), c.introduced()
 	for _, m := range c.st.Members {
-		may := m.Offer.Kind == "daemon" && c.farewell(m.ID) == "" && (c.st.rank(m.ID) >= 0 || !c.st.started())
+		may := m.Offer.Kind == "daemon" && c.leaveReason(m.ID) == "" && (c.st.rank(m.ID) >= 0 || !c.st.started())
 		p := c.peers[m.ID]
 		if p == nil || may && (c.votes(m.ID) || introduced && caughtUp[m.ID] && !c.lost(p)) { // nil: the leader itself
 			fit = append(fit, m.ID)
@@ -111,12 +113,12 @@ func (c *Core) preference(id uint64) int {
 	return 2
 }
 
-// votes says whether id is a voter, or still one while the voters change.
+// votes reports whether id is a voter in either half of a joint configuration.
 func (c *Core) votes(id uint64) bool {
 	return slices.Contains(c.conf.GetVoters(), id) || slices.Contains(c.conf.GetVotersOutgoing(), id)
 }
 
-// caughtUp are the members that follow the log closely.
+// caughtUp returns the members that follow the log closely.
 func (c *Core) caughtUp() map[uint64]bool {
 	up := map[uint64]bool{c.cfg.ID: true}
 	c.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -127,7 +129,7 @@ func (c *Core) caughtUp() map[uint64]bool {
 	return up
 }
 
-// introduced says whether every member that isn't lost has applied the last admission.
+// introduced reports whether every member that isn't lost has applied the last admission.
 func (c *Core) introduced() bool {
 	for _, p := range c.peers {
 		if p.index < c.st.Joined && !c.lost(p) {
@@ -137,7 +139,7 @@ func (c *Core) introduced() bool {
 	return true
 }
 
-// ready says whether everybody follows the log and it has the voters that it is to have.
+// ready reports whether all members have caught up and the voters are settled.
 func (c *Core) ready() bool {
 	daemons, caughtUp := 0, c.caughtUp()
 	for _, m := range c.st.Members {
@@ -148,14 +150,15 @@ func (c *Core) ready() bool {
 			return false
 		}
 	}
-	return len(c.confChanges()) == 0 && len(c.conf.GetVotersOutgoing()) == 0 && len(c.conf.GetVoters()) == votersFor(daemons)
+	return len(c.confChanges()) == 0 && len(c.conf.GetVotersOutgoing()) == 0 &&
+		len(c.conf.GetVoters()) == votersFor(daemons)
 }
 
-// expendable says whether the log can do without a member, or is rid of those that are lost (raft.None), as far as that
-// can be said: while the voters are about to change, it can't.
+// expendable reports whether a quorum remains without the lost members and without id, which may be raft.None. It
+// returns false while a change of voters is pending.
 func (c *Core) expendable(id uint64) bool { return c.lead.confTick == 0 && c.quorumWithout(id) }
 
-// quorumWithout says whether a majority of the voters is heard without one of them.
+// quorumWithout reports whether a majority of the voters is alive, not counting id.
 func (c *Core) quorumWithout(id uint64) bool {
 	for _, voters := range [][]uint64{c.conf.GetVoters(), c.conf.GetVotersOutgoing()} {
 		here := 0
@@ -171,7 +174,7 @@ func (c *Core) quorumWithout(id uint64) bool {
 	return true
 }
 
-// handOver has another member lead when this one is leaving; without one that can, the run ends.
+// handOver passes on the lead if this member is leaving. If there is no other daemon, the run ends.
 func (c *Core) handOver() bool {
 	if c.leaving == "" {
 		return false
@@ -181,10 +184,11 @@ func (c *Core) handOver() bool {
 			return c.abdicate()
 		}
 	}
-	return c.stopRun(c.cfg.ID, c.departure(Member{ID: c.cfg.ID})+"; nobody else can keep the run's log")
+	return c.stopRun(c.cfg.ID, c.removalReason(Member{ID: c.cfg.ID})+"; nobody else can keep the run's log")
 }
 
-// abdicate has another voter lead, if there is one. While the voters change, that might be one that soon votes no more.
+// abdicate transfers the lead to another voter, if there is one. It waits while the voters are changing, because its
+// choice might be about to lose its vote.
 func (c *Core) abdicate() bool {
 	if c.lead.confTick > 0 || len(c.conf.GetVotersOutgoing()) > 0 {
 		return false
@@ -200,15 +204,15 @@ func (c *Core) abdicate() bool {
 	return false
 }
 
-// election is what a voter does when it knows that the leader's process has ended.
+// election is the state of an early election, held when the leader's process is known to have ended.
 type election struct {
-	open bool   // there is to be one
-	tick uint64 // when this member has last stood
+	open bool   // an election is needed
+	tick uint64 // when this member last campaigned
 }
 
-// hurry stands for election at once if the leader is dead and no living voter has a lower id. Others that haven't noticed
-// the death yet don't vote, so it is tried again.
-func (c *Core) hurry() {
+// campaignEarly starts an election at once if the leader is dead and no live voter has a lower id. It keeps trying,
+// because voters that haven't noticed the death yet won't vote.
+func (c *Core) campaignEarly() {
 	lead := c.Leader()
 	if p := c.peers[lead]; p != nil && p.dead {
 		if err := c.rn.ForgetLeader(); err != nil {
@@ -229,7 +233,7 @@ func (c *Core) hurry() {
 	}
 }
 
-// firstVoter says whether this member votes and no voter with a lower id lives.
+// firstVoter reports whether this member is the live voter with the lowest id.
 func (c *Core) firstVoter() bool {
 	for _, id := range slices.Sorted(slices.Values(c.conf.GetVoters())) {
 		if id == c.cfg.ID {

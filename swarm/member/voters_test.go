@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A dead voter is replaced by a living daemon, in one step: never by a browser, and never are there two or four.
+// A dead voter is replaced by a live daemon, never a browser. It takes one change, so there are never two or four
+// voters.
 func TestDeadVoterIsReplaced(t *testing.T) {
 	for _, dead := range []uint64{1, 2} {
 		s := newCluster(t, 5)
@@ -36,7 +37,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 	}
 }
 
-// A dead leader is followed within few ticks when its streams were reset, also when others notice late.
+// A leader whose process has ended is replaced within a few ticks, even if some voters notice late.
 func TestElectionAtOnce(t *testing.T) {
 	s := newCluster(t, 5)
 	s.train = false
@@ -54,7 +55,7 @@ func TestElectionAtOnce(t *testing.T) {
 	s.until(3, "a new leader and a view", func() bool { return s.leader() == 2 && len(s.inView(5)) == 4 })
 }
 
-// A leader that was said to be dead, and is not, leads on.
+// A leader keeps the lead when one member wrongly believes it dead.
 func TestFalseDeath(t *testing.T) {
 	s := newCluster(t, 3)
 	s.decided = never
@@ -71,7 +72,7 @@ func TestFalseDeath(t *testing.T) {
 	}
 }
 
-// With four daemons there are three voters, with a fifth five; with browsers there is one.
+// Four daemons have three voters, and five have five. Browsers don't count.
 func TestVotersGrow(t *testing.T) {
 	s := newCluster(t, 2)
 	s.person = func(id uint64) Member {

@@ -11,8 +11,8 @@ import (
 	"shoal/internal/text"
 )
 
-// Control messages travel on streams of ControlProtocol: a uint32 length (big-endian), then one Control in CBOR with
-// integer keys. Kinds and keys are append-only: a number that was given once never gets another meaning.
+// Control messages travel on streams of ControlProtocol. Each is a big-endian uint32 length followed by a Control in
+// CBOR with integer keys. Kinds and keys are append-only: a number is never reused.
 
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
@@ -23,41 +23,62 @@ const (
 	RelayProtocol = "/shoal/1/relay"
 
 	MaxControl   = 8 << 20            // bytes of a control message
-	MaxHandshake = 64 << 10           // bytes of one from a peer that isn't known to be a member
-	MaxPayload   = 4 << 20            // bytes of what a Ready, Commit, Retry or Done carries
+	MaxHandshake = 64 << 10           // bytes of a message from a peer that isn't known to be a member
+	MaxPayload   = 4 << 20            // bytes of the payload of a Ready, Commit, Retry or Done
 	MaxRun       = 1 << 20            // bytes of a run's description
 	MaxAddrs     = 16                 // addresses of one peer
-	MaxHistory   = MaxControl - 1<<10 // bytes of what a member tells a newcomer of the steps before it came
-	MaxIDs       = 256                // members that one waits for
+	MaxHistory   = MaxControl - 1<<10 // bytes of the answer to ControlHistory
+	MaxIDs       = 256                // member ids in one message
 	MaxText      = 1 << 10            // bytes of any other text
 )
 
-// ControlKind says what a Control is. The first group is the handshakes, the second is between members.
+// ControlKind is the type of a control message. The comments on the constants list the fields that each kind uses.
 type ControlKind uint8
 
+// Requests and their answers. A request is the first message on a stream and always has Version and Run.
 const (
-	ControlDescribe ControlKind = 1 // what is this run?       Version Run Secret           -> Run, Refused
-	ControlJoin     ControlKind = 2 // let me in               Version Run Secret Addrs Offer, From: the id it will have -> Welcome, Refused, Redirect, Gone
-	ControlHello    ControlKind = 3 // a member's stream       Version Run From To Index Generation -> Accept, Refused, Gone
+	// ControlDescribe asks for the run's description. Fields: Secret. Answers: Run, Refused.
+	ControlDescribe ControlKind = 1
+	// ControlJoin asks for admission. Fields: Secret, Addrs, Offer, From (the member id that the joiner chose).
+	// Answers: Welcome, Refused, Redirect, Gone.
+	ControlJoin ControlKind = 2
+	// ControlHello opens a member's stream. Fields: From, To, Index, Generation. Answers: Accept, Refused, Gone.
+	ControlHello ControlKind = 3
+
 	ControlRun      ControlKind = 4 // Body: the description
-	ControlWelcome  ControlKind = 5 // To: the member id, Body: a snapshot of the log
+	ControlWelcome  ControlKind = 5 // To: the member id; Body: a snapshot of the log
 	ControlRefused  ControlKind = 6 // Reason
-	ControlRedirect ControlKind = 7 // Peer, Addrs: who leads; an empty Peer means ask again later
+	ControlRedirect ControlKind = 7 // Peer, Addrs: the leader; an empty Peer means ask again later
 	ControlAccept   ControlKind = 8
 
-	ControlHistory  ControlKind = 9  // between members: what came before me?   Version Run From To, Body: what of it -> Answer, Refused
-	ControlSnapshot ControlKind = 10 // to begin the log anew in Generation, give yours    the same -> Answer, Refused
-	ControlAdopt    ControlKind = 11 // go on with the snapshot in Body of Generation      the same -> Accept, Refused
-	ControlAnswer   ControlKind = 12 // Body; to Snapshot: Saved
-	ControlRelay    ControlKind = 13 // carry this stream to member To   Version Run From To Protocol -> Accept, Refused (Have: it is dead)
-	ControlCarried  ControlKind = 14 // this stream is from Peer         Version Run From To Protocol Peer -> Accept, Refused
+	// ControlHistory asks a member about earlier steps. Fields: From, To, Body (the query). Answers: Answer, Refused.
+	ControlHistory ControlKind = 9
+	// ControlSnapshot asks for a member's log in a recovery. Fields: From, To, Generation. Answers: Answer, Refused.
+	ControlSnapshot ControlKind = 10
+	// ControlAdopt offers a recovered log. Fields: From, To, Generation, Body (a snapshot). Answers: Accept, Refused.
+	ControlAdopt ControlKind = 11
+	// ControlAnswer carries a result in Body. The answer to ControlSnapshot also has Saved.
+	ControlAnswer ControlKind = 12
+	// ControlRelay asks the receiver to carry this stream. Fields: From, To (the target), Protocol.
+	// Answers: Accept, Refused (with Have set if the target is dead).
+	ControlRelay ControlKind = 13
+	// ControlCarried announces a carried stream. Fields: From, To, Protocol, Peer (the origin).
+	// Answers: Accept, Refused.
+	ControlCarried ControlKind = 14
+)
 
-	ControlRaft  ControlKind = 16 // Body: a raftpb.Message
-	ControlBeat  ControlKind = 17 // Fence, Index applied; Have: your Ready is here; Reason: why I am leaving; Phase, Unit, IDs: whom I wait for; Saved: the newest checkpoint that I can read; Untimed: see there
-	ControlReady ControlKind = 18 // Fence; Body: the payload
-	ControlGone  ControlKind = 19 // Index of the entry that removed you; Reason; Have: you are banned
+// Messages on a member's stream, after ControlHello.
+const (
+	ControlRaft ControlKind = 16 // Body: a raftpb.Message
 
-	ControlAccuse  ControlKind = 20 // IDs: who has sent a frame that breaks the protocol in attempt Fence; Reason: how
+	// ControlBeat is a heartbeat. It describes the sender: Fence, Index (last applied), Phase, Unit, IDs (the members
+	// that it waits for), Reason (why it is leaving), Saved (its newest readable checkpoint) and Untimed. The leader
+	// sets Have to confirm the receiver's Ready.
+	ControlBeat ControlKind = 17
+
+	ControlReady   ControlKind = 18 // Fence; Body: the payload
+	ControlGone    ControlKind = 19 // the receiver was removed at or before Index; Reason; Have: it is banned
+	ControlAccuse  ControlKind = 20 // IDs: the sender of an invalid frame in attempt Fence; Reason: what was wrong
 	ControlReadmit ControlKind = 21 // to the leader: Peer may join again
 )
 
@@ -73,46 +94,46 @@ type Control struct {
 	From    uint64      `cbor:"8,keyasint,omitempty"` // member ids
 	To      uint64      `cbor:"9,keyasint,omitempty"`
 	Fence   uint64      `cbor:"10,keyasint,omitempty"`
-	Index   uint64      `cbor:"11,keyasint,omitempty"` // in the log
+	Index   uint64      `cbor:"11,keyasint,omitempty"` // log index
 	Body    []byte      `cbor:"12,keyasint,omitempty"`
 	Reason  string      `cbor:"13,keyasint,omitempty"`
 	Have    bool        `cbor:"14,keyasint,omitempty"`
 
-	Phase      string   `cbor:"15,keyasint,omitempty"` // of the attempt
+	Phase      string   `cbor:"15,keyasint,omitempty"` // what the sender is doing
 	Unit       int      `cbor:"16,keyasint,omitempty"`
 	IDs        []uint64 `cbor:"17,keyasint,omitempty"` // member ids
-	Generation uint64   `cbor:"18,keyasint,omitempty"` // of the log
-	Protocol   string   `cbor:"19,keyasint,omitempty"` // of a stream
+	Generation uint64   `cbor:"18,keyasint,omitempty"` // the log's generation
+	Protocol   string   `cbor:"19,keyasint,omitempty"` // protocol id of a carried stream
 	Saved      string   `cbor:"20,keyasint,omitempty"` // name of a checkpoint
-	Untimed    uint64   `cbor:"21,keyasint,omitempty"` // grows with work that no step has, such as the evaluation
+	Untimed    uint64   `cbor:"21,keyasint,omitempty"` // progress on work outside the steps, such as the evaluation
 }
 
-// Offer is what a peer brings to a run, told once at admission.
+// Offer describes what a peer brings to a run. It is sent once, at admission.
 type Offer struct {
 	Kind        string `cbor:"1,keyasint,omitempty"` // "daemon"; only daemons vote
-	Weight      int64  `cbor:"2,keyasint,omitempty"` // memory weight: shards follow it
+	Weight      int64  `cbor:"2,keyasint,omitempty"` // relative memory, which sets the size of its shard
 	Cores       int    `cbor:"3,keyasint,omitempty"`
 	Backend     string `cbor:"4,keyasint,omitempty"`
-	Fingerprint string `cbor:"5,keyasint,omitempty"` // of the kernels
+	Fingerprint string `cbor:"5,keyasint,omitempty"` // kernel fingerprint
 	ModelHash   string `cbor:"6,keyasint,omitempty"`
-	Version     string `cbor:"7,keyasint,omitempty"`  // of the program
+	Version     string `cbor:"7,keyasint,omitempty"`  // program version
 	Out         bool   `cbor:"8,keyasint,omitempty"`  // wants the final parameters
-	Late        bool   `cbor:"9,keyasint,omitempty"`  // lacks the state that the run begins with: it is not in the first view
+	Late        bool   `cbor:"9,keyasint,omitempty"`  // lacks the initial state, so it is left out of the first view
 	Data        bool   `cbor:"10,keyasint,omitempty"` // has all of the run's data files
-	Heir        Heir   `cbor:"11,keyasint,omitempty"` // takes the final parameters if nobody is left who wants them
-	Rate        int64  `cbor:"12,keyasint,omitempty"` // bytes a second that it can encrypt; 0: not measured
+	Heir        Heir   `cbor:"11,keyasint,omitempty"` // see Heir
+	Rate        int64  `cbor:"12,keyasint,omitempty"` // encryption speed in bytes per second; 0: not measured
 }
 
-// Heir says whether a member takes the final parameters if nobody is left who wants them.
+// Heir says whether a member will keep the final parameters if no member with Offer.Out is left.
 type Heir uint8
 
 const (
-	NoIdea  Heir = iota // a release that knows of no heirs: where it takes part there are none
-	NoHeir              // it doesn't
-	IsAHeir             // it does, if it is the first one of them
+	NoIdea  Heir = iota // its release predates heirs; a run with such a member has none
+	NoHeir              // it won't
+	IsAHeir             // it will, if it is the first heir
 )
 
-// ErrTooLong is returned for a message, or a part of one, beyond its cap.
+// ErrTooLong is returned when a message or one of its fields exceeds its cap.
 var ErrTooLong = errors.New("message is longer than allowed")
 
 var (
@@ -137,11 +158,11 @@ func must[T any](mode T, err error) T {
 // Marshal encodes v deterministically: equal values have equal bytes.
 func Marshal(v any) ([]byte, error) { return encoding.Marshal(v) }
 
-// Unmarshal decodes one value that fills data. It checks the whole of data before it allocates, so a length inside
-// data can't cost more memory than data is long.
+// Unmarshal decodes data, which must hold exactly one value. It validates all of data before it allocates, so a false
+// length can't cause a large allocation.
 func Unmarshal(data []byte, v any) error { return decoding.Unmarshal(data, v) }
 
-// AppendControl appends m as it travels.
+// AppendControl appends the wire form of m to b.
 func AppendControl(b []byte, m *Control) ([]byte, error) {
 	body, err := Marshal(m)
 	if err != nil {
@@ -154,8 +175,8 @@ func AppendControl(b []byte, m *Control) ([]byte, error) {
 	return append(b, body...), nil
 }
 
-// ReadControl reads one message of at most limit bytes. Memory grows with what has arrived, not with what is announced.
-// At the end of the stream it returns io.EOF.
+// ReadControl reads one message of at most limit bytes. It allocates as data arrives, whatever length was announced. At
+// the end of the stream it returns io.EOF.
 func ReadControl(r io.Reader, limit int) (*Control, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -204,7 +225,7 @@ func (m *Control) check() error {
 			return fmt.Errorf("text of %d bytes, at most %d: %w", len(t), MaxText, ErrTooLong)
 		}
 	}
-	limit := MaxControl // raft messages and snapshots: as long as the whole may be
+	limit := MaxControl // Raft messages and snapshots may fill the whole message
 	switch m.Kind {
 	case ControlReady:
 		limit = MaxPayload

@@ -14,10 +14,12 @@ import (
 func TestControlRoundTrip(t *testing.T) {
 	for _, m := range []*Control{
 		{Kind: ControlDescribe, Version: 1, Run: "r", Secret: "s"},
-		{Kind: ControlJoin, Version: 1, Run: "r", Secret: "s", Addrs: []string{"/a", "/b"}, Offer: &Offer{Kind: "daemon", Weight: 3, Cores: 2, ModelHash: "m"}},
+		{Kind: ControlJoin, Version: 1, Run: "r", Secret: "s", Addrs: []string{"/a", "/b"},
+			Offer: &Offer{Kind: "daemon", Weight: 3, Cores: 2, ModelHash: "m"}},
 		{Kind: ControlHello, From: 1<<64 - 3, To: 7},
 		{Kind: ControlRun, Body: bytes.Repeat([]byte{7}, 100_000)},
-		{Kind: ControlBeat, Fence: 9, Index: 11, Have: true, Reason: "interrupted", Phase: "reduce", Unit: 3, IDs: []uint64{5, 1 << 63}, Saved: "a hash"},
+		{Kind: ControlBeat, Fence: 9, Index: 11, Have: true, Reason: "interrupted", Phase: "reduce", Unit: 3,
+			IDs: []uint64{5, 1 << 63}, Saved: "a hash"},
 		{Kind: ControlCarried, Version: 2, Run: "r", From: 4, To: 5, Peer: "p", Protocol: ControlProtocol, Generation: 2},
 		{Kind: 200, Reason: "a kind of a later version"},
 	} {
@@ -58,7 +60,8 @@ func TestControlCaps(t *testing.T) {
 			t.Errorf("%s: %v, want ErrTooLong", name, err)
 		}
 	}
-	if _, err := AppendControl(nil, &Control{Kind: ControlRaft, Body: make([]byte, MaxControl)}); !errors.Is(err, ErrTooLong) {
+	huge := &Control{Kind: ControlRaft, Body: make([]byte, MaxControl)}
+	if _, err := AppendControl(nil, huge); !errors.Is(err, ErrTooLong) {
 		t.Errorf("too long to send: %v", err)
 	}
 	if _, err := DecodeControl([]byte{0xa0}); err == nil {
@@ -66,7 +69,7 @@ func TestControlCaps(t *testing.T) {
 	}
 }
 
-// A length of 2^40 inside a message, the largest outer length, and the largest allowed one with nothing behind it.
+// False lengths cause no large allocation: 2^40 inside a message, the largest prefix, and a valid prefix with no body.
 func TestControlLengthsCostNoMemory(t *testing.T) {
 	inner := []byte{0xa1, 12, 0x5b, 0, 0, 1, 0, 0, 0, 0, 0} // {12: byte string of 2^40}
 	framed := func(n uint32, b []byte) []byte { return append(binary.BigEndian.AppendUint32(nil, n), b...) }

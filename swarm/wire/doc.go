@@ -1,6 +1,6 @@
-// Package wire says how messages between members look as bytes: frames of tensor data (frame.go) behind a Hello
-// (hello.go), and control messages (control.go). docs/wire.md describes the same for readers of other programs.
+// Package wire defines the byte formats that members exchange. A data stream has a Hello (hello.go) followed by frames
+// of tensor data (frame.go); docs/wire.md describes both. A control stream has control messages (control.go).
 //
-// Decoders believe nothing: every length has a named cap, no memory is taken on the word of a length, and a fault is an
-// error that says which field is wrong. There is no I/O here but reading from an io.Reader, and no state.
+// Decoders trust nothing. Every length has a named cap, a length alone never causes an allocation, and errors name the
+// invalid field. The package keeps no state, and its only I/O is reading from an io.Reader.
 package wire

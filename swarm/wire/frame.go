@@ -12,7 +12,7 @@ import (
 const (
 	// MaxChunk is the largest number of tensor bytes in a frame, before and after packing.
 	MaxChunk = 1 << 20
-	// MaxPart is the largest number of bytes that one member gives another in one collective.
+	// MaxPart is the largest number of bytes that one member sends another in one collective.
 	MaxPart uint64 = 1 << 38
 	// MaxMicrobatches bounds how many microbatches are summed in a piece of gradient.
 	MaxMicrobatches = 1 << 24
@@ -20,10 +20,10 @@ const (
 	HeaderSize = 52
 )
 
-// ErrFrame is wrapped by errors about frames that make no sense.
+// ErrFrame is wrapped by errors about invalid frames.
 var ErrFrame = errors.New("wire: bad frame")
 
-// ErrChecksum is wrapped by errors about frames that were damaged on their way.
+// ErrChecksum is wrapped by errors about frames that were damaged in transit.
 var ErrChecksum = errors.New("wire: checksum differs")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -32,17 +32,17 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Kind uint8
 
 const (
-	KindParams   Kind = 1 // a piece of what its sender gives in an all-gather
-	KindGradient Kind = 2 // a piece of what its sender gives in a reduce-scatter
-	KindAck      Kind = 3 // from the receiver of a part to its sender: all of it is here
+	KindParams   Kind = 1 // a piece of the sender's part of an all-gather
+	KindGradient Kind = 2 // a piece of the sender's part of a reduce-scatter
+	KindAck      Kind = 3 // the receiver's acknowledgement of a complete part
 	KindForward  Kind = 4 // a piece of a reduced gradient, from an owner to a backup
 	KindState    Kind = 5 // a piece of an owner's state, which makes its receiver a holder
 )
 
-// Counted says whether frames of this kind say how many microbatches are summed in them, and are added on arrival.
+// Counted reports whether frames of this kind carry a microbatch count. Such frames are consumed on arrival.
 func (k Kind) Counted() bool { return k == KindGradient || k == KindForward || k == KindState }
 
-// Class is the stream on which parts of this kind travel, or 0.
+// Class returns the stream on which parts of this kind travel, or 0.
 func (k Kind) Class() Class {
 	switch k {
 	case KindParams:
@@ -61,20 +61,20 @@ type Codec uint8
 const (
 	CodecRaw        Codec = 0 // the tensor bytes themselves
 	CodecPlanes     Codec = 1 // codec.Pack
-	CodecLow        Codec = 2 // the lower halves of elements of 4 bytes: codec.Low
+	CodecLow        Codec = 2 // the lower halves of 4-byte elements: codec.Low
 	CodecLowPlanes  Codec = 3 // the same, packed
 	CodecHigh       Codec = 4 // the upper halves: codec.High
 	CodecHighPlanes Codec = 5 // the same, packed
 )
 
-// Packed says whether codec.Pack made the payload.
+// Packed reports whether codec.Pack made the payload.
 func (c Codec) Packed() bool { return c&1 == 1 }
 
-// Narrowed says whether only a half of each element travels.
+// Narrowed reports whether only half of each element is sent.
 func (c Codec) Narrowed() bool { return c >= CodecLow }
 
-// Header precedes a frame's payload. A part is what one member gives another in one collective, and goes in chunks of
-// at most MaxChunk bytes with ascending offsets.
+// Header precedes a frame's payload. A part is the data that one member sends another in one collective. It is sent in
+// offset order, in chunks of at most MaxChunk bytes.
 type Header struct {
 	Kind         Kind
 	Codec        Codec
@@ -85,14 +85,14 @@ type Header struct {
 	Offset       uint64 // where the chunk starts in the part, in bytes
 	Raw          uint32 // bytes of the chunk
 	Wire         uint32 // bytes of the payload that carries it
-	Microbatches uint32 // summed in a piece of gradient, 1 for a piece of state, else 0
+	Microbatches uint32 // how many are summed in a gradient; 1 for state; otherwise 0
 	sum          uint32 // CRC-32C of the payload
 }
 
-// Last says whether the chunk is its part's last one.
+// Last reports whether this is the last chunk of its part.
 func (h *Header) Last() bool { return h.Offset+uint64(h.Raw) == h.Part }
 
-// Bytes is the number of tensor bytes before packing: of the chunk, or half of that where its elements are narrowed.
+// Bytes returns the chunk's size after narrowing and before packing.
 func (h *Header) Bytes() uint32 {
 	if h.Codec.Narrowed() {
 		return h.Raw / 2
@@ -100,8 +100,8 @@ func (h *Header) Bytes() uint32 {
 	return h.Raw
 }
 
-// Seal completes a frame in place: the payload is frame[HeaderSize:]; the header is written before it, with its Wire
-// set to the payload's length. The header must be one that ReadHeader accepts.
+// Seal completes a frame whose payload is frame[HeaderSize:]. It sets h.Wire to the payload's length and writes h in
+// front of the payload. It fails if ReadHeader would reject h.
 func Seal(frame []byte, h Header) error {
 	payload := frame[HeaderSize:]
 	if len(payload) > MaxChunk {
@@ -133,11 +133,11 @@ func (h *Header) put(b []byte) {
 	le.PutUint32(b[48:], crc32.Checksum(b[:48], castagnoli))
 }
 
-// headers are what headers are read into.
+// headers pools buffers for ReadHeader.
 var headers = sync.Pool{New: func() any { return new([HeaderSize]byte) }}
 
-// ReadHeader reads a frame's header and checks it: after that, its lengths are within their caps and its chunk within
-// its part. io.EOF means that the stream ended between two frames.
+// ReadHeader reads and validates a frame's header. On success, all lengths are within their caps and the chunk lies
+// within its part. io.EOF means that the stream ended between frames.
 func ReadHeader(r io.Reader) (Header, error) {
 	b := headers.Get().(*[HeaderSize]byte)
 	defer headers.Put(b)
@@ -162,7 +162,7 @@ func ReadHeader(r io.Reader) (Header, error) {
 	return h, h.check()
 }
 
-// check says which field of h makes no sense.
+// check returns an error that names the first invalid field of h.
 func (h *Header) check() error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrFrame, fmt.Sprintf(format, args...))
@@ -193,7 +193,7 @@ func (h *Header) check() error {
 	case h.Offset > h.Part || uint64(h.Raw) > h.Part-h.Offset:
 		return bad("a chunk of %d bytes at %d in a part of %d", h.Raw, h.Offset, h.Part)
 	case h.Codec.Narrowed() && h.Raw%4 != 0:
-		return bad("a chunk of %d bytes whose elements of 4 are narrowed", h.Raw)
+		return bad("a chunk of %d bytes whose elements are narrowed, want a multiple of 4", h.Raw)
 	case h.Wire == 0 || h.Wire > h.Bytes():
 		return bad("%d bytes of payload for a chunk of %d", h.Wire, h.Bytes())
 	case !h.Codec.Packed() && h.Wire != h.Bytes():

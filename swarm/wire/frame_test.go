@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// frame is a sealed frame of payload.
+// frame returns a sealed frame with the given payload.
 func frame(t testing.TB, h Header, payload []byte) []byte {
 	t.Helper()
 	b := append(make([]byte, HeaderSize), payload...)
@@ -21,7 +21,7 @@ func frame(t testing.TB, h Header, payload []byte) []byte {
 	return b
 }
 
-// headerBytes writes h as it is, valid or not, with a right checksum.
+// headerBytes encodes h, valid or not, with a correct checksum.
 func headerBytes(h Header) []byte {
 	b := make([]byte, HeaderSize)
 	h.put(b)
@@ -34,15 +34,17 @@ func TestFrameSurvives(t *testing.T) {
 		h       Header
 		payload []byte
 	}{
-		"params":           {Header{Kind: KindParams, Tag: 7, Fence: 1 << 63, Part: 4000, Offset: 100, Raw: 600}, chunk},
-		"last":             {Header{Kind: KindParams, Tag: 7, Fence: 9, Part: 700, Offset: 100, Raw: 600}, chunk},
-		"packed":           {Header{Kind: KindParams, Codec: CodecPlanes, Part: 4000, Raw: 1000}, chunk},
-		"narrowed":         {Header{Kind: KindGradient, Codec: CodecLow, Part: 4000, Raw: 1200, Microbatches: 1}, chunk},
-		"narrowed, packed": {Header{Kind: KindGradient, Codec: CodecHighPlanes, Part: 4000, Raw: 4000, Microbatches: 1}, chunk},
-		"gradient":         {Header{Kind: KindGradient, Part: MaxPart, Offset: MaxPart - 600, Raw: 600, Microbatches: 3}, chunk},
-		"forward":          {Header{Kind: KindForward, Part: 600, Raw: 600, Microbatches: 9}, chunk},
-		"state":            {Header{Kind: KindState, Part: 4000, Raw: 600, Microbatches: 1}, chunk},
-		"ack":              {Header{Kind: KindAck, Of: KindForward, Tag: 1<<32 - 1, Fence: 5, Part: 12}, nil},
+		"params":   {Header{Kind: KindParams, Tag: 7, Fence: 1 << 63, Part: 4000, Offset: 100, Raw: 600}, chunk},
+		"last":     {Header{Kind: KindParams, Tag: 7, Fence: 9, Part: 700, Offset: 100, Raw: 600}, chunk},
+		"packed":   {Header{Kind: KindParams, Codec: CodecPlanes, Part: 4000, Raw: 1000}, chunk},
+		"narrowed": {Header{Kind: KindGradient, Codec: CodecLow, Part: 4000, Raw: 1200, Microbatches: 1}, chunk},
+		"narrowed, packed": {Header{Kind: KindGradient, Codec: CodecHighPlanes, Part: 4000, Raw: 4000, Microbatches: 1},
+			chunk},
+		"gradient": {Header{Kind: KindGradient, Part: MaxPart, Offset: MaxPart - 600, Raw: 600, Microbatches: 3},
+			chunk},
+		"forward": {Header{Kind: KindForward, Part: 600, Raw: 600, Microbatches: 9}, chunk},
+		"state":   {Header{Kind: KindState, Part: 4000, Raw: 600, Microbatches: 1}, chunk},
+		"ack":     {Header{Kind: KindAck, Of: KindForward, Tag: 1<<32 - 1, Fence: 5, Part: 12}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := bytes.NewReader(frame(t, c.h, c.payload))
@@ -75,33 +77,37 @@ func TestHeaderRefused(t *testing.T) {
 		edit func(h *Header)
 		says string
 	}{
-		"kind 0":               {func(h *Header) { h.Kind = 0 }, "kind 0"},
-		"kind 9":               {func(h *Header) { h.Kind = 9 }, "kind 9"},
-		"codec":                {func(h *Header) { h.Codec = 8 }, "codec 8"},
-		"part of 2^40":         {func(h *Header) { h.Part = 1 << 40 }, "part of 1099511627776"},
-		"offset of 2^40":       {func(h *Header) { h.Offset = 1 << 40 }, "at 1099511627776"},
-		"offset wraps":         {func(h *Header) { h.Offset = 1<<64 - 100 }, "in a part of 4000"},
-		"chunk beyond part":    {func(h *Header) { h.Offset = 3500 }, "at 3500"},
-		"chunk too large":      {func(h *Header) { h.Raw, h.Wire, h.Part = MaxChunk+1, MaxChunk+1, MaxPart }, "chunk of 1048577"},
-		"empty chunk":          {func(h *Header) { h.Raw, h.Wire = 0, 0 }, "chunk of 0"},
-		"packed grows":         {func(h *Header) { h.Codec, h.Wire = CodecPlanes, 601 }, "601 bytes of payload"},
-		"raw shrinks":          {func(h *Header) { h.Wire = 599 }, "599 bytes of raw"},
-		"narrowed in whole":    {func(h *Header) { h.Codec = CodecLow }, "600 bytes of payload for a chunk of 300"},
-		"narrowed too much":    {func(h *Header) { h.Codec, h.Wire = CodecHigh, 299 }, "299 bytes of raw"},
-		"narrowed halves":      {func(h *Header) { h.Codec, h.Raw, h.Wire = CodecLowPlanes, 602, 100 }, "602 bytes whose elements"},
+		"kind 0":            {func(h *Header) { h.Kind = 0 }, "kind 0"},
+		"kind 9":            {func(h *Header) { h.Kind = 9 }, "kind 9"},
+		"codec":             {func(h *Header) { h.Codec = 8 }, "codec 8"},
+		"part of 2^40":      {func(h *Header) { h.Part = 1 << 40 }, "part of 1099511627776"},
+		"offset of 2^40":    {func(h *Header) { h.Offset = 1 << 40 }, "at 1099511627776"},
+		"offset wraps":      {func(h *Header) { h.Offset = 1<<64 - 100 }, "in a part of 4000"},
+		"chunk beyond part": {func(h *Header) { h.Offset = 3500 }, "at 3500"},
+		"chunk too large": {func(h *Header) { h.Raw, h.Wire, h.Part = MaxChunk+1, MaxChunk+1, MaxPart },
+			"chunk of 1048577"},
+		"empty chunk":       {func(h *Header) { h.Raw, h.Wire = 0, 0 }, "chunk of 0"},
+		"packed grows":      {func(h *Header) { h.Codec, h.Wire = CodecPlanes, 601 }, "601 bytes of payload"},
+		"raw shrinks":       {func(h *Header) { h.Wire = 599 }, "599 bytes of raw"},
+		"narrowed in whole": {func(h *Header) { h.Codec = CodecLow }, "600 bytes of payload for a chunk of 300"},
+		"narrowed too much": {func(h *Header) { h.Codec, h.Wire = CodecHigh, 299 }, "299 bytes of raw"},
+		"narrowed halves": {func(h *Header) { h.Codec, h.Raw, h.Wire = CodecLowPlanes, 602, 100 },
+			"602 bytes whose elements"},
 		"no payload":           {func(h *Header) { h.Wire = 0 }, "0 bytes of payload"},
 		"no microbatches":      {func(h *Header) { h.Microbatches = 0 }, "0 microbatches"},
 		"too many":             {func(h *Header) { h.Microbatches = MaxMicrobatches + 1 }, "16777217"},
 		"microbatches, params": {func(h *Header) { h.Kind = KindParams }, "1 microbatches"},
 		"no count of state":    {func(h *Header) { h.Kind, h.Microbatches = KindState, 0 }, "0 microbatches"},
-		"ack with payload":     {func(h *Header) { h.Kind, h.Of, h.Microbatches = KindAck, KindParams, 0 }, "acknowledgement"},
-		"ack of nothing":       {func(h *Header) { h.Kind, h.Microbatches = KindAck, 0 }, "kind 3 of kind 0"},
-		"ack of an ack":        {func(h *Header) { h.Kind, h.Of, h.Microbatches = KindAck, KindAck, 0 }, "kind 3 of kind 3"},
-		"gradient of a kind":   {func(h *Header) { h.Of = KindParams }, "kind 2 of kind 1"},
+		"ack with payload": {func(h *Header) { h.Kind, h.Of, h.Microbatches = KindAck, KindParams, 0 },
+			"acknowledgement"},
+		"ack of nothing":     {func(h *Header) { h.Kind, h.Microbatches = KindAck, 0 }, "kind 3 of kind 0"},
+		"ack of an ack":      {func(h *Header) { h.Kind, h.Of, h.Microbatches = KindAck, KindAck, 0 }, "kind 3 of kind 3"},
+		"gradient of a kind": {func(h *Header) { h.Of = KindParams }, "kind 2 of kind 1"},
 	} {
 		h := good
 		c.edit(&h)
-		if _, err := ReadHeader(bytes.NewReader(headerBytes(h))); !errors.Is(err, ErrFrame) || !strings.Contains(err.Error(), c.says) {
+		if _, err := ReadHeader(bytes.NewReader(headerBytes(h))); !errors.Is(err, ErrFrame) ||
+			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want ErrFrame that says %q", name, err, c.says)
 		}
 	}
@@ -147,7 +153,7 @@ func TestFrameDamaged(t *testing.T) {
 	}
 	h := Header{Wire: 3}
 	if err := ReadPayload(bytes.NewReader(good), &h, make([]byte, 4)); err == nil {
-		t.Error("ReadPayload took room of another size")
+		t.Error("ReadPayload accepted a buffer of the wrong size")
 	}
 }
 
@@ -169,12 +175,13 @@ func TestHugeLengthsCostNoMemory(t *testing.T) {
 
 func FuzzReadFrame(f *testing.F) {
 	f.Add(frame(f, Header{Kind: KindParams, Part: 4, Raw: 4}, []byte("abcd")))
-	f.Add(frame(f, Header{Kind: KindGradient, Codec: CodecPlanes, Part: 9, Offset: 1, Raw: 4, Microbatches: 1}, []byte("ab")))
+	f.Add(frame(f, Header{Kind: KindGradient, Codec: CodecPlanes, Part: 9, Offset: 1, Raw: 4, Microbatches: 1},
+		[]byte("ab")))
 	f.Add(frame(f, Header{Kind: KindGradient, Codec: CodecLow, Part: 8, Raw: 8, Microbatches: 1}, []byte("abcd")))
 	f.Add(frame(f, Header{Kind: KindAck, Of: KindParams, Tag: 1, Fence: 2, Part: 3}, nil))
 	f.Add(frame(f, Header{Kind: KindState, Part: 8, Raw: 4, Microbatches: 1}, []byte("abcd")))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		// The checksum is made right, so that the fuzzer gets past it.
+		// Fix the checksum, so that the fuzzer gets past it.
 		if len(b) >= HeaderSize {
 			binary.LittleEndian.PutUint32(b[48:], crc32.Checksum(b[:48], castagnoli))
 		}

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// DataProtocol is the protocol id of streams of parameters and gradients, DataVersion the version in their Hello.
+	// DataProtocol is the protocol id of data streams. DataVersion is the version in their Hello.
 	DataProtocol = "/shoal/1/data"
 	DataVersion  = 2
 
 	MaxRunID = 128 // bytes of a run id in a Hello
 )
 
-// ErrHello is wrapped by errors about a Hello that makes no sense.
+// ErrHello is wrapped by errors about an invalid Hello.
 var ErrHello = errors.New("wire: bad hello")
 
-// Class is what a stream carries. Parameters and gradients have streams of their own, because the receiver makes
-// parameters wait until it has asked for them, and never gradients. State has one so that a large fill doesn't delay
-// gradients.
+// Class is the type of data that a stream carries. Parameters and gradients use separate streams, because parameters
+// wait until the receiver asks for them and gradients must not. State has its own stream so that a large fill doesn't
+// delay gradients.
 type Class uint8
 
 const (
@@ -44,13 +44,12 @@ func (c Class) String() string {
 	return fmt.Sprintf("Class(%d)", uint8(c))
 }
 
-// Hello is the first message on a data stream, from the side that opened it (control streams have their own handshake).
-// It closes the cases in which an address leads to another run, to a process that has been restarted since, or to a
-// member whose log began anew without this one.
+// Hello is the first message on a data stream, sent by the side that opened it. It lets the receiver reject a stream
+// meant for another run, an earlier process or another generation of the log. Control streams have their own handshake.
 type Hello struct {
 	Run        string // run id, at most MaxRunID bytes
 	From, To   uint64 // member ids
-	Generation uint64 // of the log
+	Generation uint64 // the log's generation
 	Class      Class
 }
 
@@ -89,7 +88,8 @@ func ReadHello(r io.Reader) (Hello, error) {
 	case string(buf[:4]) != helloMagic:
 		return Hello{}, fmt.Errorf("%w: it starts with %q", ErrHello, buf[:4])
 	case version != DataVersion:
-		return Hello{}, fmt.Errorf("%w: data protocol version %d, this program speaks %d; use the same release on all peers", ErrHello, version, DataVersion)
+		return Hello{}, fmt.Errorf("%w: data protocol version %d, this program speaks %d; "+
+			"use the same release on all peers", ErrHello, version, DataVersion)
 	case n > MaxRunID:
 		return Hello{}, fmt.Errorf("%w: a run id of %d bytes, at most %d are allowed", ErrHello, n, MaxRunID)
 	}
@@ -113,7 +113,7 @@ func ReadHello(r io.Reader) (Hello, error) {
 	return h, nil
 }
 
-// noEOF turns the end of a stream in the middle of a message into the error that it is.
+// noEOF turns io.EOF in the middle of a message into io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

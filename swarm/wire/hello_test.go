@@ -53,7 +53,8 @@ func TestHelloRefused(t *testing.T) {
 		"class":    {mustHello(t, Hello{Class: 9}), "class 9"},
 		"no class": {mustHello(t, Hello{}), "class 0"},
 	} {
-		if _, err := ReadHello(bytes.NewReader(c.bytes)); !errors.Is(err, ErrHello) || !strings.Contains(err.Error(), c.says) {
+		if _, err := ReadHello(bytes.NewReader(c.bytes)); !errors.Is(err, ErrHello) ||
+			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want ErrHello that says %q", name, err, c.says)
 		}
 	}

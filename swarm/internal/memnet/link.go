@@ -15,7 +15,7 @@ type link struct {
 	mu     sync.Mutex
 	change sync.Cond // something was read, written, closed, or a deadline moved
 	closed bool
-	mute   bool // nothing gets through any more, a reset neither
+	mute   bool // nothing gets through, not even a reset
 	ends   [2]end
 	forget func(*link)
 }
@@ -25,10 +25,10 @@ type end struct {
 	l             *link
 	peer          *end
 	local, remote string
-	in            [bufferSize]byte // ring: the bytes at first, first+1, ... , n of them
+	in            [bufferSize]byte // ring buffer of n bytes, starting at first
 	first, n      int
 	read, write   deadline
-	gone          bool // closed at this side, of a link that is mute
+	gone          bool // this end was closed while the link was mute
 }
 
 var _ net.Conn = (*end)(nil)
@@ -43,7 +43,7 @@ func newLink(from, to string, forget func(*link)) *link {
 
 func (l *link) pair() pair { return pairOf(l.ends[0].local, l.ends[1].local) }
 
-// end is the one at the host called name.
+// end returns the link's end at the named host.
 func (l *link) end(name string) *end {
 	if l.ends[0].local == name {
 		return &l.ends[0]
@@ -89,7 +89,7 @@ func (e *end) Read(p []byte) (int, error) {
 	}
 }
 
-// Write blocks until all of p is in the reader's buffer, or fails having put a part of it there.
+// Write blocks until all of p is in the reader's buffer. If it fails, part of p may have been written.
 func (e *end) Write(p []byte) (int, error) {
 	e.l.mu.Lock()
 	defer e.l.mu.Unlock()
@@ -136,8 +136,8 @@ func (e *end) put(p []byte) int {
 	return total
 }
 
-// Close resets the stream: both sides' reads and writes fail from now on. The other side of a stream that is mute doesn't
-// learn of it.
+// Close resets the stream, so that reads and writes fail at both ends. If the stream is mute, the other end doesn't
+// notice.
 func (e *end) Close() error {
 	if !e.closeMute() {
 		e.l.reset()
@@ -145,7 +145,7 @@ func (e *end) Close() error {
 	return nil
 }
 
-// closeMute closes this side alone, if the other one can't learn of it and is still open.
+// closeMute closes only this end if the link is mute and the other end is open. It reports whether it did.
 func (e *end) closeMute() bool {
 	e.l.mu.Lock()
 	defer e.l.mu.Unlock()
@@ -182,7 +182,7 @@ func (e *end) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is guarded by its link's lock. generation tells a timer that fired too late from the one in force.
+// deadline is guarded by its link's lock. generation lets a stale timer see that it has been replaced.
 type deadline struct {
 	timer      *time.Timer
 	expired    bool

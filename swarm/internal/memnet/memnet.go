@@ -1,6 +1,6 @@
-// Package memnet is a network inside one process, for tests: hosts with names, streams with bounded buffers and
-// deadlines, and faults on demand. A Host has the methods of swarm.Transport. Nothing here sleeps or starts a goroutine
-// but the handlers of incoming streams, so it also works inside a testing/synctest bubble.
+// Package memnet is an in-process network for tests. It has named hosts, streams with bounded buffers and deadlines,
+// and faults on demand. A Host implements swarm.Transport. The package never sleeps and starts goroutines only for
+// stream handlers, so it works inside a testing/synctest bubble.
 package memnet
 
 import (
@@ -11,18 +11,18 @@ import (
 	"sync"
 )
 
-// ErrReset is what reads and writes return once a stream was closed by either side, cut or broken. As after a reset of
-// a real stream, bytes that were not read by then are lost.
+// ErrReset is returned by reads and writes after a stream is closed, cut or broken. As with a real reset, unread bytes
+// are lost.
 var ErrReset = errors.New("memnet: stream reset")
 
-// ErrRefused is wrapped by what Open returns for a host that was closed: nobody listens there any more.
+// ErrRefused is wrapped by Open's error if the target host was closed.
 var ErrRefused = errors.New("memnet: connection refused")
 
 // Network joins hosts by name.
 type Network struct {
 	mu       sync.Mutex
 	hosts    map[string]*Host
-	closed   map[string]bool    // hosts that are no more
+	closed   map[string]bool    // names of closed hosts
 	links    map[*link]struct{} // open streams
 	cut      map[pair]bool
 	mute     map[pair]map[string]bool // by pair: hosts that have dropped the other one since Mute
@@ -40,7 +40,8 @@ func pairOf(a, b string) pair {
 
 // New makes a network without hosts.
 func New() *Network {
-	return &Network{hosts: map[string]*Host{}, closed: map[string]bool{}, links: map[*link]struct{}{}, cut: map[pair]bool{}, mute: map[pair]map[string]bool{}}
+	return &Network{hosts: map[string]*Host{}, closed: map[string]bool{}, links: map[*link]struct{}{},
+		cut: map[pair]bool{}, mute: map[pair]map[string]bool{}}
 }
 
 // Host returns the host called name, and makes it if there is none or the last one of that name was closed.
@@ -71,8 +72,8 @@ func (n *Network) Heal(a, b string) {
 	n.mu.Unlock()
 }
 
-// Mute has nothing that is written between a and b arrive any more. Nothing is reset: streams can still be opened, as on a
-// connection that seems to be there, until that is dropped; then Open waits for as long as its context allows.
+// Mute silently stops all traffic between a and b. Nothing is reset, and new streams still open, as on a connection
+// that only seems alive. After Drop, Open blocks until its context ends.
 func (n *Network) Mute(a, b string) {
 	p := pairOf(a, b)
 	n.mu.Lock()
@@ -100,7 +101,7 @@ func (n *Network) Break(a, b string) {
 	n.reset(func(l *link) bool { return l.pair() == p })
 }
 
-// Streams is the number of open streams.
+// Streams returns the number of open streams.
 func (n *Network) Streams() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,14 +138,14 @@ type Host struct {
 	handlers map[string]func(peer string, stream net.Conn) // guarded by net.mu
 }
 
-// Self is the host's name.
+// Self returns the host's name.
 func (h *Host) Self() string { return h.name }
 
-// Addrs gives one address; Open does not need it.
+// Addrs returns a dummy address. Open doesn't need it.
 func (h *Host) Addrs() []string { return []string{"/memory/" + h.name} }
 
-// Open opens a stream to the host called peer. It fails at once when there is no such host (with ErrRefused where there
-// was one), the pair is cut, or peer has no handler for protocol.
+// Open opens a stream to the named peer. It fails at once if the host doesn't exist, the pair is cut, or there is no
+// handler for protocol. If the host was closed, the error wraps ErrRefused.
 func (h *Host) Open(ctx context.Context, peer string, _ []string, protocol string) (net.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memnet: open %s to %s: %w", protocol, peer, err)
@@ -180,7 +181,7 @@ func (h *Host) Open(ctx context.Context, peer string, _ []string, protocol strin
 	return &l.ends[0], nil
 }
 
-// Drop ends all streams to peer. Across a pair that is mute, only this side learns of it.
+// Drop closes all streams to peer. If the pair is mute, the peer doesn't notice.
 func (h *Host) Drop(peer string) {
 	n, p := h.net, pairOf(h.name, peer)
 	n.mu.Lock()
@@ -199,7 +200,7 @@ func (h *Host) Drop(peer string) {
 	}
 }
 
-// Handle has f called, in a goroutine of its own, for each incoming stream of protocol; nil removes the handler.
+// Handle registers f for incoming streams of protocol. Each call runs in its own goroutine. A nil f unregisters.
 func (h *Host) Handle(protocol string, f func(peer string, stream net.Conn)) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
