@@ -383,3 +383,19 @@ func TestContradictionIsAnError(t *testing.T) {
 		t.Errorf("events %+v", e)
 	}
 }
+
+// No member exits while another live one has yet to learn that the run is over (docs/protocol.md, rule 24).
+func TestFinishedWaitsForEverybody(t *testing.T) {
+	s := newCluster(t, 3)
+	s.train, s.decided = false, endAt(0)
+	s.grow(3)
+	s.hold = func(m *Message) bool { return m.To == 3 && m.Kind == wire.ControlRaft }
+	s.begin()
+	s.ticks(5)
+	leader := s.cores[1]
+	if e := s.last(1); e.Kind != EntryDone || leader.Finished() {
+		t.Fatalf("before member 3 has heard: entry %+v, finished %v", e, leader.Finished())
+	}
+	s.hold = nil
+	s.until(10, "the leader may exit", leader.Finished)
+}
