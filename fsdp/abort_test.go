@@ -26,7 +26,7 @@ func TestAbortedAttempts(t *testing.T) {
 	} {
 		attempts := map[string]int{"fsdp": 1000, "fp32": 200}[name]
 		t.Run(name, func(t *testing.T) {
-			d := &drama{setup: stage(t), fillRanges: 1}
+			d := &scenario{setup: withBackups(t), fillRanges: 1}
 			change(&d.setup)
 			var mu sync.Mutex
 			count, at := 0, 0
@@ -41,7 +41,7 @@ func TestAbortedAttempts(t *testing.T) {
 					live[i][c] = d.meter().Live(c)
 				}
 			}
-			d.at = func(d *drama, member int, p Point) {
+			d.at = func(d *scenario, member int, p Point) {
 				if p.Step != 3 || member != 0 {
 					return
 				}
@@ -84,7 +84,7 @@ func TestAbortedAttempts(t *testing.T) {
 }
 
 // meter is member 0's.
-func (d *drama) meter() *kernel.Meter {
+func (d *scenario) meter() *kernel.Meter {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.devices[0].Meter()
@@ -94,7 +94,7 @@ func (d *drama) meter() *kernel.Meter {
 // that commit first, with what it was filled with.
 func TestMissedEntries(t *testing.T) {
 	for _, strategy := range []Strategy{FSDP, Zero2, DDP} {
-		d := &drama{setup: stage(t), fillRanges: 60}
+		d := &scenario{setup: withBackups(t), fillRanges: 60}
 		d.strategy, d.weights = strategy, []int64{1, 1, 1, 1}
 		d.hyper.Steps = 10
 		alone := d.setup
@@ -105,7 +105,7 @@ func TestMissedEntries(t *testing.T) {
 				c.Comm = &sleeper{Comm: c.Comm, d: d, step: 4}
 			}
 		}
-		d.at = func(d *drama, member int, p Point) {
+		d.at = func(d *scenario, member int, p Point) {
 			if p.Step == 3 && p.Phase == PhaseForward && d.first("join") {
 				d.join(4)
 			}
@@ -122,7 +122,7 @@ func TestMissedEntries(t *testing.T) {
 // it.
 type sleeper struct {
 	Comm
-	d    *drama
+	d    *scenario
 	step int
 }
 
@@ -145,10 +145,10 @@ func (s *sleeper) Next(ctx context.Context) (Entry, error) {
 // TestHolds: what members hold, as its classes and bytes, is what the placement says, also after views have changed.
 func TestHolds(t *testing.T) {
 	for _, strategy := range []Strategy{FSDP, Zero1, Zero2, DDP} {
-		d := &drama{setup: stage(t), fillRanges: 60}
+		d := &scenario{setup: withBackups(t), fillRanges: 60}
 		d.strategy, d.frozen = strategy, freezeBlocks
 		d.hyper.Steps = 10
-		d.at = func(d *drama, member int, p Point) {
+		d.at = func(d *scenario, member int, p Point) {
 			if p.Step == 1 && p.Phase == PhaseForward && d.first("join") {
 				d.join(3)
 			}
@@ -172,9 +172,9 @@ func TestCheckpointInAnotherView(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseCheckpoint, PhaseGather, PhaseBackward} {
 		kept := newMemory()
-		d := &drama{setup: stage(t)}
+		d := &scenario{setup: withBackups(t)}
 		d.change = func(_ int, c *Config) { c.Saver, c.SaveEvery = kept, 2 }
-		d.at = func(d *drama, member int, p Point) {
+		d.at = func(d *scenario, member int, p Point) {
 			if member == 1 && p.Step == 4 && p.Phase == phase {
 				d.die(member)
 			}
@@ -248,16 +248,16 @@ func TestCosts(t *testing.T) {
 		{100_000, 900_000, 900_000}, // a trial
 		{NoWork, 0, 6*500*9/8 + 1}, {-4000, 0, 8000}, {math.MinInt64, 0, 6*500*9/8 + 1}, {NoWork, 50, 50}, {100, -5, 100}, {maxCost, 1 << 62, maxCost},
 	} {
-		got := d.work(0, []int64{c.was, 500}, []ready{{Cost: c.says}, {Cost: 500}})
+		got := d.updateCosts(0, []int64{c.was, 500}, []ready{{Cost: c.says}, {Cost: 500}})
 		if got[0] != c.want || got[1] != 500 {
 			t.Errorf("was %d, says %d: %v, want %d", c.was, c.says, got, c.want)
 		}
 	}
-	if got := d.work(0, nil, []ready{{Cost: 3}, {}}); !slices.Equal(got, []int64{3, 0}) {
+	if got := d.updateCosts(0, nil, []ready{{Cost: 3}, {}}); !slices.Equal(got, []int64{3, 0}) {
 		t.Errorf("nothing known before: %v", got)
 	}
 	d.Hyper.Reduce = Float32
-	if got := d.work(0, []int64{1, 1}, []ready{{Cost: 30}, {Cost: 4000}}); !slices.Equal(got, []int64{1, 1}) {
+	if got := d.updateCosts(0, []int64{1, 1}, []ready{{Cost: 30}, {Cost: 4000}}); !slices.Equal(got, []int64{1, 1}) {
 		t.Errorf("in fp32 who computes what must not depend on time: %v", got)
 	}
 }
@@ -278,7 +278,7 @@ func deals(d *Decider, steps, m int, cost func(step int) []int64) (total int64, 
 			}
 		}
 		total += end
-		work = d.work(step, work, members)
+		work = d.updateCosts(step, work, members)
 	}
 	return total, done
 }
@@ -306,7 +306,7 @@ func TestLateMembers(t *testing.T) {
 			if back == 0 && !shares[3].idle() {
 				back = step
 			}
-			work = d.work(step, work, members)
+			work = d.updateCosts(step, work, members)
 		}
 		if late == 0 || late > c.times || c.until == 1 && (back > trialLeast || work[3] != 100) {
 			t.Errorf("late until step %d: %d times, computed first in step %d, then cost %d", c.until, late, back, work[3])
@@ -327,7 +327,7 @@ func TestSlowMembers(t *testing.T) {
 					all[4+i] *= 1000
 				}
 				total, _ := deals(d, steps, m, func(int) []int64 { return all })
-				least := steps * finish(m, all[:4])
+				least := steps * finishTime(m, all[:4])
 				first := int64(m/len(all)+2) * all[len(all)-1] * int64(len(slow)) // until it is known how slow they are
 				if (total-first)*20 > least*21 {
 					t.Errorf("%d microbatches, costs %v: %d steps take %d, without the slow ones %d: more than a twentieth longer", m, all, steps, total, least)

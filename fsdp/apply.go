@@ -19,23 +19,23 @@ func (e *Engine) apply(entry Entry) (done bool, err error) {
 		if o, err = e.decode(entry.Payload); err != nil {
 			return false, err
 		}
-		switch step, try, _, _, _ := e.decider.next(o); {
-		case o.Step == e.step && o.Attempt == e.try:
-		case !ends && step == e.step && try == e.try:
+		switch step, retries, _, _, _ := e.decider.next(o); {
+		case o.Step == e.step && o.Attempt == e.retries:
+		case !ends && step == e.step && retries == e.retries:
 			o = nil // what began this attempt: the entry decides nothing
 		case !ends && o.Step >= e.step && entry.View != nil && !entry.View.holdsAny():
 			return false, ErrBehind
 		default:
-			return false, fmt.Errorf("fsdp: the log ends step %d, try %d, this member is at step %d, try %d", o.Step, o.Attempt, e.step, e.try)
+			return false, fmt.Errorf("fsdp: the log ends step %d, try %d, this member is at step %d, try %d", o.Step, o.Attempt, e.step, e.retries)
 		}
 	}
 	if o != nil {
-		if done, err := e.decided(o); done || err != nil {
+		if done, err := e.applyOutcome(o); done || err != nil {
 			return done, err
 		}
 	}
 	e.forgetFills()
-	if err := e.follow(entry, o != nil && o.Kind == EntryCommit); err != nil {
+	if err := e.prepareNext(entry, o != nil && o.Kind == EntryCommit); err != nil {
 		return false, err
 	}
 	if o != nil && e.cfg.Progress != nil {
@@ -53,20 +53,20 @@ func (e *Engine) decode(payload []byte) (*Outcome, error) {
 	return o, err
 }
 
-// decided applies the outcome of this member's attempt.
-func (e *Engine) decided(o *Outcome) (done bool, err error) {
+// applyOutcome applies the outcome of this member's attempt.
+func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 	if o.Saved != nil && e.cfg.Saver != nil {
 		e.cfg.Saver.Finish(o.Saved)
 	}
 	if h, ok := o.Hash(); ok && (o.Step == e.cfg.Hyper.Steps || e.hashDue(o.Step)) {
 		e.res.hashed(o.Step, h)
 	}
-	e.cover, e.audit, e.saved, e.untold = nil, nil, nil, o.Kind == EntryCommit
+	e.cover, e.audit, e.saved, e.unreported = nil, nil, nil, o.Kind == EntryCommit
 	e.checking = len(o.Notes.Claims) > 0
 	e.pausing = e.pausing || o.Kind != EntryDone && o.MemberRows != nil
 	switch o.Kind {
 	case EntryCommit:
-		e.committed(o.Step)
+		e.markCommit(o.Step)
 		if err := e.commit(o); err != nil {
 			return false, err
 		}
@@ -81,14 +81,14 @@ func (e *Engine) decided(o *Outcome) (done bool, err error) {
 		e.forgetFills()
 		return true, e.dev.Sync()
 	}
-	e.step, e.try, _, _, e.exps = e.decider.next(o)
+	e.step, e.retries, _, _, e.exps = e.decider.next(o)
 	return false, nil
 }
 
 // commit takes the step on all that is held here, and on what arrived in the attempt, which is held from now on.
 func (e *Engine) commit(o *Outcome) error {
 	e.at(PhaseCommit, -1)
-	if err := e.tried.complete(); err != nil {
+	if err := e.attempt.checkSums(); err != nil {
 		return err
 	}
 	for _, u := range e.units {
@@ -110,11 +110,11 @@ func (e *Engine) commit(o *Outcome) error {
 	}
 	e.res.RunSamples = o.Total
 	e.res.Losses = append(e.res.Losses, o.Loss)
-	e.place.fill(e.tried.fills)
+	e.place.fill(e.attempt.fills)
 	filled := false
 	for i, u := range e.units {
 		if len(u.fills) > 0 {
-			if err := e.store(i); err != nil {
+			if err := e.rearrange(i); err != nil {
 				return err
 			}
 			filled = true
@@ -123,14 +123,14 @@ func (e *Engine) commit(o *Outcome) error {
 	if filled {
 		e.dev.Trim()
 	}
-	e.rest()
+	e.measureAtRest()
 	return nil
 }
 
-// follow prepares for the attempt that entry begins. stepped says that the step before was committed.
-func (e *Engine) follow(entry Entry, stepped bool) error {
+// prepareNext prepares for the attempt that entry begins. stepped says that the step before was committed.
+func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 	if entry.View != nil {
-		if err := e.change(entry.View); err != nil {
+		if err := e.changeView(entry.View); err != nil {
 			return err
 		}
 	}
@@ -139,11 +139,11 @@ func (e *Engine) follow(entry Entry, stepped bool) error {
 			u.fresh = false // not every member came to gather it
 		}
 	}
-	if err := e.next(entry); err != nil {
+	if err := e.takeAssignment(entry); err != nil {
 		return err
 	}
-	if e.untold && (stepped || entry.View != nil) {
-		return e.pending()
+	if e.unreported && (stepped || entry.View != nil) {
+		return e.describeState()
 	}
 	if e.checking {
 		return e.makeAudit()
@@ -151,8 +151,8 @@ func (e *Engine) follow(entry Entry, stepped bool) error {
 	return nil
 }
 
-// next takes from entry what the next attempt needs to know.
-func (e *Engine) next(entry Entry) error {
+// takeAssignment takes from entry what the next attempt needs to know.
+func (e *Engine) takeAssignment(entry Entry) error {
 	if n := len(entry.Work); n != 0 && n != e.place.Size {
 		return fmt.Errorf("fsdp: the log has the work of %d members, the view %d", n, e.place.Size)
 	}
@@ -163,8 +163,8 @@ func (e *Engine) next(entry Entry) error {
 	return nil
 }
 
-// change switches to another view: what is held here, and who owns it. What is not held any more is freed.
-func (e *Engine) change(v *View) error {
+// changeView switches to another view: what is held here, and who owns it. What is not held any more is freed.
+func (e *Engine) changeView(v *View) error {
 	if v.Rank < 0 {
 		return ErrLeft
 	}
@@ -175,26 +175,26 @@ func (e *Engine) change(v *View) error {
 	e.place, e.rank = p, v.Rank
 	for i, u := range e.units {
 		e.format.forget(u)
-		if err := e.store(i); err != nil {
+		if err := e.rearrange(i); err != nil {
 			return err
 		}
-		e.room(i)
+		e.allocWhole(i)
 	}
 	e.spare.clear()
 	e.dev.Trim()
-	return e.entered(v)
+	return e.recordView(v)
 }
 
-// entered takes note of the view that has begun.
-func (e *Engine) entered(v *View) error {
+// recordView takes note of the view that has begun.
+func (e *Engine) recordView(v *View) error {
 	e.res.Rank = v.Rank
 	e.res.Views = append(e.res.Views, ViewStart{Fence: v.Fence, Step: e.step, Size: v.Size})
-	e.rest()
+	e.measureAtRest()
 	return e.dev.Sync()
 }
 
-// rest measures what is here between two steps.
-func (e *Engine) rest() {
+// measureAtRest measures what is here between two steps.
+func (e *Engine) measureAtRest() {
 	meter := e.dev.Meter()
 	e.res.Owned = e.place.owned()
 	e.res.ParameterBytes = meter.Live(kernel.Parameters)
@@ -203,9 +203,9 @@ func (e *Engine) rest() {
 	e.res.BackupBytes = meter.Live(kernel.Backups)
 }
 
-// pending makes what the next Ready is to say of the state that was just reached: its hash, the audit, this member's part
+// describeState makes what the next Ready is to say of the state that was just reached: its hash, the audit, this member's part
 // of a checkpoint. In another view it is made anew, since other members own what is saved.
-func (e *Engine) pending() error {
+func (e *Engine) describeState() error {
 	e.cover, e.audit, e.saved = nil, nil, nil
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step
 	save := e.saveDue() && !resumed

@@ -34,7 +34,7 @@ type attempt struct {
 	mu       sync.Mutex // guards what follows, and the counts in units
 	missing  int        // sums and fills that are not whole here
 	arrived  []int64    // see ready
-	whole    chan struct{}
+	allWhole chan struct{}
 	news     chan struct{} // has one after a part became whole
 	backups  []lent        // sums on their way to backups
 	inflight []*gathering  // in the order of the plan
@@ -80,7 +80,7 @@ func (i interrupted) Unwrap() error { return i.error }
 // can arrive.
 func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.cfg.Comm.Speed()),
-		whole: make(chan struct{}), news: make(chan struct{}, 1)}
+		allWhole: make(chan struct{}), news: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
 	a.start, a.shares, a.arrived = e.now(), Deal(e.step, m, e.work), make([]int64, e.place.Size)
 	e.computed = 0
@@ -111,7 +111,7 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 
 // check returns an error once the attempt is over.
 func (a *attempt) check() error {
-	if a.e.pauses() {
+	if a.e.mustPause() {
 		return interrupted{errPaused}
 	}
 	for _, ctx := range []context.Context{a.until, a.ctx} { // a.ctx ends a moment later
@@ -133,7 +133,7 @@ func (a *attempt) end(err error) {
 	}
 	a.close()
 	for _, list := range []*[]lent{&a.giving, &a.sending, &a.backups, &a.filling} {
-		_ = a.returned(list, 0)
+		_ = a.reclaim(list, 0)
 	}
 	for _, u := range e.units {
 		u.full, u.work = kernel.Buffer{}, kernel.Buffer{}
@@ -151,8 +151,8 @@ func (a *attempt) close() {
 	a.gate.Unlock()
 }
 
-// returned waits until at most n of the lent areas are still in use, oldest first.
-func (a *attempt) returned(list *[]lent, n int) (err error) {
+// reclaim waits until at most n of the lent areas are still in use, oldest first.
+func (a *attempt) reclaim(list *[]lent, n int) (err error) {
 	for len(*list) > n {
 		l := (*list)[0]
 		*list = (*list)[1:]
@@ -166,10 +166,10 @@ func (a *attempt) returned(list *[]lent, n int) (err error) {
 	return nil
 }
 
-// fewer waits until at most n of the lent areas are still in use, or, where units are small, of at most a.ahead bytes.
-func (a *attempt) fewer(list *[]lent, n int) error {
+// waitForRoom waits until at most n of the lent areas are still in use, or, where units are small, of at most a.ahead bytes.
+func (a *attempt) waitForRoom(list *[]lent, n int) error {
 	for len(*list) > n && bytesOf(*list) > a.ahead {
-		if err := a.returned(list, len(*list)-1); err != nil {
+		if err := a.reclaim(list, len(*list)-1); err != nil {
 			return err
 		}
 	}
@@ -202,7 +202,7 @@ func (a *attempt) Add(kind Kind, tag, source, offset int, data []byte) error {
 	switch kind {
 	case Gradient:
 		return a.addGradient(tag, source, offset, data)
-	case Forward:
+	case BackupSum:
 		return a.addSum(tag, source, offset, data)
 	case FillData:
 		return a.addFill(tag, source, offset, data)
@@ -223,7 +223,7 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 	switch kind {
 	case Gradient:
 		return a.gradientDone(tag, source, count)
-	case Forward:
+	case BackupSum:
 		return a.sumDone(tag, source, count)
 	case FillData:
 		return a.fillDone(tag, source)
@@ -234,10 +234,10 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 // ErrClosed is what a Sink returns once its attempt is over. Any other error of it is the sender's fault.
 var ErrClosed = errors.New("fsdp: the attempt is over")
 
-// less counts one of the missing parts as whole. a.mu is held.
-func (a *attempt) less() {
+// partDone counts one of the missing parts as whole. a.mu is held.
+func (a *attempt) partDone() {
 	if a.missing--; a.missing == 0 {
-		close(a.whole)
+		close(a.allWhole)
 	}
 	select {
 	case a.news <- struct{}{}:

@@ -17,7 +17,7 @@ const auditBytes = 8 // of a hash
 
 // makeAudit covers what is held here and elsewhere for the next Ready: for each range its number and its hash.
 func (e *Engine) makeAudit() error {
-	defer e.did(e.doing(TraceHash, -1))
+	defer e.endSpan(e.startSpan(TraceHash, -1))
 	var held []int
 	largest := 0
 	for k, r := range e.layout.Ranges {
@@ -26,7 +26,7 @@ func (e *Engine) makeAudit() error {
 		}
 	}
 	sums := make([][sha256.Size]byte, len(held))
-	e.dev.Each(len(held), e.together(largest), func(dev kernel.Device, i int) { sums[i] = e.auditRange(dev, held[i]) })
+	e.dev.Each(len(held), e.concurrency(largest), func(dev kernel.Device, i int) { sums[i] = e.auditRange(dev, held[i]) })
 	e.audit = []byte{}
 	for i, k := range held {
 		e.audit = append(binary.AppendUvarint(e.audit, uint64(k)), sums[i][:auditBytes]...)
@@ -59,25 +59,25 @@ type vote struct {
 	hash [auditBytes]byte
 }
 
-// audited compares what the members say of the state before a step.
-func (d *Decider) audited(a *Attempt, step int, members []ready) error {
+// checkAudits compares what the members say of the state before a step.
+func (d *Decider) checkAudits(a *Attempt, step int, members []ready) error {
 	if !slices.ContainsFunc(members, func(m ready) bool { return len(m.Audit) > 0 }) {
 		return nil
 	}
-	said := make([][]vote, len(d.Layout.Ranges))
+	byRange := make([][]vote, len(d.Layout.Ranges))
 	for r := range members {
 		least := uint64(0) // ranges ascend, so nobody votes twice
 		for b := members[r].Audit; len(b) > 0; {
 			k, n := binary.Uvarint(b)
-			if n <= 0 || k < least || k >= uint64(len(said)) || len(b) < n+auditBytes || !a.holds(int(k), r) {
+			if n <= 0 || k < least || k >= uint64(len(byRange)) || len(b) < n+auditBytes || !a.holds(int(k), r) {
 				return blame(r, "sent an audit after step %d that makes no sense", step)
 			}
-			said[k] = append(said[k], vote{r, [auditBytes]byte(b[n:])})
+			byRange[k] = append(byRange[k], vote{r, [auditBytes]byte(b[n:])})
 			b, least = b[n+auditBytes:], k+1
 		}
 	}
 	var differing []int
-	for k, votes := range said {
+	for k, votes := range byRange {
 		if len(suspects(votes)) > 0 {
 			differing = append(differing, k)
 		}
@@ -85,7 +85,7 @@ func (d *Decider) audited(a *Attempt, step int, members []ready) error {
 	if len(differing) == 0 {
 		return nil
 	}
-	return d.dispute(a, step, said, differing)
+	return d.dispute(a, step, byRange, differing)
 }
 
 // suspects are the holders of a range whose hash is not that of most.
@@ -106,14 +106,14 @@ func suspects(votes []vote) (ranks []int) {
 
 // dispute says who is wrong about the first of the ranges whose holders differ. Other ranges may tell: a member that
 // differs from two others is the odd one, too.
-func (d *Decider) dispute(a *Attempt, step int, said [][]vote, differing []int) *Blame {
+func (d *Decider) dispute(a *Attempt, step int, byRange [][]vote, differing []int) *Blame {
 	first := differing[0]
-	ranks := suspects(said[first])
-	if len(ranks) < len(said[first]) { // outvoted, each of them
+	ranks := suspects(byRange[first])
+	if len(ranks) < len(byRange[first]) { // outvoted, each of them
 		ranks = ranks[:1]
 	}
 	for _, k := range differing[1:] {
-		both := slices.DeleteFunc(suspects(said[k]), func(r int) bool { return !slices.Contains(ranks, r) })
+		both := slices.DeleteFunc(suspects(byRange[k]), func(r int) bool { return !slices.Contains(ranks, r) })
 		if len(both) > 0 {
 			ranks = both
 		}

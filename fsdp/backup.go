@@ -24,7 +24,7 @@ func (a *attempt) route(i int) {
 				at, _ := u.own.find(r.Off)
 				x.to[to] = extend(x.to[to], run{at, r.N})
 			case to == e.rank:
-				x.from[owner] = append(x.from[owner], u.place(k, r))
+				x.from[owner] = append(x.from[owner], u.backupSum(k, r))
 			}
 		}
 	}
@@ -41,8 +41,8 @@ func (a *attempt) receivers(k int) []int {
 	return list
 }
 
-// place is the sum of a range that is held for another member, or will be.
-func (u *unit) place(k int, r Range) []int32 {
+// backupSum is the sum of a range that is held for another member, or will be.
+func (u *unit) backupSum(k int, r Range) []int32 {
 	for _, f := range u.fills {
 		if f.k == k {
 			return f.h.acc
@@ -52,8 +52,8 @@ func (u *unit) place(k int, r Range) []int32 {
 	return u.backup.acc[at : at+r.N]
 }
 
-// forward sends the sum of what is owned of a unit to the backups.
-func (a *attempt) forward(unit int) {
+// sendToBackups sends the sum of what is owned of a unit to the backups.
+func (a *attempt) sendToBackups(unit int) {
 	e, u, x := a.e, a.e.units[unit], &a.units[unit]
 	size := 0
 	for _, runs := range x.to {
@@ -81,7 +81,7 @@ func (a *attempt) forward(unit int) {
 		return
 	}
 	start := e.now()
-	wait := e.traced(TraceBackup, unit, start, e.cfg.Comm.Give(a.ctx, Forward, uint32(unit), parts, a.want))
+	wait := e.traced(TraceBackup, unit, start, e.cfg.Comm.Give(a.ctx, BackupSum, uint32(unit), parts, a.want))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.backups = append(a.backups, lent{data, kernel.GradientWork, wait})
@@ -131,6 +131,6 @@ func (a *attempt) sumDone(unit, source, microbatches int) error {
 		return fmt.Errorf("fsdp: rank %d forwarded %d elements of unit %s, want %d", source, x.copied[source], u.Name, want)
 	}
 	x.got[source] = true
-	a.less()
+	a.partDone()
 	return nil
 }

@@ -62,6 +62,6 @@ func BenchmarkSpan(b *testing.B) {
 	e.watch.start(e.now())
 	b.ReportAllocs()
 	for b.Loop() {
-		e.did(e.doing(TraceForward, 1))
+		e.endSpan(e.startSpan(TraceForward, 1))
 	}
 }

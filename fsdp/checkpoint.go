@@ -66,12 +66,12 @@ type Piece struct {
 
 // UnitPart is what a member saves of a unit.
 type UnitPart struct {
-	Unit   int // from 0
-	Pieces []Piece
-	dev    kernel.Device
-	getsOn func() // called after each chunk
-	chunk  []byte
-	at     [][3]kernel.Buffer // by piece and State: where the numbers are
+	Unit       int // from 0
+	Pieces     []Piece
+	dev        kernel.Device
+	progressed func() // called after each chunk
+	chunk      []byte
+	at         [][3]kernel.Buffer // by piece and State: where the numbers are
 }
 
 // Part is what a member saves of a checkpoint. It is valid during Saver.Save only.
@@ -146,7 +146,7 @@ func (e *Engine) save() {
 		return
 	}
 	e.at(PhaseCheckpoint, -1)
-	defer e.did(e.doing(TraceSave, 0))
+	defer e.endSpan(e.startSpan(TraceSave, 0))
 	p := &Part{Step: e.step, Rank: e.rank, History: e.rank == first, Losses: e.res.Losses, StepHashes: e.res.StepHashes}
 	largest := 0
 	for i, u := range e.units {
@@ -166,17 +166,17 @@ func (e *Engine) save() {
 	}
 	files, err := e.cfg.Saver.Save(p)
 	if err != nil {
-		e.saved.Failed = short(err.Error())
+		e.saved.Failed = truncate(err.Error())
 	} else {
 		e.saved.Files = files
 	}
 }
 
-// short keeps what goes into the log short.
-func short(s string) string { return s[:min(len(s), 500)] }
+// truncate keeps what goes into the log short.
+func truncate(s string) string { return s[:min(len(s), 500)] }
 
 func (e *Engine) unitPart(i int, u *unit) UnitPart {
-	part := UnitPart{Unit: i, dev: e.dev, getsOn: e.cfg.Comm.Untimed}
+	part := UnitPart{Unit: i, dev: e.dev, progressed: e.cfg.Comm.Untimed}
 	add := func(h *holding, s Span, off, n, at int) {
 		part.Pieces = append(part.Pieces, Piece{Name: s.Param.Name, First: off - s.Off, N: n, Frozen: s.Frozen})
 		b := [3]kernel.Buffer{h.p.Slice(at, n)}
@@ -215,7 +215,7 @@ func (p *UnitPart) Values(i int, s State, f func(first int, data []byte) error) 
 		if err := f(piece.First+done, p.chunk[:4*n]); err != nil {
 			return err
 		}
-		p.getsOn()
+		p.progressed()
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (d *Decider) saved(p Position, members []ready) *Saved {
 			asked = true
 		}
 		if part.Failed != "" && s.Failed == "" {
-			s.Failed = fmt.Sprintf("rank %d: %s", r, short(part.Failed))
+			s.Failed = fmt.Sprintf("rank %d: %s", r, truncate(part.Failed))
 		}
 		s.Files = append(s.Files, part.Files...)
 	}
@@ -272,7 +272,7 @@ func (d *Decider) saved(p Position, members []ready) *Saved {
 	if s.Failed == "" && d.Manifest != nil {
 		var err error
 		if s.Manifest, err = d.Manifest(s); err != nil {
-			s.Failed = short(err.Error())
+			s.Failed = truncate(err.Error())
 		}
 	}
 	if s.Failed != "" {

@@ -21,10 +21,10 @@ type claim struct {
 	From   []uint64 // members that it says have sent it NaN as parameters
 }
 
-// doubt checks the claims of the last attempt by this one, and lists those that the next is to check. Only where it
+// checkClaims checks the claims of the last attempt by this one, and lists those that the next is to check. Only where it
 // makes no difference who computes a sample can a claim be checked.
-func (d *Decider) doubt(a *Attempt, prev *Outcome, sum *ready, members []ready) (list []claim, err error) {
-	step, tries, _, _, exps := d.next(prev)
+func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []ready) (list []claim, err error) {
+	step, retries, _, _, exps := d.next(prev)
 	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() {
 		return nil, nil
 	}
@@ -37,7 +37,7 @@ func (d *Decider) doubt(a *Attempt, prev *Outcome, sum *ready, members []ready) 
 			return nil, err
 		}
 	}
-	if tries >= maxRetries {
+	if retries >= maxRetries {
 		return nil, nil
 	}
 	for r := range members {

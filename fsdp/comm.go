@@ -58,9 +58,9 @@ type TimedComm interface {
 type Kind uint8
 
 const (
-	Gradient Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit
-	Forward                  // an owner's sum of all members' gradients, for its backups; the tag is the unit
-	FillData                 // the state of a range, for who is to hold it; the tag is the range
+	Gradient  Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit
+	BackupSum                 // an owner's sum of all members' gradients, for its backups; the tag is the unit
+	FillData                  // the state of a range, for who is to hold it; the tag is the range
 )
 
 // Sink takes what others give. Calls may come from several goroutines at once. Add is called once per (kind, tag, source,
@@ -132,3 +132,8 @@ const (
 
 	phaseData = "data" // while the own samples are read; no Point
 )
+
+// Forward is the former name of BackupSum. It has nothing to do with the forward pass.
+//
+// Deprecated: Use BackupSum.
+const Forward = BackupSum

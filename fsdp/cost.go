@@ -7,14 +7,14 @@ import (
 
 // What a microbatch costs each member, as the leader sees it. Deal shares out the work by that.
 
-// schedule is the work of the attempt that follows o, and who is slow then. It completes o's notes.
-func (d *Decider) schedule(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
+// nextWork is the work of the attempt that follows o, and who is slow then. It completes o's notes.
+func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
 	if a.Members == nil {
-		return d.work(o.Step, a.Work, members), nil
+		return d.updateCosts(o.Step, a.Work, members), nil
 	}
 	m, old := d.microbatches(o.Step), slices.Clone(a.Work)
 	shares := Deal(o.Step, m, old)
-	witness(shares, old, members)
+	correctCosts(shares, old, members)
 	for r, s := range shares {
 		if !s.idle() {
 			members[r].Cost = max(members[r].Cost, a.Members[r].Lag.Microseconds()/int64(s.Last-s.First))
@@ -29,9 +29,9 @@ func (d *Decider) schedule(a *Attempt, prev, o *Outcome, members []ready) (work 
 		}
 	}
 	d.estimate(a, m, old, members)
-	work = d.work(o.Step, old, members)
+	work = d.updateCosts(o.Step, old, members)
 	if d.Hyper.Reduce.Exact() && m > 0 {
-		slow = d.sortOut(a, o, old, work, members)
+		slow = d.findSlow(a, o, old, work, members)
 	}
 	if len(o.Notes.Claims) < len(members) { // or nobody would be left to compute
 		for _, c := range o.Notes.Claims {
@@ -42,13 +42,13 @@ func (d *Decider) schedule(a *Attempt, prev, o *Outcome, members []ready) (work 
 	return work, slow
 }
 
-// witness raises the costs that members state to what the others have seen of them.
+// correctCosts raises the costs that members state to what the others have seen of them.
 //
 // A member is done when its last gradient has reached the owners. Much of the time until then may be waiting that is
 // nobody's fault, as on slow links. So it is charged the same part of that time that the last of the others has spent
 // computing: in full if everybody had to wait for it, else half. A false cost, or a slow link, thus wins a member more
 // work only until it is the last one.
-func witness(shares []Share, old []int64, members []ready) {
+func correctCosts(shares []Share, old []int64, members []ready) {
 	type finisher struct {
 		rank        int
 		n, at, busy int64
@@ -98,13 +98,13 @@ func arrived(rank int, members []ready) int64 {
 	return 0
 }
 
-// work is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when
+// updateCosts is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when
 // the cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost
 // at most, unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got
 // none since it was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had
 // a moment's trouble is back soon, and is tried less and less often if it is late again. Where a sum depends on who
 // computes what, only that counts.
-func (d *Decider) work(step int, old []int64, members []ready) []int64 {
+func (d *Decider) updateCosts(step int, old []int64, members []ready) []int64 {
 	if len(old) != len(members) {
 		old = make([]int64, len(members))
 	}
@@ -140,7 +140,7 @@ func (d *Decider) work(step int, old []int64, members []ready) []int64 {
 			next[r] = max(1, (3*was+c)/4)
 		}
 	}
-	end := finish(m, costs(next))
+	end := finishTime(m, costs(next))
 	for r, c := range next {
 		if c < 0 {
 			next[r] = min(max(end+end/8+1, -2*c), maxCost)

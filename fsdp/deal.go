@@ -51,7 +51,7 @@ func Deal(step, m int, work []int64) []Share {
 
 // deal is how many of m microbatches each member gets, so that all are done as early as can be.
 func deal(step, m int, cost []int64) []int {
-	end := finish(m, cost)
+	end := finishTime(m, cost)
 	counts := make([]int, len(cost))
 	left := -m
 	for r, c := range cost {
@@ -73,7 +73,7 @@ func trials(step, m int, cost []int64, counts []int) (list []int) {
 	if m == 0 {
 		return nil
 	}
-	end, least := finish(m, cost), 0
+	end, least := finishTime(m, cost), 0
 	for r, c := range cost {
 		if counts[r] > 0 || c <= end {
 			continue
@@ -114,8 +114,8 @@ func costs(work []int64) []int64 {
 	return cost
 }
 
-// finish is the earliest time at which m microbatches can be done.
-func finish(m int, cost []int64) int64 {
+// finishTime is the earliest time at which m microbatches can be done.
+func finishTime(m int, cost []int64) int64 {
 	if m == 0 {
 		return 0
 	}

@@ -167,7 +167,7 @@ type Decider struct {
 func (d *Decider) format() format { return newFormat(&d.Hyper, d.Layout, nil) }
 
 // next says which step follows prev (nil before the first) and with which state.
-func (d *Decider) next(prev *Outcome) (step, attempt, updates, bad int, exps []int16) {
+func (d *Decider) next(prev *Outcome) (step, retries, updates, bad int, exps []int16) {
 	switch {
 	case prev == nil && d.Start != nil:
 		return d.Start.Step, 0, d.Start.Updates, d.Start.Bad, d.Layout.fromName(d.Start.Exponents)
@@ -241,7 +241,7 @@ func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 		return v, err
 	}
 	v.Kind = o.Kind
-	v.Work, v.Slow = d.schedule(&a, prev, o, members)
+	v.Work, v.Slow = d.nextWork(&a, prev, o, members)
 	v.Payload, err = cbor.Marshal(o)
 	return v, err
 }
@@ -261,7 +261,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 			return nil, err
 		}
 	}
-	if err := d.audited(a, o.Step, members); err != nil {
+	if err := d.checkAudits(a, o.Step, members); err != nil {
 		return nil, err
 	}
 	if o.Samples, o.Count = sum.Samples, sum.Count; prev != nil {
@@ -280,9 +280,9 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	if o.Step == d.Hyper.Steps {
 		return d.done(o, sum, members), nil
 	}
-	o.MemberRows = d.asked(members)
+	o.MemberRows = d.pauseMarker(members)
 	o.Loss = meanLoss(sum)
-	if o.Notes.Claims, err = d.doubt(a, prev, sum, members); err != nil {
+	if o.Notes.Claims, err = d.checkClaims(a, prev, sum, members); err != nil {
 		return nil, err
 	}
 	base := exps
@@ -394,7 +394,7 @@ func (d *Decider) scalars(o *Outcome, sum *ready) {
 		scale.Quo(scale, new(big.Float).SetInt64(sum.Count))
 	}
 	o.Scale, _ = scale.Float32()
-	lr := d.Hyper.rate(o.Step)
+	lr := d.Hyper.learningRate(o.Step)
 	o.LR = float32(lr)
 	o.Decay = float32(float64(lr * d.Hyper.WeightDecay))
 	o.C1 = ref.BiasCorrection(float32(d.Hyper.Beta1), o.Updates)

@@ -98,12 +98,12 @@ func (t *tracker) freeStep() {
 	clear(t.live)
 }
 
-// roomTogether is how many bytes there are for the gradients of several microbatches, or pieces of the state, at the same time; a quarter
+// concurrentBytes is how many bytes there are for the gradients of several microbatches, or pieces of the state, at the same time; a quarter
 // of Config.ActivationBudget, if that is less. Where two don't fit, all cores work on one: its ops are large enough for that. What
 // a layer's forward pass needs for a while is of the same order.
-const roomTogether = 32 << 20
+const concurrentBytes = 32 << 20
 
-// together is how many of them may be computed at the same time, if each needs so many elements.
-func (e *Engine) together(elements int) int {
-	return int(max(1, min(roomTogether, e.cfg.ActivationBudget/4)/int64(4*max(1, elements))))
+// concurrency is how many of them may be computed at the same time, if each needs so many elements.
+func (e *Engine) concurrency(elements int) int {
+	return int(max(1, min(concurrentBytes, e.cfg.ActivationBudget/4)/int64(4*max(1, elements))))
 }

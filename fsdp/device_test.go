@@ -38,7 +38,7 @@ func TestDeviceFails(t *testing.T) {
 		for _, idle := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, idle %v", phase, idle), func(t *testing.T) {
 				t.Parallel()
-				d := &drama{setup: stage(t)}
+				d := &scenario{setup: withBackups(t)}
 				if idle {
 					d.work = []int64{5, NoWork, 9}
 				}
@@ -51,7 +51,7 @@ func TestDeviceFails(t *testing.T) {
 						c.Device = dev
 					}
 				}
-				d.at = func(_ *drama, member int, p Point) {
+				d.at = func(_ *scenario, member int, p Point) {
 					if member == 1 && p.Step >= 2 && p.Phase == phase {
 						dev.vanish()
 					}

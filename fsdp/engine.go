@@ -31,10 +31,10 @@ const (
 	DDP   Strategy = "ddp"   // nothing: every member is owner or backup of everything
 )
 
-// shards says what a strategy keeps whole on every member beside what it holds.
-type shards struct{ params, gradients bool }
+// whole says what a strategy keeps whole on every member beside what it holds.
+type whole struct{ params, gradients bool }
 
-var strategies = map[Strategy]shards{
+var strategies = map[Strategy]whole{
 	FSDP:  {},
 	Zero2: {params: true},
 	Zero1: {params: true, gradients: true},
@@ -168,19 +168,19 @@ var ErrBehind = errors.New("fsdp: this member has missed steps")
 
 // Engine is one member's state. It belongs to the goroutine that calls Run; only the Sink is called by others.
 type Engine struct {
-	cfg     Config
-	dev     *tracker
-	layout  *Layout
-	decider *Decider
-	format  format
-	stages  []model.Stage
-	train   walk
-	eval    walk
-	clock   time.Time
-	res     *Result
-	watch   stopwatch
-	lane    lane
-	heard   time.Duration // when the log's entry that ended the last attempt was known
+	cfg       Config
+	dev       *tracker
+	layout    *Layout
+	decider   *Decider
+	format    format
+	stages    []model.Stage
+	train     schedule
+	eval      schedule
+	clock     time.Time
+	res       *Result
+	watch     stopwatch
+	lane      lane
+	decidedAt time.Duration // when the log's entry that ended the last attempt was known
 
 	// Memory that a step leaves to the next one.
 	spare        byteList
@@ -195,20 +195,20 @@ type Engine struct {
 	rank  int
 	units []*unit
 
-	fence uint64
-	work  []int64 // what a microbatch costs each member, for Deal
-	fills []Fill  // of this attempt
-	tried *attempt
-	step  int
-	try   int // of this step with other exponents, from 0
-	exps  []int16
+	fence   uint64
+	work    []int64 // what a microbatch costs each member, for Deal
+	fills   []Fill  // of this attempt
+	attempt *attempt
+	step    int
+	retries int // of this step with other exponents, from 0
+	exps    []int16
 
 	// What the next Ready says of the state before this step: see pending.
-	untold   bool
-	cover    [][]Node
-	audit    []byte
-	saved    *savedPart
-	computed int64 // samples of the last Ready
+	unreported bool
+	cover      [][]Node
+	audit      []byte
+	saved      *savedPart
+	computed   int64 // samples of the last Ready
 
 	checking bool // this attempt checks claims
 	pausing  bool // the log says that the run is to be paused
@@ -229,8 +229,8 @@ func NewEngine(cfg Config) (*Engine, error) {
 	for _, s := range e.stages {
 		units = append(units, s.Unit)
 	}
-	e.train = newWalk(units, true, cfg.KeepGathered)
-	e.eval = newWalk(units, false, false)
+	e.train = newSchedule(units, true, cfg.KeepGathered)
+	e.eval = newSchedule(units, false, false)
 	for i := range e.layout.Units {
 		e.units = append(e.units, &unit{UnitLayout: e.layout.Units[i], given: map[int][]byte{}})
 	}
@@ -275,11 +275,11 @@ func (c *Config) validate() error {
 // checkpoint (ErrRestored), ctx is cancelled or something failed.
 func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	start := e.now()
-	e.begun(start)
+	e.startTiming(start)
 	defer context.AfterFunc(ctx, func() { e.dev.Cancel(context.Cause(ctx)) })()
 	for {
 		step := e.step
-		entry, err := e.attempt(ctx)
+		entry, err := e.runAttempt(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -292,7 +292,7 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 			return e.res, nil
 		}
 		if e.step > step {
-			e.timed(e.now(), start)
+			e.timeStep(e.now(), start)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (a *attempt) exportUnit(unit int) error {
 	if err := e.exportWhole(unit, staging, everywhere); err != nil {
 		return err
 	}
-	return a.returned(&a.giving, 0)
+	return a.reclaim(&a.giving, 0)
 }
 
 // exports says whether this member takes the final parameters.

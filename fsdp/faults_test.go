@@ -11,10 +11,10 @@ import (
 	"shoal/kernel"
 )
 
-// drama is a run in which members vanish, come and go at chosen points.
-type drama struct {
+// scenario is a run in which members vanish, come and go at chosen points.
+type scenario struct {
 	setup
-	at         func(d *drama, member int, p Point) // called by the member's goroutine
+	at         func(d *scenario, member int, p Point) // called by the member's goroutine
 	fillRanges int
 
 	t     *testing.T
@@ -30,7 +30,7 @@ type drama struct {
 }
 
 // play runs it and returns the results of those who were there at the end.
-func (d *drama) play(t *testing.T) map[int]*Result {
+func (d *scenario) play(t *testing.T) map[int]*Result {
 	t.Helper()
 	d.t, d.order = t, d.sequence()
 	d.mesh = d.setup.mesh(d.order)
@@ -49,7 +49,7 @@ func (d *drama) play(t *testing.T) map[int]*Result {
 }
 
 // live is one member's life.
-func (d *drama) live(member int) {
+func (d *scenario) live(member int) {
 	dev := fast(d.t)
 	d.mu.Lock()
 	d.devices[member] = dev
@@ -76,7 +76,7 @@ func (d *drama) live(member int) {
 	})
 }
 
-func (d *drama) train(member int, dev kernel.Device) (*Result, error) {
+func (d *scenario) train(member int, dev kernel.Device) (*Result, error) {
 	ctx := context.Background()
 	cfg := d.config(d.mesh, member, d.order)
 	cfg.Device = dev
@@ -104,7 +104,7 @@ func (d *drama) train(member int, dev kernel.Device) (*Result, error) {
 }
 
 // first says whether this is the first time that something happens.
-func (d *drama) first(what string) bool {
+func (d *scenario) first(what string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	was := d.once[what]
@@ -113,19 +113,19 @@ func (d *drama) first(what string) bool {
 }
 
 // die ends the member that calls it, here and now.
-func (d *drama) die(member int) {
+func (d *scenario) die(member int) {
 	d.mesh.Kill(member)
 	runtime.Goexit()
 }
 
 // join lets a newcomer in.
-func (d *drama) join(member int) {
+func (d *scenario) join(member int) {
 	d.mesh.Join(member, 1)
 	d.live(member)
 }
 
 // ends fails unless those members that are there at the end have the undisturbed run's result.
-func (d *drama) ends(want *Result, members ...int) {
+func (d *scenario) ends(want *Result, members ...int) {
 	d.t.Helper()
 	if len(d.results) != len(members) {
 		d.t.Errorf("%d members are there at the end, want %v", len(d.results), members)
@@ -163,8 +163,8 @@ func (d *drama) ends(want *Result, members ...int) {
 	}
 }
 
-// stage is a run of 3 members with backups that saves and audits.
-func stage(t *testing.T) setup {
+// withBackups is a run of 3 members with backups that saves and audits.
+func withBackups(t *testing.T) setup {
 	s := base(t)
 	s.weights, s.backups = []int64{1, 1, 1}, 1
 	kept := newMemory()
@@ -185,8 +185,8 @@ func TestDeaths(t *testing.T) {
 					if phase == PhaseCheckpoint && step == 0 {
 						step = 4
 					}
-					d := &drama{setup: stage(t)}
-					d.at = func(d *drama, member int, p Point) {
+					d := &scenario{setup: withBackups(t)}
+					d.at = func(d *scenario, member int, p Point) {
 						if member == victim && p.Step == step && p.Phase == phase && p.Unit != 0 {
 							d.die(member)
 						}
@@ -224,12 +224,12 @@ func TestDeathsUnderEachStrategy(t *testing.T) {
 		for _, phase := range []string{PhaseGather, PhaseBackward, PhaseReady, PhaseUpdate} {
 			t.Run(name+", "+phase, func(t *testing.T) {
 				t.Parallel()
-				d := &drama{setup: stage(t)}
+				d := &scenario{setup: withBackups(t)}
 				change(&d.setup)
 				alone := d.setup
 				alone.weights, alone.change = []int64{1}, nil
 				want := alone.mustRun(t)[0]
-				d.at = func(d *drama, member int, p Point) {
+				d.at = func(d *scenario, member int, p Point) {
 					if member == 1 && p.Step == 2 && p.Phase == phase {
 						d.die(member)
 					}
@@ -254,9 +254,9 @@ func TestTwoDieAtOnce(t *testing.T) {
 		for _, pair := range [][2]int{{0, 1}, {1, 4}, {2, 3}} {
 			t.Run(fmt.Sprint(first, pair), func(t *testing.T) {
 				t.Parallel()
-				d := &drama{setup: stage(t)}
+				d := &scenario{setup: withBackups(t)}
 				d.weights, d.backups = []int64{1, 1, 1, 1, 1}, 2
-				d.at = func(d *drama, member int, p Point) {
+				d.at = func(d *scenario, member int, p Point) {
 					if member == pair[0] && p.Step == 2 && p.Phase == first {
 						d.mesh.Kill(pair[1])
 						d.die(member)
@@ -277,7 +277,7 @@ func TestTwoDieAtOnce(t *testing.T) {
 
 // TestOneAfterTheOther: redundancy is restored by fills, so that one member after the other may die.
 func TestOneAfterTheOther(t *testing.T) {
-	s := stage(t)
+	s := withBackups(t)
 	s.hyper.Steps = 12
 	alone := s
 	alone.weights, alone.change = []int64{1}, nil
@@ -285,9 +285,9 @@ func TestOneAfterTheOther(t *testing.T) {
 	for _, phase := range phases {
 		t.Run(phase, func(t *testing.T) {
 			t.Parallel()
-			d := &drama{setup: stage(t), fillRanges: 40}
+			d := &scenario{setup: withBackups(t), fillRanges: 40}
 			d.hyper.Steps, d.weights = 12, []int64{1, 1, 1, 1}
-			d.at = func(d *drama, member int, p Point) {
+			d.at = func(d *scenario, member int, p Point) {
 				if p.Step == 2+4*member && p.Phase == phase { // 2, 6, 10
 					d.die(member)
 				}
@@ -316,7 +316,7 @@ func TestJoin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := &drama{setup: stage(t), fillRanges: 60}
+			d := &scenario{setup: withBackups(t), fillRanges: 60}
 			d.hyper.Steps = 10
 			change(&d.setup)
 			alone := d.setup
@@ -326,7 +326,7 @@ func TestJoin(t *testing.T) {
 			for i := range members {
 				members[i] = i
 			}
-			d.at = func(d *drama, member int, p Point) {
+			d.at = func(d *scenario, member int, p Point) {
 				if p.Step == 1 && p.Phase == PhaseForward && d.first("join") {
 					d.join(len(d.weights))
 				}
@@ -356,7 +356,7 @@ func TestJoin(t *testing.T) {
 
 // TestDeathsWhileFilling: donor, receiver or somebody else dies while a newcomer is filled.
 func TestDeathsWhileFilling(t *testing.T) {
-	s := stage(t)
+	s := withBackups(t)
 	s.hyper.Steps = 8
 	alone := s
 	alone.weights, alone.change = []int64{1}, nil
@@ -366,9 +366,9 @@ func TestDeathsWhileFilling(t *testing.T) {
 			for _, step := range []int{2, 4} {
 				t.Run(fmt.Sprintf("%s, member %d, step %d", phase, victim, step), func(t *testing.T) {
 					t.Parallel()
-					d := &drama{setup: stage(t), fillRanges: 3}
+					d := &scenario{setup: withBackups(t), fillRanges: 3}
 					d.hyper.Steps = 8
-					d.at = func(d *drama, member int, p Point) {
+					d.at = func(d *scenario, member int, p Point) {
 						if p.Step == 1 && p.Phase == PhaseForward && d.first("join") {
 							d.join(3)
 						}
@@ -393,12 +393,12 @@ func TestDeathsWhileFilling(t *testing.T) {
 // TestLeave: who leaves politely gives away what it holds, without any attempt being tried again.
 func TestLeave(t *testing.T) {
 	for leaver := range 3 {
-		d := &drama{setup: stage(t), fillRanges: 60}
+		d := &scenario{setup: withBackups(t), fillRanges: 60}
 		d.hyper.Steps = 10
 		alone := d.setup
 		alone.weights, alone.change = []int64{1}, nil
 		want := alone.mustRun(t)[0]
-		d.at = func(d *drama, member int, p Point) {
+		d.at = func(d *scenario, member int, p Point) {
 			if p.Step == 2 && d.first("leave") {
 				d.mesh.Leave(leaver)
 			}
@@ -426,8 +426,8 @@ func TestLeave(t *testing.T) {
 func TestExpelled(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases[:6] {
-		d := &drama{setup: stage(t)}
-		d.at = func(d *drama, member int, p Point) {
+		d := &scenario{setup: withBackups(t)}
+		d.at = func(d *scenario, member int, p Point) {
 			if member == 2 && p.Step == 3 && p.Phase == phase && d.first("expel") {
 				d.mesh.Expel(1)
 			}
@@ -445,9 +445,9 @@ func TestLate(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, strategy := range []Strategy{FSDP, Zero2, DDP} {
 		for _, phase := range phases[:5] {
-			d := &drama{setup: stage(t)}
+			d := &scenario{setup: withBackups(t)}
 			d.strategy = strategy
-			d.at = func(d *drama, member int, p Point) {
+			d.at = func(d *scenario, member int, p Point) {
 				if member == 0 && p.Step%2 == 1 && p.Phase == phase && p.Unit != 0 && d.first(fmt.Sprint(p.Step)) {
 					d.mesh.Late([]int64{10, NoWork, 10})
 				}
@@ -462,9 +462,9 @@ func TestLate(t *testing.T) {
 func TestDeathInTheEvaluation(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseEvaluate, PhaseGather, PhaseForward, PhaseReady} {
-		d := &drama{setup: stage(t)}
+		d := &scenario{setup: withBackups(t)}
 		d.exporting = true
-		d.at = func(d *drama, member int, p Point) {
+		d.at = func(d *scenario, member int, p Point) {
 			if member == 1 && p.Step == d.hyper.Steps && p.Phase == phase {
 				d.die(member)
 			}
@@ -490,7 +490,7 @@ func (d *trimmed) Trim() {
 
 // TestTrimsAfterAView: each view cuts the shards anew, so memory that is kept for lengths of the one before would only grow.
 func TestTrimsAfterAView(t *testing.T) {
-	d := &drama{setup: stage(t), fillRanges: 3}
+	d := &scenario{setup: withBackups(t), fillRanges: 3}
 	d.hyper.Steps = 8
 	var dev *trimmed
 	d.change = func(member int, cfg *Config) {
@@ -499,7 +499,7 @@ func TestTrimsAfterAView(t *testing.T) {
 			cfg.Device = dev
 		}
 	}
-	d.at = func(d *drama, member int, p Point) {
+	d.at = func(d *scenario, member int, p Point) {
 		if p.Step == 1 && p.Phase == PhaseForward && d.first("join") {
 			d.join(3)
 		}

@@ -118,7 +118,7 @@ func (a *attempt) fillDone(k, source int) error {
 		return fmt.Errorf("fsdp: rank %d filled %s with %d bytes of %d", source, a.e.layout.name(k), f.have, len(f.data))
 	}
 	f.got = true
-	a.less()
+	a.partDone()
 	return nil
 }
 

@@ -89,7 +89,7 @@ func (f *fixed) finish(*unit, []int32) {}
 
 func (f *fixed) forget(*unit) {}
 
-func (f *fixed) measure(e *Engine, said *ready, parts []part) {
+func (f *fixed) measure(e *Engine, report *ready, parts []part) {
 	squares := e.dev.Alloc(kernel.GradientWork, kernel.I32, 4*len(parts))
 	for i, p := range parts {
 		q := e.onDevice(p.sum)
@@ -99,7 +99,7 @@ func (f *fixed) measure(e *Engine, said *ready, parts []part) {
 	words := make([]int32, squares.Len)
 	if e.dev.Download(kernel.Bytes(words), squares) == nil {
 		for i, p := range parts {
-			said.Squares[p.tensor] = said.Squares[p.tensor].add(u128Of([4]int32(words[4*i:])))
+			report.Squares[p.tensor] = report.Squares[p.tensor].add(u128Of([4]int32(words[4*i:])))
 		}
 	}
 	e.dev.Free(squares)

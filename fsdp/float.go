@@ -78,15 +78,15 @@ func (f *float) give(b []byte) {
 }
 
 // measure also finds sums that are not finite though each summand was.
-func (f *float) measure(_ *Engine, said *ready, parts []part) {
+func (f *float) measure(_ *Engine, report *ready, parts []part) {
 	for _, p := range parts {
 		var s float64
 		for _, x := range kernel.Floats(kernel.Bytes(p.sum)) {
 			s += float64(x) * float64(x) // the product is exact
 		}
-		said.Square += s
+		report.Square += s
 		if math.IsNaN(s) || math.IsInf(s, 0) {
-			said.Max[p.tensor] = expNotFinite
+			report.Max[p.tensor] = expNotFinite
 		}
 	}
 }

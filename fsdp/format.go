@@ -70,7 +70,7 @@ type format interface {
 	// forget drops what add has kept, since the attempt is over.
 	forget(u *unit)
 	// measure tells the leader about parts of tensors' sums.
-	measure(e *Engine, said *ready, parts []part)
+	measure(e *Engine, report *ready, parts []part)
 
 	// outgrown says whether gradients as large as seen do not fit, so that the step must be tried again.
 	outgrown(exps, seen []int16) bool

@@ -215,10 +215,10 @@ func TestNotFiniteInEveryFormat(t *testing.T) {
 			t.Errorf("%s: a run of NaN gradients ended with %v, want ErrNotFinite", f, err)
 		}
 	}
-	said := &ready{Max: []int16{0, 0}}
-	(&float{}).measure(nil, said, []part{{1, []int32{0, int32(math.Float32bits(float32(math.Inf(1))))}}})
-	if said.Max[0] != 0 || said.Max[1] != expNotFinite {
-		t.Errorf("maxima %v after an infinite sum in tensor 1", said.Max)
+	report := &ready{Max: []int16{0, 0}}
+	(&float{}).measure(nil, report, []part{{1, []int32{0, int32(math.Float32bits(float32(math.Inf(1))))}}})
+	if report.Max[0] != 0 || report.Max[1] != expNotFinite {
+		t.Errorf("maxima %v after an infinite sum in tensor 1", report.Max)
 	}
 }
 

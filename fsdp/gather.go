@@ -24,25 +24,25 @@ func (a *attempt) share(step, m int) Share {
 	return shares[a.e.rank]
 }
 
-// setOut begins a walk by plan: the first units travel while the samples are read.
-func (a *attempt) setOut(plan walk) {
+// startSchedule begins a walk by plan: the first units travel while the samples are read.
+func (a *attempt) startSchedule(sched schedule) {
 	a.inflight, a.planned = nil, 0
 	if a.takes[a.e.rank] {
-		a.e.at(PhaseGather, plan.gathers[0])
-		a.postAhead(plan)
+		a.e.at(PhaseGather, sched.gathers[0])
+		a.prefetch(sched)
 	}
 }
 
-// acquire returns when the unit is whole on the device, and sets out for the next ones of the plan. A member that computes
+// gather returns when the unit is whole on the device, and sets out for the next ones of the plan. A member that computes
 // nothing only gives its part.
-func (a *attempt) acquire(plan walk, unit int) error {
+func (a *attempt) gather(sched schedule, unit int) error {
 	e := a.e
 	u := e.units[unit]
 	if !u.full.None() {
 		return nil
 	}
 	idle := !a.takes[e.rank]
-	if idle && (a.planned == len(plan.gathers) || plan.gathers[a.planned] != unit) {
+	if idle && (a.planned == len(sched.gathers) || sched.gathers[a.planned] != unit) {
 		return nil
 	}
 	if !idle && a.planned == len(a.inflight) { // the first: its Point was before it set out
@@ -51,12 +51,12 @@ func (a *attempt) acquire(plan walk, unit int) error {
 		e.at(PhaseGather, unit)
 	}
 	if idle {
-		a.post(plan)
+		a.startGather(sched)
 		a.inflight = nil
-		defer e.did(e.doing(TraceWait, unit))
-		return a.fewer(&a.giving, maxGiving)
+		defer e.endSpan(e.startSpan(TraceWait, unit))
+		return a.waitForRoom(&a.giving, maxGiving)
 	}
-	a.postAhead(plan)
+	a.prefetch(sched)
 	if len(a.inflight) == 0 || a.inflight[0].unit != unit {
 		return fmt.Errorf("fsdp: unit %s is used before it is gathered", u.Name)
 	}
@@ -65,48 +65,48 @@ func (a *attempt) acquire(plan walk, unit int) error {
 		return err
 	}
 	a.inflight = a.inflight[1:]
-	a.widen(g)
-	a.postAhead(plan)
+	a.unpack(g)
+	a.prefetch(sched)
 	return nil
 }
 
 // await waits until all of a unit is here, and the others have enough of what is given to them.
 func (a *attempt) await(g *gathering) error {
 	e := a.e
-	defer e.did(e.doing(TraceWait, g.unit))
+	defer e.endSpan(e.startSpan(TraceWait, g.unit))
 	if err := g.wait(); err != nil {
 		return interrupted{fmt.Errorf("fsdp: gather unit %s at step %d: %w", e.units[g.unit].Name, e.step, err)}
 	}
-	return a.fewer(&a.giving, maxGiving)
+	return a.waitForRoom(&a.giving, maxGiving)
 }
 
-// postAhead sets out for the next units of the plan: so many that the network has something to carry at any time, and more
+// prefetch sets out for the next units of the plan: so many that the network has something to carry at any time, and more
 // while all of them are small. Whether a unit must travel again is known when it has arrived the first time.
-func (a *attempt) postAhead(plan walk) {
-	for a.planned < len(plan.gathers) {
-		unit := plan.gathers[a.planned]
-		if len(a.inflight) >= minAhead && bytesOf(a.giving)+a.travels(unit) > a.ahead {
+func (a *attempt) prefetch(sched schedule) {
+	for a.planned < len(sched.gathers) {
+		unit := sched.gathers[a.planned]
+		if len(a.inflight) >= minAhead && bytesOf(a.giving)+a.wireBytes(unit) > a.ahead {
 			return
 		}
 		if slices.ContainsFunc(a.inflight, func(g *gathering) bool { return g.unit == unit }) {
 			return
 		}
-		a.post(plan)
+		a.startGather(sched)
 	}
 }
 
-// travels is how many bytes a unit has as it travels.
-func (a *attempt) travels(unit int) int64 {
+// wireBytes is how many bytes a unit has as it travels.
+func (a *attempt) wireBytes(unit int) int64 {
 	return int64(a.e.units[unit].Len * a.e.cfg.ParamType.Size())
 }
 
-// post sets out for the next unit of the plan. It travels to those who compute and don't hold all of it, unless
+// startGather sets out for the next unit of the plan. It travels to those who compute and don't hold all of it, unless
 // everybody still has it.
-func (a *attempt) post(plan walk) {
-	if a.planned == len(plan.gathers) {
+func (a *attempt) startGather(sched schedule) {
+	if a.planned == len(sched.gathers) {
 		return
 	}
-	g := &gathering{unit: plan.gathers[a.planned], wait: func() error { return nil }}
+	g := &gathering{unit: sched.gathers[a.planned], wait: func() error { return nil }}
 	a.planned++
 	a.lacking = a.lacking[:0]
 	for r, whole := range a.e.place.units[g.unit].whole {
@@ -121,7 +121,7 @@ func (a *attempt) post(plan walk) {
 // gatherShards starts the all-gather of a unit's parameters into a staging area: rank by rank, each one's runs.
 func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	e := a.e
-	defer e.did(e.doing(TracePack, g.unit))
+	defer e.endSpan(e.startSpan(TracePack, g.unit))
 	u := e.units[g.unit]
 	width := e.cfg.ParamType.Size()
 	var staging, mine []byte
@@ -158,11 +158,11 @@ func (e *Engine) staged(unit int, staging []byte, width int) [][]byte {
 	return parts
 }
 
-// widen turns what travelled into the float32 that the stages see. Where nothing had to travel, what is held here is
+// unpack turns what travelled into the float32 that the stages see. Where nothing had to travel, what is held here is
 // rounded the same way.
-func (a *attempt) widen(g *gathering) {
+func (a *attempt) unpack(g *gathering) {
 	e := a.e
-	defer e.did(e.doing(TraceUnpack, g.unit))
+	defer e.endSpan(e.startSpan(TraceUnpack, g.unit))
 	u := e.units[g.unit]
 	if e.inPlace(u) {
 		u.full = u.own.p
@@ -219,8 +219,8 @@ func (e *Engine) assemble(u *unit, f func(off, n int, p kernel.Buffer)) {
 	}
 }
 
-// drop gives back a gathered unit.
-func (e *Engine) drop(unit int) {
+// release gives back a gathered unit.
+func (e *Engine) release(unit int) {
 	u := e.units[unit]
 	if !e.inPlace(u) {
 		e.dev.Free(u.full)

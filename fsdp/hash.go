@@ -72,13 +72,13 @@ func subtree(at, level, n int, data []byte) [sha256.Size]byte {
 
 // hash covers what is owned here for the next Ready.
 func (e *Engine) hash() error {
-	defer e.did(e.doing(TraceHash, -1))
+	defer e.endSpan(e.startSpan(TraceHash, -1))
 	vectors, largest := e.layout.vectors(), 0
 	for _, v := range vectors {
 		largest = max(largest, v.n)
 	}
 	e.cover = make([][]Node, len(vectors))
-	e.dev.Each(len(vectors), e.together(largest), func(dev kernel.Device, i int) { e.cover[i] = e.hashVector(dev, vectors[i]) })
+	e.dev.Each(len(vectors), e.concurrency(largest), func(dev kernel.Device, i int) { e.cover[i] = e.hashVector(dev, vectors[i]) })
 	return e.dev.Sync()
 }
 

@@ -93,18 +93,18 @@ func (h *holding) each(u *UnitLayout, f func(s Span, off, n, at int)) {
 	}
 }
 
-// store makes what is here of unit i what the placement says. What it takes is here already, perhaps in another role.
-func (e *Engine) store(i int) error {
+// rearrange makes what is here of unit i what the placement says. What it takes is here already, perhaps in another role.
+func (e *Engine) rearrange(i int) error {
 	u := e.units[i]
 	old := u.holdings()
 	for _, f := range u.fills {
 		old = append(old, f.h)
 	}
-	own, err := e.collect(u, old, e.place.units[i].owned[e.rank], ownClasses)
+	own, err := e.buildHolding(u, old, e.place.units[i].owned[e.rank], ownClasses)
 	if err != nil {
 		return err
 	}
-	backup, err := e.collect(u, old, e.place.runs(i, func(k int) bool { return e.place.backs(k, e.rank) }), backupClasses)
+	backup, err := e.buildHolding(u, old, e.place.runs(i, func(k int) bool { return e.place.backs(k, e.rank) }), backupClasses)
 	if err != nil {
 		return err
 	}
@@ -117,9 +117,9 @@ func (e *Engine) store(i int) error {
 	return nil
 }
 
-// collect makes a holding of runs from what old holdings have; the gradient is not kept. Where nothing changes it is one
+// buildHolding makes a holding of runs from what old holdings have; the gradient is not kept. Where nothing changes it is one
 // of them.
-func (e *Engine) collect(u *unit, old []*holding, runs []run, c classes) (*holding, error) {
+func (e *Engine) buildHolding(u *unit, old []*holding, runs []run, c classes) (*holding, error) {
 	for _, h := range old {
 		if slices.Equal(h.runs, runs) && h.class == c.acc {
 			return h, nil
@@ -154,8 +154,8 @@ func (e *Engine) collect(u *unit, old []*holding, runs []run, c classes) (*holdi
 	return h, nil
 }
 
-// room allocates, or frees, what a strategy wants beside the holdings.
-func (e *Engine) room(i int) {
+// allocWhole allocates, or frees, what a strategy wants beside the holdings.
+func (e *Engine) allocWhole(i int) {
 	u := e.units[i]
 	kept := strategies[e.cfg.Strategy]
 	e.dev.Free(u.whole)

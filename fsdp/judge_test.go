@@ -27,8 +27,8 @@ func encoded(t testing.TB, members ...ready) (list [][]byte) {
 	return list
 }
 
-// court plays attempts of 16 microbatches before a Decider. Nothing is computed: members say what they would say.
-type court struct {
+// leaderSim plays attempts of 16 microbatches before a Decider. Nothing is computed: members say what they would say.
+type leaderSim struct {
 	t *testing.T
 	d *Decider
 	Attempt
@@ -37,9 +37,9 @@ type court struct {
 	shares []Share // of the last attempt
 }
 
-// newCourt has played the first step.
-func newCourt(t *testing.T, cost ...int64) *court {
-	c := &court{t: t, d: testDecider(t), cost: cost}
+// newLeaderSim has played the first step.
+func newLeaderSim(t *testing.T, cost ...int64) *leaderSim {
+	c := &leaderSim{t: t, d: testDecider(t), cost: cost}
 	c.d.Hyper.Microbatch, c.d.Hyper.Steps = 1, 10_000
 	c.Work = make([]int64, len(cost))
 	for r := range cost {
@@ -52,8 +52,8 @@ func newCourt(t *testing.T, cost ...int64) *court {
 	return c
 }
 
-// try plays an attempt in which change has its way with each Ready.
-func (c *court) try(change func(rank int, m *ready)) error {
+// attempt plays an attempt in which change has its way with each Ready.
+func (c *leaderSim) attempt(change func(rank int, m *ready)) error {
 	step, _, _, _, _ := c.d.next(c.last)
 	c.shares = Deal(step, 16, c.Work)
 	var arrived []int64
@@ -85,16 +85,16 @@ func (c *court) try(change func(rank int, m *ready)) error {
 	return err
 }
 
-func (c *court) play(attempts int, change func(rank int, m *ready)) {
+func (c *leaderSim) play(attempts int, change func(rank int, m *ready)) {
 	c.t.Helper()
 	for range attempts {
-		if err := c.try(change); err != nil {
+		if err := c.attempt(change); err != nil {
 			c.t.Fatal(err)
 		}
 	}
 }
 
-func (c *court) slow() (ranks []int) {
+func (c *leaderSim) slow() (ranks []int) {
 	for r, m := range c.Members {
 		if m.Slow {
 			ranks = append(ranks, r)
@@ -137,7 +137,7 @@ func TestNonsenseHasASender(t *testing.T) {
 		"audit":       func(m *ready) { m.Audit = append([]byte{2}, make([]byte, auditBytes)...) },
 		"audit twice": func(m *ready) { m.Audit = make([]byte, 2*(1+auditBytes)) },
 	} {
-		t.Run(name, func(t *testing.T) { blames(t, newCourt(t, 100, 100, 100).try(only(1, change)), 1) })
+		t.Run(name, func(t *testing.T) { blames(t, newLeaderSim(t, 100, 100, 100).attempt(only(1, change)), 1) })
 	}
 }
 
@@ -148,17 +148,17 @@ func TestClaims(t *testing.T) {
 		"huge":     func(m *ready) { m.Max[3] = 100 },
 	} {
 		t.Run(name+" that nobody else finds", func(t *testing.T) {
-			c := newCourt(t, 100, 100, 100)
+			c := newLeaderSim(t, 100, 100, 100)
 			exps := c.last.Next
 			c.play(1, only(1, claim))
-			blames(t, c.try(nil), 1)
+			blames(t, c.attempt(nil), 1)
 			if !c.shares[1].idle() || c.last.Kind != EntryRetry || !slices.Equal(c.last.Next, exps) {
 				t.Errorf("shares %v after %+v", c.shares, c.last)
 			}
 		})
 		t.Run(name+" that is in the samples", func(t *testing.T) {
 			var ends []*Outcome
-			for _, c := range []*court{newCourt(t, 100), newCourt(t, 100, 100, 100)} {
+			for _, c := range []*leaderSim{newLeaderSim(t, 100), newLeaderSim(t, 100, 100, 100)} {
 				for c.last.Step == 0 || c.last.Kind == EntryRetry {
 					c.play(1, func(r int, m *ready) {
 						if s := c.shares[r]; s.First <= 7 && 7 < s.Last {
@@ -178,17 +178,17 @@ func TestClaims(t *testing.T) {
 	}
 	nan := func(m *ready) { m.Finite = false }
 	for _, again := range []bool{false, true} {
-		c, all := newCourt(t, 100, 100, 100), func(_ int, m *ready) { nan(m) }
+		c, all := newLeaderSim(t, 100, 100, 100), func(_ int, m *ready) { nan(m) }
 		c.play(1, all)
 		if c.play(1, func(_ int, m *ready) { m.Finite = !again }); c.last.Kind != EntryCommit || c.last.Skipped != again {
 			t.Errorf("all got NaN, and again: %v: %+v", again, c.last)
 		}
 	}
 	t.Run("a little more each time", func(t *testing.T) {
-		c := newCourt(t, 100, 100, 100)
+		c := newLeaderSim(t, 100, 100, 100)
 		exps := c.last.Next
 		c.play(2, only(2, func(m *ready) { m.Max[0] = c.last.Next[0] + headroom + 1 }))
-		if blames(t, c.try(nil), 2); !slices.Equal(c.last.Next, exps) {
+		if blames(t, c.attempt(nil), 2); !slices.Equal(c.last.Next, exps) {
 			t.Errorf("exponents %v, were %v", c.last.Next, exps)
 		}
 	})
@@ -216,26 +216,26 @@ func TestDamagedOwner(t *testing.T) {
 func TestWhoDiffersFromTwoIsTheOddOne(t *testing.T) {
 	audit := func(k, hash byte) []byte { return append([]byte{k, hash}, make([]byte, auditBytes-1)...) }
 	for second, want := range [][]int{{0, 1}, {1}} {
-		said := [][]byte{audit(0, 0), append(audit(0, 1), audit(1, byte(second))...), audit(1, 0)}
-		blames(t, newCourt(t, 100, 100, 100).try(func(r int, m *ready) { m.Audit = said[r] }), want...)
+		report := [][]byte{audit(0, 0), append(audit(0, 1), audit(1, byte(second))...), audit(1, 0)}
+		blames(t, newLeaderSim(t, 100, 100, 100).attempt(func(r int, m *ready) { m.Audit = report[r] }), want...)
 	}
 }
 
 func TestFalseCost(t *testing.T) {
 	for _, cost := range [][]int64{{1000, 1000}, {1000, 1000, 1000, 1000}, {2500, 1000, 1000, 1000}} {
-		c, total := newCourt(t, cost...), int64(0)
+		c, total := newLeaderSim(t, cost...), int64(0)
 		for range 100 {
 			c.play(1, only(0, func(m *ready) { m.Cost = min(m.Cost, 1) }))
 			total += int64(c.shares[0].Last) * cost[0]
 		}
-		if fair := finish(16, cost); total/100 > fair+fair/8 || c.slow() != nil {
+		if fair := finishTime(16, cost); total/100 > fair+fair/8 || c.slow() != nil {
 			t.Errorf("costs %v: its work takes %d, a fair step %d; slow: %v", cost, total/100, fair, c.slow())
 		}
 	}
 }
 
 func TestWhoIsSlow(t *testing.T) {
-	c := newCourt(t, 1000, 1000, 1000, 2000)
+	c := newLeaderSim(t, 1000, 1000, 1000, 2000)
 	for _, phase := range []struct {
 		cost  int64
 		steps int
@@ -258,7 +258,7 @@ func TestWhoIsSlow(t *testing.T) {
 }
 
 func TestSlowWhateverItSays(t *testing.T) {
-	c := newCourt(t, 1000, 30_000, 1000, 1000)
+	c := newLeaderSim(t, 1000, 30_000, 1000, 1000)
 	c.Members[3].Lag = time.Second
 	c.play(2*inARow, only(1, func(m *ready) { m.Cost = min(m.Cost, 1) }))
 	if !slices.Equal(c.slow(), []int{1, 3}) || c.Work[3] < 1e5 {
@@ -280,9 +280,9 @@ func TestAllFinite(t *testing.T) {
 
 // A member that stands by is waited for when it has work, for a checkpoint, and at the roll call.
 func TestWhoIsWaitedFor(t *testing.T) {
-	c, absent := newCourt(t, 1000, 1000), only(1, func(m *ready) { m.absent = true })
+	c, absent := newLeaderSim(t, 1000, 1000), only(1, func(m *ready) { m.absent = true })
 	waits := func(why string, change func(int, *ready)) {
-		if err := c.try(change); !errors.Is(err, ErrNotReady) {
+		if err := c.attempt(change); !errors.Is(err, ErrNotReady) {
 			t.Errorf("%s: %v", why, err)
 		}
 	}

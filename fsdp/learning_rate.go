@@ -2,9 +2,9 @@ package fsdp
 
 import "shoal/kernel/ref"
 
-// rate is the learning rate of a step (from 0): linear warmup from LR/Warmup, then constant or a half cosine down to
+// learningRate is the learning rate of a step (from 0): linear warmup from LR/Warmup, then constant or a half cosine down to
 // MinLR, which it would reach one step after the last.
-func (h *Hyper) rate(step int) float64 {
+func (h *Hyper) learningRate(step int) float64 {
 	if step < h.Warmup {
 		return float64(h.LR * float64(float64(step+1)/float64(h.Warmup)))
 	}

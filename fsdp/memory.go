@@ -12,7 +12,7 @@ func Need(c *Config) (rest, peak int64) {
 	kept := strategies[c.Strategy]
 	size, held := holds(c, l)
 	if size == 1 {
-		kept = shards{}
+		kept = whole{}
 	}
 	width := int64(c.ParamType.Size())
 	var root, largest, all int64

@@ -63,11 +63,11 @@ func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []ker
 	if stage < len(e.stages)-1 {
 		m.inputs[stage+1] = y
 	} else {
-		m.lose(dev, y)
+		m.addLoss(dev, y)
 	}
 	switch {
 	case !training:
-		m.count(dev, c.Predictions())
+		m.countCorrect(dev, c.Predictions())
 		m.forget(c)
 		dev.Free(x)
 	case e.cfg.Recompute == RecomputeAlways,
@@ -78,8 +78,8 @@ func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []ker
 	}
 }
 
-// lose adds up and frees the losses.
-func (m *microbatch) lose(dev kernel.Device, losses kernel.Buffer) {
+// addLoss adds up and frees the losses.
+func (m *microbatch) addLoss(dev kernel.Device, losses kernel.Buffer) {
 	sum := dev.Alloc(kernel.Activations, kernel.F32, 1)
 	dev.Sum(sum, losses)
 	_ = dev.Download(kernel.Bytes(m.loss[:]), sum) // Sync tells
@@ -87,8 +87,8 @@ func (m *microbatch) lose(dev kernel.Device, losses kernel.Buffer) {
 	dev.Free(losses)
 }
 
-// count counts the labels that the model predicted, if it is one that predicts.
-func (m *microbatch) count(dev kernel.Device, predicted kernel.Buffer) {
+// countCorrect counts the labels that the model predicted, if it is one that predicts.
+func (m *microbatch) countCorrect(dev kernel.Device, predicted kernel.Buffer) {
 	if predicted.None() || predicted.Len != m.Labels.Len {
 		return
 	}

@@ -199,17 +199,17 @@ func TestHashTree(t *testing.T) {
 
 func TestWalk(t *testing.T) {
 	units := []int{0, 1, 2, 3, 0}
-	w := newWalk(units, true, false)
+	w := newSchedule(units, true, false)
 	if want := []int{0, 1, 2, 3, 2, 1}; !slices.Equal(w.gathers, want) {
 		t.Errorf("gathers %v, want %v: the last unit is still there when the backward pass begins", w.gathers, want)
 	}
-	if k := newWalk(units, true, true); !slices.Equal(k.gathers, []int{0, 1, 2, 3}) {
+	if k := newSchedule(units, true, true); !slices.Equal(k.gathers, []int{0, 1, 2, 3}) {
 		t.Errorf("gathers %v with reshard false", k.gathers)
 	}
-	for _, plan := range []walk{w, newWalk(units, true, true), newWalk(units, false, false), newWalk([]int{0, 1, 2, 1, 0, 2}, true, false)} {
+	for _, sched := range []schedule{w, newSchedule(units, true, true), newSchedule(units, false, false), newSchedule([]int{0, 1, 2, 1, 0, 2}, true, false)} {
 		held, most := map[int]bool{}, 0
 		finished := map[int]int{}
-		for _, v := range plan.visits {
+		for _, v := range sched.passes {
 			held[v.unit] = true
 			most = max(most, len(held))
 			if v.release {
@@ -222,7 +222,7 @@ func TestWalk(t *testing.T) {
 		if len(held) != 0 {
 			t.Errorf("%v are never dropped", held)
 		}
-		if len(plan.visits) > 6 {
+		if len(sched.passes) > 6 {
 			for u, n := range finished {
 				if n != 1 {
 					t.Errorf("unit %d is given back %d times", u, n)
@@ -399,28 +399,28 @@ func FuzzDecide(f *testing.F) {
 	for _, cover := range [][][]Node{nil, {{{Level: 1}}}} {
 		r := goodReady(d)
 		r.Cover = cover
-		said, err := cbor.Marshal(r)
+		report, err := cbor.Marshal(r)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add([]byte(nil), said)
-		if _, prev, _, err := d.Decide(nil, nil, [][]byte{said}); err == nil {
-			f.Add(prev, said)
+		f.Add([]byte(nil), report)
+		if _, prev, _, err := d.Decide(nil, nil, [][]byte{report}); err == nil {
+			f.Add(prev, report)
 		}
 	}
 	r := goodReady(d)
 	r.Square = 4
-	said, err := cbor.Marshal(r)
+	report, err := cbor.Marshal(r)
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add([]byte(nil), said)
-	f.Fuzz(func(t *testing.T, prev, said []byte) {
+	f.Add([]byte(nil), report)
+	f.Fuzz(func(t *testing.T, prev, report []byte) {
 		if len(prev) == 0 {
 			prev = nil
 		}
-		_, _, _, _ = floats.Decide(prev, nil, [][]byte{said})
-		kind, b, _, err := d.Decide(prev, []int64{7}, [][]byte{said})
+		_, _, _, _ = floats.Decide(prev, nil, [][]byte{report})
+		kind, b, _, err := d.Decide(prev, []int64{7}, [][]byte{report})
 		if err != nil {
 			return
 		}
@@ -524,7 +524,7 @@ func TestSinkRefuses(t *testing.T) {
 		kind                   Kind
 		tag, source, offset, n int
 	}{{Gradient, -1, 0, 0, 4}, {Gradient, 99, 0, 0, 4}, {Gradient, 0, 5, 0, 4}, {Gradient, 0, 0, -1, 4}, {Gradient, 0, 0, 0, 3},
-		{Gradient, 0, 0, 1 << 30, 4}, {Gradient, 0, 0, 1<<63 - 1, 4}, {Forward, 0, 0, 0, 4}, {Forward, -1, 0, 0, 4}, {FillData, 0, 0, 0, 4},
+		{Gradient, 0, 0, 1 << 30, 4}, {Gradient, 0, 0, 1<<63 - 1, 4}, {BackupSum, 0, 0, 0, 4}, {BackupSum, -1, 0, 0, 4}, {FillData, 0, 0, 0, 4},
 		{FillData, -1, 0, 0, 4}, {FillData, 1 << 20, 0, 0, 4}, {0, 0, 0, 0, 4}, {9, 0, 0, 0, 4}} {
 		if err := a.Add(c.kind, c.tag, c.source, c.offset, make([]byte, c.n)); err == nil {
 			t.Errorf("%+v was added", c)
@@ -533,7 +533,7 @@ func TestSinkRefuses(t *testing.T) {
 	for _, c := range []struct {
 		kind               Kind
 		tag, source, count int
-	}{{Gradient, 0, 0, 3}, {Gradient, 0, 0, 0}, {Gradient, 0, 0, -1}, {Gradient, 99, 0, 1}, {Gradient, 0, 1, 1}, {Forward, 0, 0, 2}, {FillData, 0, 0, 1}, {0, 0, 0, 1}} {
+	}{{Gradient, 0, 0, 3}, {Gradient, 0, 0, 0}, {Gradient, 0, 0, -1}, {Gradient, 99, 0, 1}, {Gradient, 0, 1, 1}, {BackupSum, 0, 0, 2}, {FillData, 0, 0, 1}, {0, 0, 0, 1}} {
 		if err := a.Done(c.kind, c.tag, c.source, c.count); err == nil {
 			t.Errorf("%+v was counted", c)
 		}
@@ -541,7 +541,7 @@ func TestSinkRefuses(t *testing.T) {
 	if a.Done(Gradient, 0, 0, 2) != nil || a.Done(Gradient, 0, 0, 1) == nil {
 		t.Error("a microbatch was counted twice")
 	}
-	if err := a.complete(); err == nil || !strings.Contains(err.Error(), "is not whole here") {
+	if err := a.checkSums(); err == nil || !strings.Contains(err.Error(), "is not whole here") {
 		t.Errorf("most sums are missing: %v", err)
 	}
 	a.end(ErrClosed)

@@ -16,11 +16,11 @@ const paused = -1
 
 var errPaused = errors.New("fsdp: the run is to be paused")
 
-// toPause says whether somebody wants the run to be paused, as far as this member knows.
-func (e *Engine) toPause() bool { return e.cfg.Pause != nil && e.cfg.Pause.Err() != nil }
+// pauseRequested says whether somebody wants the run to be paused, as far as this member knows.
+func (e *Engine) pauseRequested() bool { return e.cfg.Pause != nil && e.cfg.Pause.Err() != nil }
 
-// pauses says whether the attempt that begins, or goes on, is to be dropped.
-func (e *Engine) pauses() bool { return e.pausing || e.toPause() && e.place.Size == 1 }
+// mustPause says whether the attempt that begins, or goes on, is to be dropped.
+func (e *Engine) mustPause() bool { return e.pausing || e.pauseRequested() && e.place.Size == 1 }
 
 // pause is an attempt in which nothing is computed: this member saves what it owns, and waits for the others to do the
 // same.
@@ -34,11 +34,11 @@ func (e *Engine) pause(ctx context.Context) (Entry, error) {
 		}
 		e.save()
 	}
-	said := &ready{Step: e.step, Finite: true, Count: paused, Cover: e.cover, Audit: e.audit, Saved: e.saved}
+	report := &ready{Step: e.step, Finite: true, Count: paused, Cover: e.cover, Audit: e.audit, Saved: e.saved}
 	if e.cfg.Stats != nil {
-		said.Stats = e.cfg.Stats(e.res)
+		report.Stats = e.cfg.Stats(e.res)
 	}
-	b, err := cbor.Marshal(said)
+	b, err := cbor.Marshal(report)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -48,10 +48,10 @@ func (e *Engine) pause(ctx context.Context) (Entry, error) {
 	return e.cfg.Comm.Next(ctx)
 }
 
-// wantPause has said tell the others that this member wants the run to be paused.
-func (e *Engine) wantPause(said *ready) {
-	if e.toPause() && e.step < e.cfg.Hyper.Steps {
-		said.Stats = []byte{}
+// requestPause has said tell the others that this member wants the run to be paused.
+func (e *Engine) requestPause(report *ready) {
+	if e.pauseRequested() && e.step < e.cfg.Hyper.Steps {
+		report.Stats = []byte{}
 	}
 }
 
@@ -75,8 +75,8 @@ func (d *Decider) pause(o *Outcome, exps []int16, members []ready) *Outcome {
 	return d.done(o, &ready{Finite: true, Count: paused}, members)
 }
 
-// asked says whether a member wants the run to be paused after this step.
-func (d *Decider) asked(members []ready) [][]byte {
+// pauseMarker says whether a member wants the run to be paused after this step.
+func (d *Decider) pauseMarker(members []ready) [][]byte {
 	for i := range members {
 		if members[i].Stats != nil {
 			return [][]byte{}

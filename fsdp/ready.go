@@ -62,9 +62,9 @@ func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 		if err := decoding.Unmarshal(b, m); err != nil {
 			return nil, blame(r, "sent a result that can't be read (%v)", err)
 		}
-		what := d.nonsense(m, step, len(a.Work))
+		what := d.malformed(m, step, len(a.Work))
 		if what == "" && shares != nil {
-			what = d.misfit(a, r, m, shares[r], prev)
+			what = d.contradiction(a, r, m, shares[r], prev)
 		}
 		if what != "" {
 			return nil, blame(r, "%s", what)
@@ -82,8 +82,8 @@ const (
 	maxFileName = 255
 )
 
-// nonsense says what is wrong with a Ready of a step among so many members, whoever sent it; "" if nothing is.
-func (d *Decider) nonsense(m *ready, step, size int) string {
+// malformed says what is wrong with a Ready of a step among so many members, whoever sent it; "" if nothing is.
+func (d *Decider) malformed(m *ready, step, size int) string {
 	times := func(list []int64) bool {
 		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
 	}
@@ -120,8 +120,8 @@ func (d *Decider) nonsense(m *ready, step, size int) string {
 
 func impossible(microseconds int64) bool { return microseconds < 0 || microseconds > maxCost }
 
-// misfit says how a Ready contradicts what the log has given its sender to hold and to do; "" if it doesn't.
-func (d *Decider) misfit(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
+// contradiction says how a Ready contradicts what the log has given its sender to hold and to do; "" if it doesn't.
+func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
 	pausing := prev != nil && prev.MemberRows != nil
 	due := m.Step == d.Hyper.Steps || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
 	switch {

@@ -29,13 +29,13 @@ func (a *attempt) expect() {
 		}
 	}
 	if a.missing == 0 {
-		close(a.whole)
+		close(a.allWhole)
 	}
 }
 
-// giveBack hands the finished gradient of a unit, summed over n own microbatches, to its owners, and goes on while it
+// reduceScatter hands the finished gradient of a unit, summed over n own microbatches, to its owners, and goes on while it
 // travels.
-func (a *attempt) giveBack(unit, n int) error {
+func (a *attempt) reduceScatter(unit, n int) error {
 	e := a.e
 	u := e.units[unit]
 	work := u.work
@@ -48,7 +48,7 @@ func (a *attempt) giveBack(unit, n int) error {
 		return nil
 	}
 	e.at(PhaseReduce, unit)
-	defer e.did(e.doing(TraceGive, unit))
+	defer e.endSpan(e.startSpan(TraceGive, unit))
 	e.format.encode(e.dev, work)
 	parts, data, err := e.summands(unit, work, u.added || e.format.addHere(e, u, work))
 	if err != nil {
@@ -62,7 +62,7 @@ func (a *attempt) giveBack(unit, n int) error {
 			return err
 		}
 	}
-	return a.fewer(&a.sending, maxSending)
+	return a.waitForRoom(&a.sending, maxSending)
 }
 
 // summands brings the own microbatches' gradient of a unit to the host, by owner, but for what is owned here if that was added
@@ -152,48 +152,48 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	u.mu.Lock()
 	a.e.format.finish(u, u.own.acc)
 	u.mu.Unlock()
-	a.forward(unit)
+	a.sendToBackups(unit)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.less()
+	a.partDone()
 	return nil
 }
 
-// reduced waits until everything that this member holds or is to hold is whole. That its backups have their copies they say
+// awaitSums waits until everything that this member holds or is to hold is whole. That its backups have their copies they say
 // by their own Ready, without which nothing is committed.
-func (a *attempt) reduced() error {
-	defer a.e.did(a.e.doing(TraceSum, -1))
-	if err := a.returned(&a.sending, 0); err != nil {
+func (a *attempt) awaitSums() error {
+	defer a.e.endSpan(a.e.startSpan(TraceSum, -1))
+	if err := a.reclaim(&a.sending, 0); err != nil {
 		return err
 	}
 	a.e.at(PhaseReduce, -1)
 	for waits := true; waits; {
 		unit := -1
-		if k := a.lacks(); k >= 0 {
+		if k := a.missingRange(); k >= 0 {
 			unit = a.e.layout.Ranges[k].Unit
 		}
 		a.e.cfg.Comm.SetPhase(PhaseReduce, unit) // so that whoever doesn't give its part is found out
 		select {
-		case <-a.whole:
+		case <-a.allWhole:
 			waits = false
 		case <-a.news:
 		case <-a.ctx.Done():
 			return a.check()
 		}
 	}
-	return a.returned(&a.filling, 0)
+	return a.reclaim(&a.filling, 0)
 }
 
-// complete says whether all that is held here has the whole sum of this attempt.
-func (a *attempt) complete() error {
-	if k := a.lacks(); k >= 0 {
+// checkSums says whether all that is held here has the whole sum of this attempt.
+func (a *attempt) checkSums() error {
+	if k := a.missingRange(); k >= 0 {
 		return fmt.Errorf("fsdp: internal error: step %d is committed and the sum of %s is not whole here", a.e.step, a.e.layout.name(k))
 	}
 	return nil
 }
 
-// lacks is a range that is held here without the whole sum of this attempt, or -1.
-func (a *attempt) lacks() int {
+// missingRange is a range that is held here without the whole sum of this attempt, or -1.
+func (a *attempt) missingRange() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for k, r := range a.e.layout.Ranges {

@@ -54,8 +54,8 @@ func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Giv
 	if _, err = e.Run(ctx); !errors.Is(err, errRehearsed) {
 		return nil, err
 	}
-	return &Rehearsal{Share: r.share, Microbatches: r.own, Step: middle(r.clock.steps), Microbatch: middle(r.clock.costs),
-		Update: middle(r.clock.updates)}, nil
+	return &Rehearsal{Share: r.share, Microbatches: r.own, Step: median(r.clock.steps), Microbatch: median(r.clock.costs),
+		Update: median(r.clock.updates)}, nil
 }
 
 var errRehearsed = errors.New("fsdp: the rehearsal is over")
@@ -80,7 +80,7 @@ func (c *rehearsalClock) stepped() bool {
 // fits is how many microbatches a step may have, if the attempt that ends now had one, so that some steps can be measured.
 func (c *rehearsalClock) fits() int { return int(c.about / 4 / max(1, time.Since(c.began))) }
 
-func middle(list []time.Duration) time.Duration {
+func median(list []time.Duration) time.Duration {
 	slices.Sort(list)
 	return list[len(list)/2]
 }

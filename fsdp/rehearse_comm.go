@@ -26,7 +26,7 @@ type rehearsal struct {
 	step    int
 	sink    Sink
 	shares  []Share
-	said    []byte // the member's Ready
+	report  []byte // the member's Ready
 	last    Entry
 	zeros   []byte
 	network func(Given) (wait func() error)
@@ -144,7 +144,7 @@ func (r *rehearsal) arrive(sink Sink, shares []Share, unit int) (err error) {
 			}
 		}
 		if sums > 0 {
-			err = errors.Join(err, r.add(sink, Forward, unit, rank, sums, all))
+			err = errors.Join(err, r.add(sink, BackupSum, unit, rank, sums, all))
 		}
 	}
 	return err
@@ -173,7 +173,7 @@ func (r *rehearsal) Speed() float64 { return math.Inf(1) }
 
 // Ready implements Comm.
 func (r *rehearsal) Ready(payload []byte) error {
-	r.said = payload
+	r.report = payload
 	return nil
 }
 
@@ -183,7 +183,7 @@ func (r *rehearsal) Next(ctx context.Context) (Entry, error) {
 		return Entry{}, context.Cause(ctx)
 	}
 	var own ready
-	if err := decoding.Unmarshal(r.said, &own); err != nil {
+	if err := decoding.Unmarshal(r.report, &own); err != nil {
 		return Entry{}, err
 	}
 	if err := r.company.reach(ctx, r.Rank, readies)(); err != nil {
@@ -197,7 +197,7 @@ func (r *rehearsal) Next(ctx context.Context) (Entry, error) {
 		return Entry{}, err
 	}
 	next := Entry{Fence: r.last.Fence + 1, Work: r.work}
-	if next.Kind, next.Payload, _, err = r.decider.Decide(r.last.Payload, r.work, [][]byte{r.said, b}); err != nil {
+	if next.Kind, next.Payload, _, err = r.decider.Decide(r.last.Payload, r.work, [][]byte{r.report, b}); err != nil {
 		return Entry{}, err
 	}
 	if next.Kind == EntryCommit {

@@ -41,16 +41,16 @@ func (d *Decider) estimate(a *Attempt, m int, work []int64, members []ready) {
 		if !member.Slow || member.Rate <= 0 || work[r] != NoWork || slices.Max(cost) == 0 {
 			continue
 		}
-		step, moving := finish(m, cost), (warmup+passes*travels*int64(d.Layout.Parameters()))*1e6/member.Rate
-		if work[r] = 2*finish(1, cost) + moving; 5*moving > 2*step {
+		step, moving := finishTime(m, cost), (warmup+passes*travels*int64(d.Layout.Parameters()))*1e6/member.Rate
+		if work[r] = 2*finishTime(1, cost) + moving; 5*moving > 2*step {
 			work[r] = max(work[r], 8*step)
 		}
 	}
 }
 
-// sortOut says who is slow after an attempt that had the work old, and keeps count in o's notes. It changes work so
+// findSlow says who is slow after an attempt that had the work old, and keeps count in o's notes. It changes work so
 // that those who seem slow are measured again in the next one.
-func (d *Decider) sortOut(a *Attempt, o *Outcome, old, work []int64, members []ready) (slow []bool) {
+func (d *Decider) findSlow(a *Attempt, o *Outcome, old, work []int64, members []ready) (slow []bool) {
 	m := d.microbatches(o.Step)
 	usual, held := usualCost(m, costs(work)), d.held(a)
 	before := o.Notes.Streaks
@@ -61,7 +61,7 @@ func (d *Decider) sortOut(a *Attempt, o *Outcome, old, work []int64, members []r
 		if i := slices.IndexFunc(before, func(s streak) bool { return s.ID == member.ID }); i >= 0 {
 			n = before[i].N
 		}
-		cost, lags := members[r].Cost, members[r].sure > slowTimes*usual || member.Lag > 0 || clogs(r, held, members)
+		cost, lags := members[r].Cost, members[r].sure > slowTimes*usual || member.Lag > 0 || hasSlowLink(r, held, members)
 		switch {
 		case !member.Slow && old[r] < 0: // it was late, which is too dear to repeat often
 			n += inARow / 2
@@ -101,7 +101,7 @@ func oneEach(m int, work []int64, ranks []int) {
 	for _, r := range ranks {
 		others[r] = 0
 	}
-	end := finish(max(1, m-len(ranks)), others)
+	end := finishTime(max(1, m-len(ranks)), others)
 	for _, r := range ranks {
 		work[r] = min(work[r], max(1, end-1))
 	}
@@ -119,9 +119,9 @@ func (d *Decider) held(a *Attempt) []int64 {
 	return held
 }
 
-// clogs says whether most of those who computed were kept waiting by the way to a holder: their gradients were on it
+// hasSlowLink says whether most of those who computed were kept waiting by the way to a holder: their gradients were on it
 // for much of the step, and far longer than on the way to most other holders.
-func clogs(rank int, held []int64, members []ready) bool {
+func hasSlowLink(rank int, held []int64, members []ready) bool {
 	yes, asked := 0, 0
 	for from := range members {
 		m := &members[from]

@@ -27,18 +27,18 @@ func (e *Engine) start() error {
 		}
 		e.res.RunSamples, e.res.Missed = last.Total, last.Total
 	}
-	e.remember(last)
+	e.loadHistory(last)
 	first, _, _, _, _ := e.decider.next(nil)
-	if e.step, e.try, _, _, e.exps = e.decider.next(last); e.step > c.Hyper.Steps || last != nil && last.Kind == EntryDone {
+	if e.step, e.retries, _, _, e.exps = e.decider.next(last); e.step > c.Hyper.Steps || last != nil && last.Kind == EntryDone {
 		return fmt.Errorf("fsdp: the run is over")
 	}
-	e.untold = last == nil || last.Kind == EntryCommit
+	e.unreported = last == nil || last.Kind == EntryCommit
 	e.pausing = last != nil && last.MemberRows != nil
 	return e.enter(c.Start.View, e.step == first)
 }
 
-// remember takes over what is known of earlier steps.
-func (e *Engine) remember(last *Outcome) {
+// loadHistory takes over what is known of earlier steps.
+func (e *Engine) loadHistory(last *Outcome) {
 	losses, hashes := e.cfg.Losses, e.cfg.StepHashes
 	if r := e.cfg.Resume; r != nil && losses == nil {
 		losses, hashes = r.Losses, r.StepHashes
@@ -70,26 +70,26 @@ func (e *Engine) enter(v *View, made bool) error {
 			if !made && len(h.runs) > 0 {
 				return fmt.Errorf("fsdp: this member joins at step %d, and the log says that it holds a part of unit %s", e.step, u.Name)
 			}
-			if err := e.fillIn(u, h); err != nil {
+			if err := e.initHolding(u, h); err != nil {
 				return err
 			}
 		}
-		e.room(i)
+		e.allocWhole(i)
 	}
-	if err := e.next(e.cfg.Start); err != nil {
+	if err := e.takeAssignment(e.cfg.Start); err != nil {
 		return err
 	}
-	if err := e.entered(v); err != nil {
+	if err := e.recordView(v); err != nil {
 		return err
 	}
-	if e.untold {
-		return e.pending()
+	if e.unreported {
+		return e.describeState()
 	}
 	return nil
 }
 
-// fillIn makes the initial state of what is held, a piece at a time.
-func (e *Engine) fillIn(u *unit, h *holding) (err error) {
+// initHolding makes the initial state of what is held, a piece at a time.
+func (e *Engine) initHolding(u *unit, h *holding) (err error) {
 	e.dev.Zero(h.m)
 	e.dev.Zero(h.v)
 	chunk := make([]float32, min(h.p.Len, 1<<16))
@@ -102,7 +102,7 @@ func (e *Engine) fillIn(u *unit, h *holding) (err error) {
 			} else if e.cfg.Initial != nil {
 				err = e.cfg.Initial(s.Param.Name, off-s.Off+done, c)
 			} else {
-				fill(s.Param.Init, key, off-s.Off+done, c)
+				initialValues(s.Param.Init, key, off-s.Off+done, c)
 			}
 			e.dev.Upload(h.p.Slice(at+done, len(c)), kernel.Bytes(c))
 		}
@@ -113,8 +113,8 @@ func (e *Engine) fillIn(u *unit, h *holding) (err error) {
 	return err
 }
 
-// fill writes the initial values of elements first, first+1, ... of a tensor.
-func fill(init model.Init, key uint64, first int, dst []float32) {
+// initialValues writes the initial values of elements first, first+1, ... of a tensor.
+func initialValues(init model.Init, key uint64, first int, dst []float32) {
 	switch init.Kind {
 	case model.Zeros:
 		clear(dst)

@@ -14,15 +14,15 @@ import (
 
 // work is a member's part of one global batch.
 type work struct {
-	list  []*microbatch
-	first int           // place of the first one in the global batch's list
-	busy  time.Duration // spent in computing
-	said  *ready
+	list   []*microbatch
+	first  int           // place of the first one in the global batch's list
+	busy   time.Duration // spent in computing
+	report *ready
 }
 
-// attempt tries one step, or evaluates after the last one: from the parameters to the log entry that ends it. The entry
+// runAttempt tries one step, or evaluates after the last one: from the parameters to the log entry that ends it. The entry
 // may come at any moment: then all that was begun is dropped.
-func (e *Engine) attempt(ctx context.Context) (Entry, error) {
+func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 	m := 0
 	if e.step < e.cfg.Hyper.Steps {
 		m = len(microbatches(len(e.cfg.Order(e.step)), e.cfg.Hyper.Microbatch))
@@ -31,31 +31,31 @@ func (e *Engine) attempt(ctx context.Context) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	e.tried = a
-	if e.pauses() {
+	e.attempt = a
+	if e.mustPause() {
 		a.end(errPaused)
 		return e.pause(ctx)
 	}
-	if err := a.try(); err != nil {
+	if err := a.compute(); err != nil {
 		a.end(err)
 		if !errors.As(err, &interrupted{}) {
 			return Entry{}, err
 		}
-		if e.pauses() {
+		if e.mustPause() {
 			return e.pause(ctx)
 		}
 	}
-	s := e.doing(TraceCommit, -1)
+	s := e.startSpan(TraceCommit, -1)
 	entry, err := e.cfg.Comm.Next(ctx)
-	e.heard = s.start + e.did(s)
+	e.decidedAt = s.start + e.endSpan(s)
 	a.end(nil)
 	return entry, err
 }
 
-// try does this member's part of the attempt and says so.
-func (a *attempt) try() error {
+// compute does this member's part of the attempt and says so.
+func (a *attempt) compute() error {
 	e := a.e
-	said := &ready{Step: e.step, Finite: true, Cover: e.cover, Audit: e.audit, Saved: e.saved}
+	report := &ready{Step: e.step, Finite: true, Cover: e.cover, Audit: e.audit, Saved: e.saved}
 	if err := a.giveFills(); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *attempt) try() error {
 	if e.step == e.cfg.Hyper.Steps {
 		part = a.evaluate
 	}
-	if err := part(said); err != nil {
+	if err := part(report); err != nil {
 		if over := a.check(); over != nil { // so that samples were not waited for, perhaps
 			return over
 		}
@@ -72,13 +72,13 @@ func (a *attempt) try() error {
 	if err := e.dev.Sync(); err != nil { // what was given or measured by a device that has failed must not be committed
 		return err
 	}
-	e.wantPause(said)
-	b, err := cbor.Marshal(said)
+	e.requestPause(report)
+	b, err := cbor.Marshal(report)
 	if err != nil {
 		return err
 	}
 	e.at(PhaseReady, -1)
-	e.computed = said.Samples
+	e.computed = report.Samples
 	if err := e.cfg.Comm.Ready(b); err != nil {
 		return interrupted{err}
 	}
@@ -86,61 +86,61 @@ func (a *attempt) try() error {
 }
 
 // forwardBackward computes the own microbatches' gradient and waits until the sums of what is held here are whole.
-func (a *attempt) forwardBackward(said *ready) error {
+func (a *attempt) forwardBackward(report *ready) error {
 	e := a.e
 	order := e.cfg.Order(e.step)
 	list := microbatches(len(order), e.cfg.Hyper.Microbatch)
 	share := a.share(e.step, len(list))
-	a.setOut(e.train)
+	a.startSchedule(e.train)
 	w, err := e.load(e.cfg.Train, order, list[share.First:share.Last])
 	if err != nil {
 		return err
 	}
-	w.first, w.said = share.First, said
-	said.Max = make([]int16, len(e.layout.Tensors))
-	for t := range said.Max {
-		said.Max[t] = expZero
+	w.first, w.report = share.First, report
+	report.Max = make([]int16, len(e.layout.Tensors))
+	for t := range report.Max {
+		report.Max[t] = expZero
 	}
-	if err := a.walk(e.train, w); err != nil {
+	if err := a.runSchedule(e.train, w); err != nil {
 		return err
 	}
-	if err := a.reduced(); err != nil {
+	if err := a.awaitSums(); err != nil {
 		return err
 	}
 	if n := int64(len(w.list)); n > 0 {
-		said.Cost = max(1, w.busy.Microseconds()/n)
+		report.Cost = max(1, w.busy.Microseconds()/n)
 	}
-	a.measure(said)
+	a.measure(report)
 	w.free(e.dev)
 	return nil
 }
 
-// walk computes every visit for the own microbatches, stage by stage (layered accumulation: Lamy-Poirier 2021, arXiv
+// runSchedule computes every visit for the own microbatches, stage by stage (layered accumulation: Lamy-Poirier 2021, arXiv
 // 2106.02679), with the next unit on its way while one is computed.
-func (a *attempt) walk(plan walk, w *work) error {
+func (a *attempt) runSchedule(sched schedule, w *work) error {
 	e := a.e
-	for _, v := range plan.visits {
-		if err := a.acquire(plan, v.unit); err != nil {
+	for _, v := range sched.passes {
+		if err := a.gather(sched, v.unit); err != nil {
 			return err
 		}
-		if err := a.visit(v, w, len(plan.visits) > len(e.stages)); err != nil {
+		if err := a.runPass(v, w, len(sched.passes) > len(e.stages)); err != nil {
 			return err
 		}
 		if v.finish {
-			if err := a.giveBack(v.unit, len(w.list)); err != nil {
+			if err := a.reduceScatter(v.unit, len(w.list)); err != nil {
 				return err
 			}
 		}
 		if v.release {
-			e.drop(v.unit)
+			e.release(v.unit)
 		}
 	}
-	defer e.did(e.doing(TraceWait, -1))
-	return a.returned(&a.giving, 0)
+	defer e.endSpan(e.startSpan(TraceWait, -1))
+	return a.reclaim(&a.giving, 0)
 }
 
-// visit computes one stage, forward or backward.
-func (a *attempt) visit(v visit, w *work, training bool) error {
+// runPass computes one stage, forward or backward.
+func (a *attempt) runPass(v pass, w *work, training bool) error {
 	e := a.e
 	phase, kind := PhaseForward, TraceForward
 	if v.backward {
@@ -150,14 +150,14 @@ func (a *attempt) visit(v visit, w *work, training bool) error {
 	if len(w.list) == 0 {
 		return a.check()
 	}
-	s := e.doing(kind, v.unit)
+	s := e.startSpan(kind, v.unit)
 	if v.backward {
-		a.backward(v.stage, w)
+		a.backwardStage(v.stage, w)
 	} else {
 		a.forwardStage(v.stage, w, training)
 	}
 	err := e.dev.Sync()
-	w.busy += e.did(s)
+	w.busy += e.endSpan(s)
 	if e.checking { // a slow member may have to do all of a quick one's work
 		e.cfg.Comm.Untimed()
 	}
@@ -170,7 +170,7 @@ func (a *attempt) visit(v visit, w *work, training bool) error {
 // load reads the own microbatches and puts them on the device.
 func (e *Engine) load(data Dataset, order []int, list [][2]int) (*work, error) {
 	e.cfg.Comm.SetPhase(phaseData, -1)
-	defer e.did(e.doing(TraceLoad, -1))
+	defer e.endSpan(e.startSpan(TraceLoad, -1))
 	for len(e.microbatches) < len(list) {
 		e.microbatches = append(e.microbatches, &microbatch{})
 	}
@@ -210,7 +210,7 @@ func (e *Engine) tensors(stage int) []kernel.Buffer {
 func (a *attempt) forwardStage(stage int, w *work, training bool) {
 	e := a.e
 	p := e.tensors(stage)
-	e.dev.Each(len(w.list), e.together(e.elements(stage, false)), func(dev kernel.Device, j int) {
+	e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
 		if a.ctx.Err() == nil {
 			e.forwardOne(dev, stage, w.list[j], p, training)
 			if !training {
@@ -223,16 +223,16 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) {
 	}
 	for _, m := range w.list {
 		q, ok := fixedLoss(m.loss[0])
-		w.said.Loss += q
-		w.said.Finite = w.said.Finite && ok
-		w.said.Count += int64(m.labels)
-		w.said.Samples += int64(m.N)
-		w.said.Correct += m.correct
+		w.report.Loss += q
+		w.report.Finite = w.report.Finite && ok
+		w.report.Count += int64(m.labels)
+		w.report.Samples += int64(m.N)
+		w.report.Correct += m.correct
 	}
 }
 
-// backward computes a stage's gradients for each microbatch, as long as the attempt goes on, and adds them to the unit's.
-func (a *attempt) backward(stage int, w *work) {
+// backwardStage computes a stage's gradients for each microbatch, as long as the attempt goes on, and adds them to the unit's.
+func (a *attempt) backwardStage(stage int, w *work) {
 	e := a.e
 	u := e.units[e.stages[stage].Unit]
 	if u.work.None() {
@@ -246,7 +246,7 @@ func (a *attempt) backward(stage int, w *work) {
 			e.backwardOne(dev, stage, w.list[j], p, maxima.Slice(j*len(ids), len(ids)), w.first+j)
 		}
 	}
-	most := e.together(e.elements(stage, false))
+	most := e.concurrency(e.elements(stage, false))
 	if !e.cfg.Hyper.Reduce.Exact() {
 		most = 1 // the sum depends on the order
 	}
@@ -255,7 +255,7 @@ func (a *attempt) backward(stage int, w *work) {
 	if e.dev.Download(kernel.Bytes(e.maxima), maxima) == nil {
 		for i, x := range e.maxima {
 			t := ids[i%len(ids)]
-			w.said.Max[t] = max(w.said.Max[t], exponentOf(x))
+			w.report.Max[t] = max(w.report.Max[t], exponentOf(x))
 		}
 	}
 	e.dev.Free(maxima)
@@ -285,7 +285,7 @@ func (a *attempt) beginSum(u *unit) {
 }
 
 // evaluate computes the losses of the held-out samples, a few at a time so that memory stays small.
-func (a *attempt) evaluate(said *ready) error {
+func (a *attempt) evaluate(report *ready) error {
 	e := a.e
 	e.at(PhaseEvaluate, -1)
 	if e.cfg.Eval != nil {
@@ -299,13 +299,13 @@ func (a *attempt) evaluate(said *ready) error {
 		for round := 0; round*per < len(list); round++ {
 			part := list[round*per : min(len(list), (round+1)*per)]
 			s := a.share(round, len(part))
-			a.setOut(e.eval)
+			a.startSchedule(e.eval)
 			w, err := e.load(e.cfg.Eval, order, part[s.First:s.Last])
 			if err != nil {
 				return err
 			}
-			w.said = said
-			if err := a.walk(e.eval, w); err != nil {
+			w.report = report
+			if err := a.runSchedule(e.eval, w); err != nil {
 				return err
 			}
 			w.free(e.dev)
@@ -314,24 +314,24 @@ func (a *attempt) evaluate(said *ready) error {
 	if err := a.export(); err != nil {
 		return err
 	}
-	if err := a.reduced(); err != nil { // fills
+	if err := a.awaitSums(); err != nil { // fills
 		return err
 	}
 	if e.cfg.Stats != nil {
-		said.Stats = e.cfg.Stats(e.res)
+		report.Stats = e.cfg.Stats(e.res)
 	}
 	return nil
 }
 
 // measure fills in what the leader needs for the norm and the counts of what is owned here.
-func (a *attempt) measure(said *ready) {
+func (a *attempt) measure(report *ready) {
 	e := a.e
-	said.Squares = make([]u128, len(e.layout.Tensors))
+	report.Squares = make([]u128, len(e.layout.Tensors))
 	var parts []part
 	for i, u := range e.units {
-		said.Counts = append(said.Counts, -1)
+		report.Counts = append(report.Counts, -1)
 		if u.own.trained > 0 {
-			said.Counts[i] = a.units[i].counted
+			report.Counts[i] = a.units[i].counted
 		}
 		u.own.each(&u.UnitLayout, func(s Span, _, n, at int) {
 			if !s.Frozen {
@@ -339,14 +339,14 @@ func (a *attempt) measure(said *ready) {
 			}
 		})
 	}
-	e.format.measure(e, said, parts)
-	said.NaNFrom, said.Diverged = a.nanFrom, e.checking && e.diverged()
+	e.format.measure(e, report, parts)
+	report.NaNFrom, report.Diverged = a.nanFrom, e.checking && e.diverged()
 	a.mu.Lock()
-	said.Arrived = slices.Clone(a.arrived)
+	report.Arrived = slices.Clone(a.arrived)
 	a.mu.Unlock()
 	if c, ok := e.cfg.Comm.(TimedComm); ok {
 		for _, took := range c.InFlight() {
-			said.Sent = append(said.Sent, took.Microseconds())
+			report.Sent = append(report.Sent, took.Microseconds())
 		}
 	}
 }
@@ -357,7 +357,7 @@ func (e *Engine) update(o *Outcome) error {
 	defer func() { e.watch.turn(before, e.now()) }()
 	for i, u := range e.units {
 		e.at(PhaseUpdate, i)
-		s := e.doing(TraceUpdate, i)
+		s := e.startSpan(TraceUpdate, i)
 		u.fresh = false
 		for _, h := range u.holdings() {
 			e.updateHolding(o, u, h)
@@ -365,7 +365,7 @@ func (e *Engine) update(o *Outcome) error {
 		for _, f := range u.fills {
 			e.updateHolding(o, u, f.h)
 		}
-		e.did(s)
+		e.endSpan(s)
 	}
 	return e.dev.Sync()
 }

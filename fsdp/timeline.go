@@ -114,16 +114,16 @@ func (l *lane) shorten() {
 	l.events = l.events[:min(len(l.events), MaxEvents)]
 }
 
-// begun starts to take times: the first attempt begins.
-func (e *Engine) begun(now time.Duration) {
+// startTiming starts to take times: the first attempt begins.
+func (e *Engine) startTiming(now time.Duration) {
 	e.watch.start(now)
 	if e.step == TimelineStep(e.cfg.Hyper.Steps) {
 		e.lane.begin(now)
 	}
 }
 
-// timed takes the time of a step that was committed. The first one is told apart: it is no example.
-func (e *Engine) timed(now, start time.Duration) {
+// timeStep takes the time of a step that was committed. The first one is told apart: it is no example.
+func (e *Engine) timeStep(now, start time.Duration) {
 	e.res.Wall = now - start
 	if e.res.First == 0 {
 		e.res.First = e.res.Wall
@@ -134,11 +134,11 @@ func (e *Engine) timed(now, start time.Duration) {
 	e.res.Times = e.watch.total(now)
 }
 
-// committed takes note that a step is final, which was heard of at e.heard.
-func (e *Engine) committed(step int) {
+// markCommit takes note that a step is final, which was heard of at e.heard.
+func (e *Engine) markCommit(step int) {
 	switch kept := TimelineStep(e.cfg.Hyper.Steps); step {
 	case kept - 1:
-		e.lane.begin(e.heard)
+		e.lane.begin(e.decidedAt)
 	case kept:
 		e.res.Timeline = e.lane.end()
 	}

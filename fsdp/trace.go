@@ -47,21 +47,21 @@ type span struct {
 	before *time.Duration // what ran before it, and goes on after it
 }
 
-// doing says that this member is at kind from now on, until did.
-func (e *Engine) doing(kind EventKind, unit int) span {
+// startSpan says that this member is at kind from now on, until did.
+func (e *Engine) startSpan(kind EventKind, unit int) span {
 	now := e.now()
 	return span{kind, unit, now, e.watch.turn(e.watch.times.of(kind), now)}
 }
 
-// did ends a span, and says how long it was.
-func (e *Engine) did(s span) time.Duration {
+// endSpan ends a span, and says how long it was.
+func (e *Engine) endSpan(s span) time.Duration {
 	now := e.now()
 	e.watch.turn(s.before, now)
-	e.tell(Event{s.kind, e.step, s.unit, s.start, now})
+	e.emit(Event{s.kind, e.step, s.unit, s.start, now})
 	return now - s.start
 }
 
-func (e *Engine) tell(ev Event) {
+func (e *Engine) emit(ev Event) {
 	if e.cfg.Trace != nil {
 		e.cfg.Trace(ev)
 	}
@@ -78,7 +78,7 @@ func (e *Engine) traced(kind EventKind, unit int, start time.Duration, wait func
 	go func() {
 		defer close(done)
 		err = wait()
-		e.tell(Event{kind, step, unit, start, e.now()})
+		e.emit(Event{kind, step, unit, start, e.now()})
 	}()
 	return func() error { <-done; return err }
 }

@@ -22,13 +22,13 @@ func Received(c *Config, retried []int) int64 {
 	if p == nil {
 		return 0
 	}
-	once := p.gathered(c, newWalk(c.visited(), false, false).gathers) // every unit
+	once := p.gathered(c, newSchedule(c.stageUnits(), false, false).gathers) // every unit
 	perStep, kept := p.gathered(c, c.gathers()), strategies[c.Strategy].params
 	var total int64
 	given, summed := c.Hyper.Reduce.wire()
 	for step := range c.Hyper.Steps {
 		shares := Deal(step, len(microbatches(len(c.Order(step)), c.Hyper.Microbatch)), make([]int64, p.Size))
-		tries := int64(1)
+		attempts := int64(1)
 		for i, again := range retried {
 			switch {
 			case again != step:
@@ -38,14 +38,14 @@ func Received(c *Config, retried []int) int64 {
 			default:
 				total += p.reduced(shares, given, summed)
 			}
-			tries++
+			attempts++
 		}
 		total += p.reduced(shares, given, summed)
 		if kept && !slices.ContainsFunc(shares, Share.idle) {
-			tries = 1
+			attempts = 1
 		}
 		if !shares[p.Rank].idle() {
-			total += tries * perStep
+			total += attempts * perStep
 		}
 	}
 	return total + p.evaluated(c, once, kept)
@@ -109,7 +109,7 @@ func Edges(c *Config) (first, last int64, gathers int) {
 			gathers++
 		}
 	}
-	units := slices.Compact(c.visited())
+	units := slices.Compact(c.stageUnits())
 	units = units[:min(2, len(units))] // the first has embeddings, which take no time to compute
 	given, summed := c.Hyper.Reduce.wire()
 	for _, u := range units {
@@ -140,8 +140,8 @@ func (c *Config) placement() *placement {
 	return p
 }
 
-// visited are the units of the model's stages.
-func (c *Config) visited() (units []int) {
+// stageUnits are the units of the model's stages.
+func (c *Config) stageUnits() (units []int) {
 	for _, s := range c.Model.Stages() {
 		units = append(units, s.Unit)
 	}
@@ -151,9 +151,9 @@ func (c *Config) visited() (units []int) {
 // gathers are the units that are gathered in a step, in order.
 func (c *Config) gathers() []int {
 	if strategies[c.Strategy].params {
-		return newWalk(c.visited(), false, false).gathers
+		return newSchedule(c.stageUnits(), false, false).gathers
 	}
-	return newWalk(c.visited(), true, c.KeepGathered).gathers
+	return newSchedule(c.stageUnits(), true, c.KeepGathered).gathers
 }
 
 // gathered is how many bytes of parameters arrive when the listed units are gathered.
