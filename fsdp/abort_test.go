@@ -17,7 +17,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// TestAbortedAttempts: a thousand attempts that end somewhere in the middle leave nothing behind, on the device or off it.
+// A thousand aborted attempts leak nothing, on the device or on the host.
 func TestAbortedAttempts(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for name, change := range map[string]func(s *setup){
@@ -45,7 +45,7 @@ func TestAbortedAttempts(t *testing.T) {
 				if p.Step != 3 || member != 0 {
 					return
 				}
-				if p.Phase == PhaseGather && p.Unit == 0 { // an attempt begins: nothing of it is here yet
+				if p.Phase == PhaseGather && p.Unit == 0 { // an attempt is beginning and has allocated nothing yet
 					switch count {
 					case 100:
 						look(0, &first)
@@ -68,7 +68,8 @@ func TestAbortedAttempts(t *testing.T) {
 			if name == "fsdp" {
 				d.ends(want, 0, 1, 2)
 			}
-			for _, c := range []kernel.Class{kernel.Parameters, kernel.Gradients, kernel.Optimizer, kernel.Backups, kernel.Activations, kernel.GradientWork} {
+			for _, c := range []kernel.Class{kernel.Parameters, kernel.Gradients, kernel.Optimizer, kernel.Backups,
+				kernel.Activations, kernel.GradientWork} {
 				if live[0][c] != live[1][c] {
 					t.Errorf("%v: %d bytes after 100 aborted attempts, %d after %d", c, live[0][c], live[1][c], attempts)
 				}
@@ -83,15 +84,15 @@ func TestAbortedAttempts(t *testing.T) {
 	}
 }
 
-// meter is member 0's.
+// meter returns member 0's meter.
 func (d *scenario) meter() *kernel.Meter {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.devices[0].Meter()
 }
 
-// TestMissedEntries: a member that wakes after the others have committed its step, and gone on without somebody, applies
-// that commit first, with what it was filled with.
+// A member sleeps while the others commit its step and then lose a member. When it wakes, it first applies that commit,
+// fills included.
 func TestMissedEntries(t *testing.T) {
 	for _, strategy := range []Strategy{FSDP, Zero2, DDP} {
 		d := &scenario{setup: withBackups(t), fillRanges: 60}
@@ -118,8 +119,7 @@ func TestMissedEntries(t *testing.T) {
 	}
 }
 
-// sleeper is a Comm that sleeps through the entry that commits a step: it sees the log again once a member was lost after
-// it.
+// sleeper is a Comm that misses the commit of a step. It reads the log again only after a member has died.
 type sleeper struct {
 	Comm
 	d    *scenario
@@ -142,7 +142,7 @@ func (s *sleeper) Next(ctx context.Context) (Entry, error) {
 	return e, err
 }
 
-// TestHolds: what members hold, as its classes and bytes, is what the placement says, also after views have changed.
+// A member's memory at rest matches the placement, even after view changes.
 func TestHolds(t *testing.T) {
 	for _, strategy := range []Strategy{FSDP, Zero1, Zero2, DDP} {
 		d := &scenario{setup: withBackups(t), fillRanges: 60}
@@ -167,7 +167,7 @@ func TestHolds(t *testing.T) {
 	}
 }
 
-// TestCheckpointInAnotherView: a checkpoint that is due when a member dies is saved again by those who go on.
+// If a member dies while a checkpoint is due, the survivors save it again.
 func TestCheckpointInAnotherView(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseCheckpoint, PhaseGather, PhaseBackward} {
@@ -183,7 +183,7 @@ func TestCheckpointInAnotherView(t *testing.T) {
 		d.ends(want, 0, 2)
 		got := kept.finished[4]
 		if got == nil || got.Failed != "" || len(got.Files) != 2 {
-			t.Fatalf("%s: the checkpoint of step 4 is %+v, want one of two members", phase, got)
+			t.Fatalf("%s: the checkpoint of step 4 is %+v, want files from two members", phase, got)
 		}
 		s := base(t)
 		s.weights, s.backups = []int64{1, 1, 1}, 1
@@ -193,14 +193,15 @@ func TestCheckpointInAnotherView(t *testing.T) {
 	}
 }
 
-// TestAudit: a holder whose numbers differ is named; of two, both are.
+// An audit names the holder whose state differs. With only two holders, it names both.
 func TestAudit(t *testing.T) {
 	for _, c := range []struct {
 		backups int
 		change  func(e *Engine)
 		want    []string
 	}{
-		{2, func(e *Engine) { spoil(e, e.units[1].own.v) }, []string{"rank 1 differs from the other holders", "unit blocks.0"}},
+		{2, func(e *Engine) { spoil(e, e.units[1].own.v) },
+			[]string{"rank 1 differs from the other holders", "unit blocks.0"}},
 		{2, func(e *Engine) { spoil(e, e.units[1].backup.m) }, []string{"rank 1 differs from the other holders"}},
 		{1, func(e *Engine) { spoil(e, e.units[1].own.p) }, []string{"rank 1 and rank 2 differ"}},
 	} {
@@ -219,7 +220,7 @@ func TestAudit(t *testing.T) {
 			}
 		}
 	}
-	kept := newMemory() // without audits of their own, checkpoints are audited
+	kept := newMemory() // checkpoints are audited even without AuditEvery
 	s := base(t)
 	s.weights, s.backups = []int64{1, 1}, 1
 	s = s.saving(kept, 2)
@@ -239,14 +240,16 @@ func spoil(e *Engine, b kernel.Buffer) {
 	e.dev.Upload(b.Slice(b.Len/2, 1), kernel.Bytes(one))
 }
 
-// TestCosts: what a microbatch costs follows what members say, quickly when it rises.
+// The estimated cost of a microbatch follows the members' reports, and follows large changes quickly.
 func TestCosts(t *testing.T) {
 	d := testDecider(t)
 	for _, c := range []struct{ was, says, want int64 }{
-		{0, 0, 0}, {0, 100, 100}, {100, 100, 100}, {100, 60, 90}, {100, 140, 110}, {100, 300, 300}, {100, 900, 400}, {100, 51, 87}, {100, 49, 49}, {100, 0, 100},
+		{0, 0, 0}, {0, 100, 100}, {100, 100, 100}, {100, 60, 90}, {100, 140, 110}, {100, 300, 300},
+		{100, 900, 400}, {100, 51, 87}, {100, 49, 49}, {100, 0, 100},
 		{0, 9000, 2000},
 		{100_000, 900_000, 900_000}, // a trial
-		{NoWork, 0, 6*500*9/8 + 1}, {-4000, 0, 8000}, {math.MinInt64, 0, 6*500*9/8 + 1}, {NoWork, 50, 50}, {100, -5, 100}, {maxCost, 1 << 62, maxCost},
+		{NoWork, 0, 6*500*9/8 + 1}, {-4000, 0, 8000}, {math.MinInt64, 0, 6*500*9/8 + 1},
+		{NoWork, 50, 50}, {100, -5, 100}, {maxCost, 1 << 62, maxCost},
 	} {
 		got := d.updateCosts(0, []int64{c.was, 500}, []ready{{Cost: c.says}, {Cost: 500}})
 		if got[0] != c.want || got[1] != 500 {
@@ -262,8 +265,8 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// deals plays so many steps of m microbatches among members of the given costs in each step, and says how long all of them
-// take and how many each member computes.
+// deals simulates steps of m microbatches with the given costs. It returns the total time and the number of
+// microbatches that each member computed.
 func deals(d *Decider, steps, m int, cost func(step int) []int64) (total int64, done []int) {
 	d.BatchSize, d.Hyper.Microbatch = func(int) int { return m }, 1
 	done = make([]int, len(cost(0)))
@@ -283,11 +286,12 @@ func deals(d *Decider, steps, m int, cost func(step int) []int64) (total int64, 
 	return total, done
 }
 
-// TestLateMembers: one that was late for a moment is tried again soon, one that stays late less and less often.
+// A member that is late once gets a trial soon. One that stays late gets ever fewer trials.
 func TestLateMembers(t *testing.T) {
 	d := testDecider(t)
 	d.BatchSize, d.Hyper.Microbatch, d.Hyper.Steps = func(int) int { return 8 }, 1, 10_000
-	for _, c := range []struct{ until, times int }{{1, 1}, {d.Hyper.Steps, 10}} { // it is late before this step, and so often at most
+	// The member is late in every step before until. It may hold the others up at most c.times times.
+	for _, c := range []struct{ until, times int }{{1, 1}, {d.Hyper.Steps, 10}} {
 		work := []int64{100, 100, 100, 100}
 		late, back := 0, 0
 		for step := range d.Hyper.Steps {
@@ -314,8 +318,7 @@ func TestLateMembers(t *testing.T) {
 	}
 }
 
-// TestSlowMembers: those that are much slower cost the others little over many steps, however slow they are, also while
-// it is found out.
+// Over many steps, slow members cost the others little, however slow they are.
 func TestSlowMembers(t *testing.T) {
 	const steps = 1000
 	d := testDecider(t)
@@ -330,18 +333,20 @@ func TestSlowMembers(t *testing.T) {
 				least := steps * finishTime(m, all[:4])
 				first := int64(m/len(all)+2) * all[len(all)-1] * int64(len(slow)) // until it is known how slow they are
 				if (total-first)*20 > least*21 {
-					t.Errorf("%d microbatches, costs %v: %d steps take %d, without the slow ones %d: more than a twentieth longer", m, all, steps, total, least)
+					t.Errorf("%d microbatches, costs %v: %d steps take %d, over 5%% more than %d without the slow members",
+						m, all, steps, total, least)
 				}
 			}
 		}
 	}
 }
 
-// TestSlowForAWhile: a member that is slow for some steps, or for one, gets as much as the others soon after.
+// A member that was slow for a while soon gets its full share again.
 func TestSlowForAWhile(t *testing.T) {
 	d := testDecider(t)
-	for _, c := range []struct{ slow, steps, least, most int }{ // slow for so many steps from step 100 on; of those that follow
-		{100, 600, 900, 1200}, // twice as many when it is found out as it was slow
+	// From step 100, the member is slow for c.slow steps. least and most bound its work in the c.steps after that.
+	for _, c := range []struct{ slow, steps, least, most int }{
+		{100, 600, 900, 1200}, // recovery may take longer than the slow period
 		{1, 300, 500, 600},
 	} {
 		cost := func(step int) []int64 {
@@ -353,12 +358,13 @@ func TestSlowForAWhile(t *testing.T) {
 		_, before := deals(d, 100+c.slow, 8, cost)
 		_, after := deals(d, 100+c.slow+c.steps, 8, cost)
 		if n := after[3] - before[3]; n < c.least || n > c.most {
-			t.Errorf("slow for %d steps, it computed %d microbatches in the next %d, want %d to %d", c.slow, n, c.steps, c.least, c.most)
+			t.Errorf("slow for %d steps, it computed %d microbatches in the next %d, want %d to %d",
+				c.slow, n, c.steps, c.least, c.most)
 		}
 	}
 }
 
-// TestTrials: who is too slow is tried all the same, each one in its turn, and not in the first steps.
+// Every slow member gets trials, but not in the first steps.
 func TestTrials(t *testing.T) {
 	work := []int64{1000, 30000, 40000, 50000, 60000}
 	var got [5]int
@@ -376,7 +382,7 @@ func TestTrials(t *testing.T) {
 	}
 }
 
-// TestLateJoinerHoldsNothing: who joins a run that is under way can't hold anything yet.
+// A member that joins a run under way can't hold anything yet.
 func TestLateJoinerHoldsNothing(t *testing.T) {
 	s := base(t)
 	mesh := s.mesh(nil)
@@ -398,18 +404,19 @@ func TestLateJoinerHoldsNothing(t *testing.T) {
 	}
 }
 
-// committed is the payload of a first step's Commit.
+// committed returns the payload of the first step's Commit.
 func committed(t *testing.T, d *Decider) []byte {
 	t.Helper()
-	b, err := cbor.Marshal(&Outcome{Kind: EntryCommit, Used: make([]int16, len(d.Layout.Tensors)), Next: make([]int16, len(d.Layout.Tensors)), Updates: 1})
+	exps := make([]int16, len(d.Layout.Tensors))
+	b, err := cbor.Marshal(&Outcome{Kind: EntryCommit, Used: exps, Next: exps, Updates: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// An attempt is over as soon as Comm says so, not a moment later: what fails in between, as samples that nobody waits for any
-// more, must not end the run.
+// An attempt is over the moment Comm ends it. Otherwise an error in between, such as a cancelled read of samples, would
+// end the run.
 func TestAttemptIsOverAtOnce(t *testing.T) {
 	why := errors.New("the log says so")
 	until, end := context.WithCancelCause(t.Context())

@@ -7,11 +7,11 @@ import (
 	"shoal/kernel"
 )
 
-// apply makes the entry that ended an attempt this member's state, and what it says of the next attempt. A member that
-// missed entries gets one that begins a view; its Payload tells whether the step that it was in was committed.
+// apply applies the log entry that ended an attempt, and prepares for the next attempt. A member that missed entries
+// gets a single entry that begins a view; its Payload shows whether the member's step was committed.
 func (e *Engine) apply(entry Entry) (done bool, err error) {
 	if entry.Kind == EntryView && entry.View != nil && entry.View.Rank < 0 {
-		return false, ErrLeft // whatever was committed since, this member had no part in it
+		return false, ErrLeft // this member had no part in anything committed since
 	}
 	ends := entry.Kind == EntryCommit || entry.Kind == EntryRetry || entry.Kind == EntryDone
 	var o *Outcome
@@ -22,11 +22,12 @@ func (e *Engine) apply(entry Entry) (done bool, err error) {
 		switch step, retries, _, _, _ := e.decider.next(o); {
 		case o.Step == e.step && o.Attempt == e.retries:
 		case !ends && step == e.step && retries == e.retries:
-			o = nil // what began this attempt: the entry decides nothing
+			o = nil // this outcome began the attempt, so it is already applied
 		case !ends && o.Step >= e.step && entry.View != nil && !entry.View.holdsAny():
 			return false, ErrBehind
 		default:
-			return false, fmt.Errorf("fsdp: the log ends step %d, try %d, this member is at step %d, try %d", o.Step, o.Attempt, e.step, e.retries)
+			return false, fmt.Errorf("fsdp: the log ends step %d, attempt %d, but this member is at step %d, attempt %d",
+				o.Step, o.Attempt, e.step, e.retries)
 		}
 	}
 	if o != nil {
@@ -85,7 +86,8 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 	return false, nil
 }
 
-// commit takes the step on all that is held here, and on what arrived in the attempt, which is held from now on.
+// commit updates every range held here. That includes ranges filled during the attempt, which this member holds from
+// now on.
 func (e *Engine) commit(o *Outcome) error {
 	e.at(PhaseCommit, -1)
 	if err := e.attempt.checkSums(); err != nil {
@@ -127,7 +129,7 @@ func (e *Engine) commit(o *Outcome) error {
 	return nil
 }
 
-// prepareNext prepares for the attempt that entry begins. stepped says that the step before was committed.
+// prepareNext prepares for the attempt that entry begins. stepped means that the last attempt was committed.
 func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 	if entry.View != nil {
 		if err := e.changeView(entry.View); err != nil {
@@ -136,7 +138,7 @@ func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 	}
 	if entry.Kind == EntryView || entry.Kind == EntryLate {
 		for _, u := range e.units {
-			u.fresh = false // not every member came to gather it
+			u.fresh = false // some members may not have gathered it before the attempt ended
 		}
 	}
 	if err := e.takeAssignment(entry); err != nil {
@@ -151,10 +153,10 @@ func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 	return nil
 }
 
-// takeAssignment takes from entry what the next attempt needs to know.
+// takeAssignment takes the next attempt's fence, work and fills from entry.
 func (e *Engine) takeAssignment(entry Entry) error {
 	if n := len(entry.Work); n != 0 && n != e.place.Size {
-		return fmt.Errorf("fsdp: the log has the work of %d members, the view %d", n, e.place.Size)
+		return fmt.Errorf("fsdp: the log has work for %d members, but the view has %d", n, e.place.Size)
 	}
 	e.fence, e.work, e.fills = entry.Fence, entry.Work, entry.Fills
 	if len(e.work) == 0 {
@@ -163,7 +165,7 @@ func (e *Engine) takeAssignment(entry Entry) error {
 	return nil
 }
 
-// changeView switches to another view: what is held here, and who owns it. What is not held any more is freed.
+// changeView switches to a new view. It rearranges the ranges held here and frees those that are no longer held.
 func (e *Engine) changeView(v *View) error {
 	if v.Rank < 0 {
 		return ErrLeft
@@ -185,7 +187,7 @@ func (e *Engine) changeView(v *View) error {
 	return e.recordView(v)
 }
 
-// recordView takes note of the view that has begun.
+// recordView adds a new view to the Result.
 func (e *Engine) recordView(v *View) error {
 	e.res.Rank = v.Rank
 	e.res.Views = append(e.res.Views, ViewStart{Fence: v.Fence, Step: e.step, Size: v.Size})
@@ -193,7 +195,7 @@ func (e *Engine) recordView(v *View) error {
 	return e.dev.Sync()
 }
 
-// measureAtRest measures what is here between two steps.
+// measureAtRest records the memory in use between two steps.
 func (e *Engine) measureAtRest() {
 	meter := e.dev.Meter()
 	e.res.Owned = e.place.owned()
@@ -203,8 +205,8 @@ func (e *Engine) measureAtRest() {
 	e.res.BackupBytes = meter.Live(kernel.Backups)
 }
 
-// describeState makes what the next Ready is to say of the state that was just reached: its hash, the audit, this member's part
-// of a checkpoint. In another view it is made anew, since other members own what is saved.
+// describeState prepares what the next Ready reports about the current state: its hash, the audit and this member's
+// part of a checkpoint, each if it is due. A new view repeats this, since the owners have changed.
 func (e *Engine) describeState() error {
 	e.cover, e.audit, e.saved = nil, nil, nil
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step
@@ -225,7 +227,7 @@ func (e *Engine) describeState() error {
 	return nil
 }
 
-// hashDue says whether the hash of the state after so many steps is recorded.
+// hashDue reports whether the state hash is recorded after this many steps.
 func (e *Engine) hashDue(step int) bool {
 	return e.cfg.Hyper.HashEvery > 0 && step%e.cfg.Hyper.HashEvery == 0
 }

@@ -10,52 +10,52 @@ import (
 	"shoal/kernel"
 )
 
-// attempt is a try at a step as this member sees it: when it ends, all that is waited for ends, and nothing of it stays.
-// It is the Sink of what arrives.
+// attempt is this member's state during one attempt at a step. When the attempt ends, all its waits return and its
+// memory is released. It is also the Sink for incoming data.
 type attempt struct {
 	e       *Engine
 	ctx     context.Context // ends with the attempt
 	cancel  context.CancelCauseFunc
-	until   context.Context // Comm's, with which the attempt ends
+	until   context.Context // from Comm.Begin; cancelled when the log ends the attempt
 	stop    func() bool     // stops waiting for the attempt's end
-	want    int             // microbatches of the step
-	shares  []Share         // of these, by rank
+	want    int             // number of microbatches in the step
+	shares  []Share         // by rank: the microbatches it computes
 	start   time.Duration
-	takes   []bool // by rank: who computes in the current walk, and so takes what is gathered for it
-	lacking []bool // by rank: who of these needs the unit that is posted
-	nanFrom []int  // see ready
+	takes   []bool // by rank: computes in the current schedule, and so needs parameters
+	lacking []bool // by rank: needs the unit being gathered; scratch for startGather
+	nanFrom []int  // see ready.NaNFrom
 	units   []arrival
-	fills   []Fill // that have something to do
-	ahead   int64  // bytes that may be on their way where units are small
+	fills   []Fill // without redundant ones
+	ahead   int64  // limit on bytes in flight, see Config.Ahead
 
-	gate   sync.RWMutex // held by whoever is in Add or Done
+	gate   sync.RWMutex // read-locked during Add and Done
 	closed bool
 
-	mu       sync.Mutex // guards what follows, and the counts in units
-	missing  int        // sums and fills that are not whole here
-	arrived  []int64    // see ready
-	allWhole chan struct{}
-	news     chan struct{} // has one after a part became whole
+	mu       sync.Mutex    // guards the fields below, and the counts in units
+	missing  int           // sums and fills that have not fully arrived
+	arrived  []int64       // see ready.Arrived
+	allWhole chan struct{} // closed when missing reaches 0
+	news     chan struct{} // signalled whenever a sum or fill is complete
 	backups  []lent        // sums on their way to backups
-	inflight []*gathering  // in the order of the plan
-	planned  int           // place in the plan of the next unit to gather
+	inflight []*gathering  // in schedule order
+	planned  int           // index in schedule.gathers of the next unit to gather
 	giving   []lent        // staging areas that others may still read from
 	sending  []lent        // gradients on their way to their owners
 	filling  []lent        // state on its way to new holders
 	tag      uint32
 }
 
-// arrival is what has come of a unit's sums.
+// arrival tracks the gradients and backup sums received for one unit.
 type arrival struct {
 	counted int         // microbatches in own.acc
-	added   []int       // by rank: elements of its gradient that are here
-	copied  []int       // by rank: elements of its sums that are here
-	from    [][][]int32 // by rank: where the sums go that it forwards, piece by piece
-	got     []bool      // by rank: they are all here
-	to      [][]run     // by rank: what it gets of own.acc
+	added   []int       // by rank: gradient elements received
+	copied  []int       // by rank: backup sum elements received
+	from    [][][]int32 // by rank: where to store its backup sums, piece by piece
+	got     []bool      // by rank: all its backup sums have arrived
+	to      [][]run     // by rank: the parts of own.acc that it backs up
 }
 
-// lent is memory that a collective reads until it says that everybody has what they need.
+// lent is a buffer that a collective may read until done returns.
 type lent struct {
 	data  []byte
 	class kernel.Class
@@ -63,21 +63,22 @@ type lent struct {
 }
 
 const (
-	minAhead   = 2 // units that are on their way here while one is computed
-	maxGiving  = 3 // gathered units whose own part may still be on its way
+	minAhead   = 2 // units prefetched while one is computed
+	maxGiving  = 3 // gathered units whose local shard may still be in flight
 	maxSending = 2 // units whose gradients may be on their way before the backward pass waits
 
-	defaultAhead = 16 << 20 // bytes: what 1 Gbit/s carry in an eighth of a second
-	leastAhead   = 3 << 20  // bytes: what 100 Mbit/s carry in a quarter of a second
+	defaultAhead = 16 << 20 // bytes: an eighth of a second at 1 Gbit/s
+	leastAhead   = 3 << 20  // bytes: a quarter of a second at 100 Mbit/s
 )
 
-// interrupted is what a collective returned. Whether the attempt goes on is for the log to say.
+// interrupted wraps an error that ends the attempt but not the run, such as a failed collective. The log decides what
+// happens next.
 type interrupted struct{ error }
 
 func (i interrupted) Unwrap() error { return i.error }
 
-// begin enters the attempt that e.fence names, in which each sum is one of m microbatches. All is prepared before anything
-// can arrive.
+// begin starts the attempt named by e.fence, for a step of m microbatches. It prepares all buffers before any data can
+// arrive.
 func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.cfg.Comm.Speed()),
 		allWhole: make(chan struct{}), news: make(chan struct{}, 1)}
@@ -89,7 +90,7 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 		return nil, err
 	}
 	for _, u := range e.units {
-		e.clear(u.own.acc) // sums that others own are overwritten
+		e.clear(u.own.acc) // backup sums need no clearing: they are overwritten
 	}
 	if err := a.expectFills(); err != nil {
 		return nil, err
@@ -122,14 +123,14 @@ func (a *attempt) check() error {
 	return nil
 }
 
-// end takes back what the attempt has lent out and frees what it has on the device. err is why it did not come to its
-// end, if it did not.
+// end reclaims the attempt's lent buffers and frees its device memory. err is the reason if the attempt was aborted,
+// and nil otherwise.
 func (a *attempt) end(err error) {
 	e := a.e
 	a.stop()
 	a.cancel(err)
 	for _, g := range a.inflight {
-		_ = g.wait() // ended, or nearly so
+		_ = g.wait() // returns promptly, since a.ctx is cancelled
 	}
 	a.close()
 	for _, list := range []*[]lent{&a.giving, &a.sending, &a.backups, &a.filling} {
@@ -151,7 +152,7 @@ func (a *attempt) close() {
 	a.gate.Unlock()
 }
 
-// reclaim waits until at most n of the lent areas are still in use, oldest first.
+// reclaim waits for lent buffers, oldest first, until at most n are still in use.
 func (a *attempt) reclaim(list *[]lent, n int) (err error) {
 	for len(*list) > n {
 		l := (*list)[0]
@@ -166,7 +167,7 @@ func (a *attempt) reclaim(list *[]lent, n int) (err error) {
 	return nil
 }
 
-// waitForRoom waits until at most n of the lent areas are still in use, or, where units are small, of at most a.ahead bytes.
+// waitForRoom reclaims lent buffers until at most n of them, or at most a.ahead bytes, are still in use.
 func (a *attempt) waitForRoom(list *[]lent, n int) error {
 	for len(*list) > n && bytesOf(*list) > a.ahead {
 		if err := a.reclaim(list, len(*list)-1); err != nil {
@@ -183,7 +184,7 @@ func bytesOf(list []lent) (n int64) {
 	return n
 }
 
-// lend takes n bytes of spare memory, which count as c until they are returned.
+// lend takes n bytes of spare memory and meters them as class c until they are reclaimed.
 func (e *Engine) lend(c kernel.Class, n int) []byte {
 	e.dev.Meter().Add(c, int64(n))
 	return e.spare.take(n)
@@ -207,7 +208,7 @@ func (a *attempt) Add(kind Kind, tag, source, offset int, data []byte) error {
 	case FillData:
 		return a.addFill(tag, source, offset, data)
 	}
-	return fmt.Errorf("fsdp: something of unknown kind %d from rank %d", kind, source)
+	return fmt.Errorf("fsdp: data of unknown kind %d from rank %d", kind, source)
 }
 
 // Done implements Sink.
@@ -218,7 +219,7 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 	case a.closed:
 		return ErrClosed
 	case source < 0 || source >= a.e.place.Size:
-		return fmt.Errorf("fsdp: all of rank %d's part: there is no such rank", source)
+		return fmt.Errorf("fsdp: end of data from rank %d: there is no such rank", source)
 	}
 	switch kind {
 	case Gradient:
@@ -228,13 +229,13 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 	case FillData:
 		return a.fillDone(tag, source)
 	}
-	return fmt.Errorf("fsdp: something of unknown kind %d from rank %d", kind, source)
+	return fmt.Errorf("fsdp: data of unknown kind %d from rank %d", kind, source)
 }
 
-// ErrClosed is what a Sink returns once its attempt is over. Any other error of it is the sender's fault.
+// ErrClosed is returned by a Sink once its attempt is over. Any other error from a Sink is the sender's fault.
 var ErrClosed = errors.New("fsdp: the attempt is over")
 
-// partDone counts one of the missing parts as whole. a.mu is held.
+// partDone records that a missing sum or fill is complete. The caller holds a.mu.
 func (a *attempt) partDone() {
 	if a.missing--; a.missing == 0 {
 		close(a.allWhole)

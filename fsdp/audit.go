@@ -9,13 +9,13 @@ import (
 	"shoal/kernel"
 )
 
-// An audit compares what a range's holders have: each says a short hash of the parameters and AdamW's state, and the
-// leader compares them. They differ only if a member computes wrongly. Whether steps were computed with the wrong copy
-// matters, too: then only the last checkpoint, which was audited, is known to be right.
+// An audit compares the copies of each range. Every holder reports a short hash of the parameters and the AdamW state,
+// and the leader compares them. They differ only if a member computes incorrectly. If steps were computed with the
+// wrong copy, only the last checkpoint is known to be right, because it was audited.
 
-const auditBytes = 8 // of a hash
+const auditBytes = 8 // length of the short hash
 
-// makeAudit covers what is held here and elsewhere for the next Ready: for each range its number and its hash.
+// makeAudit prepares the audit for the next Ready: the index and hash of each range held both here and elsewhere.
 func (e *Engine) makeAudit() error {
 	defer e.endSpan(e.startSpan(TraceHash, -1))
 	var held []int
@@ -34,7 +34,7 @@ func (e *Engine) makeAudit() error {
 	return e.dev.Sync()
 }
 
-// auditRange is a range's hash. Sync tells of an error.
+// auditRange returns the hash of a range. Sync reports any error.
 func (e *Engine) auditRange(dev kernel.Device, k int) [sha256.Size]byte {
 	r := e.layout.Ranges[k]
 	u := e.units[r.Unit]
@@ -53,13 +53,13 @@ func (e *Engine) auditRange(dev kernel.Device, k int) [sha256.Size]byte {
 	return sha256.Sum256(data)
 }
 
-// vote is what one holder says of a range.
+// vote is one holder's hash of a range.
 type vote struct {
 	rank int
 	hash [auditBytes]byte
 }
 
-// checkAudits compares what the members say of the state before a step.
+// checkAudits compares the members' audits of the state before a step.
 func (d *Decider) checkAudits(a *Attempt, step int, members []ready) error {
 	if !slices.ContainsFunc(members, func(m ready) bool { return len(m.Audit) > 0 }) {
 		return nil
@@ -70,7 +70,7 @@ func (d *Decider) checkAudits(a *Attempt, step int, members []ready) error {
 		for b := members[r].Audit; len(b) > 0; {
 			k, n := binary.Uvarint(b)
 			if n <= 0 || k < least || k >= uint64(len(byRange)) || len(b) < n+auditBytes || !a.holds(int(k), r) {
-				return blame(r, "sent an audit after step %d that makes no sense", step)
+				return blame(r, "sent a malformed audit after step %d", step)
 			}
 			byRange[k] = append(byRange[k], vote{r, [auditBytes]byte(b[n:])})
 			b, least = b[n+auditBytes:], k+1
@@ -88,7 +88,7 @@ func (d *Decider) checkAudits(a *Attempt, step int, members []ready) error {
 	return d.dispute(a, step, byRange, differing)
 }
 
-// suspects are the holders of a range whose hash is not that of most.
+// suspects returns the holders of a range whose hash has no majority.
 func suspects(votes []vote) (ranks []int) {
 	for _, v := range votes {
 		same := 0
@@ -104,12 +104,12 @@ func suspects(votes []vote) (ranks []int) {
 	return ranks
 }
 
-// dispute says who is wrong about the first of the ranges whose holders differ. Other ranges may tell: a member that
-// differs from two others is the odd one, too.
+// dispute decides who is wrong about the first range whose holders differ. Other ranges can break a tie: a member that
+// differs from two others is the odd one out.
 func (d *Decider) dispute(a *Attempt, step int, byRange [][]vote, differing []int) *Blame {
 	first := differing[0]
 	ranks := suspects(byRange[first])
-	if len(ranks) < len(byRange[first]) { // outvoted, each of them
+	if len(ranks) < len(byRange[first]) { // there is a majority, so every suspect is wrong
 		ranks = ranks[:1]
 	}
 	for _, k := range differing[1:] {
@@ -127,7 +127,7 @@ func (d *Decider) dispute(a *Attempt, step int, byRange [][]vote, differing []in
 	return b
 }
 
-// feeds says whether steps are computed with a rank's copy of range k: it gives it to others, or has the whole unit.
+// feeds reports whether steps use a rank's copy of range k. They do if the rank owns it or holds the whole unit.
 func (d *Decider) feeds(a *Attempt, k, rank int) bool {
 	u := &d.Layout.Units[d.Layout.Ranges[k].Unit]
 	for other := u.first; other < u.end; other++ {

@@ -7,10 +7,11 @@ import (
 	"shoal/kernel"
 )
 
-// Backups by gradient: the owner of a range sends its whole sum to those who hold it too, and they take the same step of
-// AdamW. The part that one member gets of a unit are the ranges that it holds of those that the sender owns, in order.
+// Backups are kept current with gradients. The owner of a range sends its complete sum to the range's backups, and they
+// take the same AdamW step. For each unit, a backup receives one part per owner: the ranges it backs up for that owner,
+// in order.
 
-// route works out what goes where of unit i's sums: from the log alone, so that both ends agree.
+// route works out who sends which of unit i's sums to whom. It uses only the log, so both ends agree.
 func (a *attempt) route(i int) {
 	e, u, x := a.e, a.e.units[i], &a.units[i]
 	for k := u.first; k < u.end; k++ {
@@ -30,7 +31,7 @@ func (a *attempt) route(i int) {
 	}
 }
 
-// receivers are the backups of range k, present and future.
+// receivers returns the backups of range k, including those being filled.
 func (a *attempt) receivers(k int) []int {
 	list := slices.Clone(a.e.place.Backups[k])
 	for _, f := range a.fills {
@@ -41,7 +42,7 @@ func (a *attempt) receivers(k int) []int {
 	return list
 }
 
-// backupSum is the sum of a range that is held for another member, or will be.
+// backupSum returns the memory for the sum of range k, which this member backs up or is being filled with.
 func (u *unit) backupSum(k int, r Range) []int32 {
 	for _, f := range u.fills {
 		if f.k == k {
@@ -52,7 +53,7 @@ func (u *unit) backupSum(k int, r Range) []int32 {
 	return u.backup.acc[at : at+r.N]
 }
 
-// sendToBackups sends the sum of what is owned of a unit to the backups.
+// sendToBackups sends the sums that this member owns in a unit to their backups.
 func (a *attempt) sendToBackups(unit int) {
 	e, u, x := a.e, a.e.units[unit], &a.units[unit]
 	size := 0
@@ -87,7 +88,7 @@ func (a *attempt) sendToBackups(unit int) {
 	a.backups = append(a.backups, lent{data, kernel.GradientWork, wait})
 }
 
-// addSum takes a piece of an owner's sum.
+// addSum stores a piece of an owner's sum.
 func (a *attempt) addSum(unit, source, offset int, data []byte) error {
 	u, err := a.unit(unit, source)
 	if err != nil {
@@ -106,12 +107,12 @@ func (a *attempt) addSum(unit, source, offset int, data []byte) error {
 		}
 	}
 	if len(data) > 0 {
-		return fmt.Errorf("fsdp: rank %d forwards %d bytes more of unit %s than this member holds of what it owns", source, len(data), u.Name)
+		return fmt.Errorf("fsdp: rank %d sent %d bytes too many for the backup of unit %s", source, len(data), u.Name)
 	}
 	return nil
 }
 
-// sumDone takes note that an owner's sum is here.
+// sumDone checks and records that an owner's sum has fully arrived.
 func (a *attempt) sumDone(unit, source, microbatches int) error {
 	u, err := a.unit(unit, source)
 	if err != nil {
@@ -121,14 +122,16 @@ func (a *attempt) sumDone(unit, source, microbatches int) error {
 	defer a.mu.Unlock()
 	x := &a.units[unit]
 	if len(x.from[source]) == 0 || x.got[source] || microbatches != a.want {
-		return fmt.Errorf("fsdp: rank %d forwarded unit %s with %d microbatches, want %d, once, from an owner", source, u.Name, microbatches, a.want)
+		return fmt.Errorf("fsdp: unexpected backup sum from rank %d for unit %s (%d microbatches, the step has %d)",
+			source, u.Name, microbatches, a.want)
 	}
 	want := 0
 	for _, piece := range x.from[source] {
 		want += len(piece)
 	}
 	if x.copied[source] != want {
-		return fmt.Errorf("fsdp: rank %d forwarded %d elements of unit %s, want %d", source, x.copied[source], u.Name, want)
+		return fmt.Errorf("fsdp: rank %d sent %d elements for the backup of unit %s, want %d",
+			source, x.copied[source], u.Name, want)
 	}
 	x.got[source] = true
 	a.partDone()

@@ -9,7 +9,7 @@ import (
 	"shoal/model/vit"
 )
 
-// alone is the engine of a run's only member, which trains a model on digits with kernel/cpu.
+// alone returns the engine of a one-member run that trains a vit on digits with kernel/cpu.
 func alone(t testing.TB, v vit.Config, threads int, h Hyper, progress func(*Outcome, []float64, []StepHash)) *Engine {
 	t.Helper()
 	m, err := vit.New(v)
@@ -43,7 +43,7 @@ func alone(t testing.TB, v vit.Config, threads int, h Hyper, progress func(*Outc
 	return e
 }
 
-// BenchmarkStep is one member's training step of the default run's model, alone, on all cores.
+// BenchmarkStep measures a lone member's training step on the default model, using all cores.
 func BenchmarkStep(b *testing.B) {
 	e := alone(b, vit.Config{Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10}, 0,
 		Hyper{Steps: b.N, Microbatch: 8, Batch: 64, LR: 2e-3, Schedule: "cosine", Warmup: 20, WeightDecay: 0.05, Clip: 1,
@@ -56,7 +56,7 @@ func BenchmarkStep(b *testing.B) {
 	b.ReportMetric(64*float64(b.N)/b.Elapsed().Seconds(), "samples/s")
 }
 
-// BenchmarkSpan is what taking the time of a part of a step costs where nobody listens. A step has some ten for each unit.
+// BenchmarkSpan measures the cost of timing an event when tracing is off. A step has about ten events per unit.
 func BenchmarkSpan(b *testing.B) {
 	e := &Engine{clock: time.Now()}
 	e.watch.start(e.now())

@@ -2,8 +2,8 @@ package fsdp
 
 import "sync"
 
-// byteList keeps byte slices for reuse by length, so that a step makes no garbage once the first one is over. The zero
-// value is ready; it is safe for several goroutines.
+// byteList pools byte slices by length, so that steps after the first create no garbage. The zero value is ready to
+// use. It is safe for concurrent use.
 type byteList struct {
 	mu   sync.Mutex
 	free map[int][][]byte
@@ -20,7 +20,7 @@ func (l *byteList) take(n int) []byte {
 	return make([]byte, n)
 }
 
-// give hands b back.
+// give returns b to the pool.
 func (l *byteList) give(b []byte) {
 	if len(b) == 0 {
 		return
@@ -33,7 +33,7 @@ func (l *byteList) give(b []byte) {
 	l.free[len(b)] = append(l.free[len(b)], b)
 }
 
-// clear forgets all: the sizes that were needed are not needed any more.
+// clear empties the pool. Call it when the sizes in use change.
 func (l *byteList) clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

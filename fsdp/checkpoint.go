@@ -8,20 +8,20 @@ import (
 	"shoal/kernel"
 )
 
-// A checkpoint is made between two steps: every member gives what it owns to its Saver (a backup where the owner keeps no
-// files, see View.NoFiles) and says so in its next Ready; the
-// entry that ends that attempt tells everybody whether the checkpoint is whole (Saved). A member that goes on from one has
-// a Resume. Where checkpoints are kept is the Saver's affair.
+// A checkpoint is made between two steps. Every member passes the ranges it owns to its Saver and reports the result in
+// its next Ready. If an owner stores no files (View.NoFiles), a backup saves its ranges. The entry that ends that
+// attempt tells everybody whether the checkpoint is complete (Saved). Resume loads a checkpoint. Where checkpoints are
+// stored is up to the Saver.
 
-// Position is where a run stands between two steps: what a member needs to go on, beside the parameters and the state of
-// AdamW.
+// Position is where a run stands between two steps. Together with the parameters and the AdamW state, it is all that a
+// member needs to resume.
 type Position struct {
 	_         struct{} `cbor:",toarray"`
 	Step      int      `json:"step"`       // committed steps, which is also the number of the next one
-	Updates   int      `json:"updates"`    // of the parameters
-	Bad       int      `json:"bad"`        // steps in a row, up to here, without an update
-	Exponents []int16  `json:"exponents"`  // of the next step's sums, in the order of the tensors' names
-	StateHash string   `json:"state_hash"` // of the parameters
+	Updates   int      `json:"updates"`    // steps that updated the parameters
+	Bad       int      `json:"bad"`        // steps skipped since the last update
+	Exponents []int16  `json:"exponents"`  // for the next step's sums, ordered by tensor name
+	StateHash string   `json:"state_hash"` // hash of the parameters
 }
 
 // SavedFile is a file of a checkpoint.
@@ -32,23 +32,23 @@ type SavedFile struct {
 	SHA256 [32]byte
 }
 
-// savedPart is what a member says of its part of a checkpoint when it is ready.
+// savedPart is a member's report on its part of a checkpoint.
 type savedPart struct {
 	_      struct{} `cbor:",toarray"`
 	Files  []SavedFile
-	Failed string // why there are none, in words
+	Failed string // why there are no files
 }
 
-// Saved is a checkpoint whose parts are with all owners, or the reason why there is none.
+// Saved describes a checkpoint whose parts are all written, or explains why it was abandoned.
 type Saved struct {
 	_        struct{} `cbor:",toarray"`
 	Position Position
-	Files    []SavedFile // of all members
+	Files    []SavedFile // every member's files
 	Manifest string      // hash of the checkpoint's manifest, see Decider.Manifest
-	Failed   string      // why it was abandoned, in words; there is no manifest then
+	Failed   string      // why the checkpoint was abandoned; if set, there is no manifest
 }
 
-// State is a kind of numbers that a checkpoint has for each element.
+// State selects one of the values that a checkpoint stores for each element.
 type State uint8
 
 const (
@@ -57,14 +57,14 @@ const (
 	AdamV               // AdamW's mean squared gradient; not for frozen parameters
 )
 
-// Piece is a part of a tensor: N elements from First on.
+// Piece is a part of a tensor: N elements, starting at First.
 type Piece struct {
 	Name     string
 	First, N int
 	Frozen   bool
 }
 
-// UnitPart is what a member saves of a unit.
+// UnitPart is the part of a unit that one member saves.
 type UnitPart struct {
 	Unit       int // from 0
 	Pieces     []Piece
@@ -74,54 +74,55 @@ type UnitPart struct {
 	at         [][3]kernel.Buffer // by piece and State: where the numbers are
 }
 
-// Part is what a member saves of a checkpoint. It is valid during Saver.Save only.
+// Part is one member's part of a checkpoint. It is valid only during Saver.Save.
 type Part struct {
 	Step, Rank int
-	Units      []UnitPart // those of which it saves something
+	Units      []UnitPart // only the units that have something to save
 
-	History    bool       // it saves what follows, too: one member does
-	Losses     []float64  // of all steps so far
+	History    bool       // this is the one member that also saves Losses and StepHashes
+	Losses     []float64  // for all steps so far
 	StepHashes []StepHash // recorded so far
 }
 
-// Saver keeps this member's parts of checkpoints. The engine's goroutine calls it, between two steps.
+// Saver stores this member's parts of checkpoints. The engine's goroutine calls it between two steps.
 type Saver interface {
-	// Save writes a part, so that it lasts, and returns its files. An error abandons this checkpoint for all.
+	// Save writes a part durably and returns its files. An error abandons this checkpoint on all members.
 	Save(p *Part) ([]SavedFile, error)
-	// Finish makes a checkpoint whole, or forgets the part of one that was abandoned. What it can't do it tells by itself:
-	// training goes on.
+	// Finish completes a checkpoint, or discards this member's part of an abandoned one. It must report its own errors;
+	// training continues regardless.
 	Finish(s *Saved)
 }
 
-// Resume is a checkpoint to go on from.
+// Resume is a checkpoint to resume from.
 type Resume struct {
 	Position
-	// Read fills dst with a tensor's numbers from element first on.
+	// Read fills dst with a tensor's values, starting at element first.
 	Read func(s State, name string, first int, dst []float32) error
 
-	Losses     []float64  // of the steps before, for the Result
-	StepHashes []StepHash // the same
+	Losses     []float64  // losses of the earlier steps, for the Result
+	StepHashes []StepHash // hashes of the earlier steps, for the Result
 }
 
-// check says whether p fits a run of h on a model of n tensors.
+// check returns an error unless p fits the settings h and a model of n tensors.
 func (p *Position) check(h *Hyper, n int) error {
 	switch {
 	case len(p.Exponents) != n:
 		return fmt.Errorf("fsdp: the checkpoint has exponents of %d tensors, the model has %d", len(p.Exponents), n)
 	case p.Step < 1 || p.Step > h.Steps || p.Updates < 0 || p.Updates > p.Step || p.Bad < 0 || p.Bad > p.Step-p.Updates:
-		return fmt.Errorf("fsdp: the checkpoint is of step %d with %d updates, the run has %d steps", p.Step, p.Updates, h.Steps)
+		return fmt.Errorf("fsdp: a checkpoint at step %d with %d updates does not fit a run of %d steps",
+			p.Step, p.Updates, h.Steps)
 	case p.StateHash == "":
 		return fmt.Errorf("fsdp: the checkpoint has no state hash")
 	}
 	return nil
 }
 
-// saveDue says whether a checkpoint is to be made of the state that the engine has now.
+// saveDue reports whether a checkpoint of the current state is due.
 func (e *Engine) saveDue() bool {
 	return e.cfg.SaveEvery > 0 && e.step > 0 && e.step%e.cfg.SaveEvery == 0
 }
 
-// save gives the own part to the Saver. The next Ready says how that went.
+// save passes this member's part to the Saver. The next Ready reports the result.
 func (e *Engine) save() {
 	e.saved = &savedPart{}
 	if !e.place.keeps(e.rank) {
@@ -134,7 +135,7 @@ func (e *Engine) save() {
 	if e.rank == first {
 		for k := range e.place.Owner {
 			if e.place.saver(k) < 0 {
-				e.saved.Failed = fmt.Sprintf("nobody with files has %s", e.layout.name(k))
+				e.saved.Failed = fmt.Sprintf("no peer that stores files holds %s", e.layout.name(k))
 				return
 			}
 		}
@@ -172,7 +173,7 @@ func (e *Engine) save() {
 	}
 }
 
-// truncate keeps what goes into the log short.
+// truncate limits the length of text that goes into the log.
 func truncate(s string) string { return s[:min(len(s), 500)] }
 
 func (e *Engine) unitPart(i int, u *unit) UnitPart {
@@ -186,7 +187,8 @@ func (e *Engine) unitPart(i int, u *unit) UnitPart {
 		part.at = append(part.at, b)
 	}
 	u.own.each(&u.UnitLayout, func(s Span, off, n, at int) { add(u.own, s, off, n, at) })
-	for _, r := range e.place.runs(i, func(k int) bool { return e.place.Owner[k] != e.rank && e.place.saver(k) == e.rank }) {
+	savesForOwner := func(k int) bool { return e.place.Owner[k] != e.rank && e.place.saver(k) == e.rank }
+	for _, r := range e.place.runs(i, savesForOwner) {
 		u.within(r.off, r.off+r.n, func(s Span, off, n int) {
 			for done := 0; done < n; {
 				at, have := u.backup.find(off + done)
@@ -199,12 +201,12 @@ func (e *Engine) unitPart(i int, u *unit) UnitPart {
 	return part
 }
 
-// saveChunk is the number of elements that are brought to the host at once to be saved: little beside any training, and
-// enough for a disk.
+// saveChunk is the number of elements downloaded at a time for saving. It is small compared with the memory for
+// training, yet large enough for efficient writes.
 const saveChunk = 1 << 16
 
-// Values calls f with the numbers of piece i, as float32 in little endian, a chunk at a time from element first of the
-// tensor on; data is valid during the call only.
+// Values calls f with the values of piece i as little-endian float32, one chunk at a time. first is the chunk's offset
+// in the tensor. data is valid only during the call.
 func (p *UnitPart) Values(i int, s State, f func(first int, data []byte) error) error {
 	piece, from := p.Pieces[i], p.at[i][s]
 	for done := 0; done < piece.N; done += saveChunk {
@@ -220,7 +222,7 @@ func (p *UnitPart) Values(i int, s State, f func(first int, data []byte) error) 
 	return nil
 }
 
-// byName orders what is in the order of the layout's tensors by their names: a checkpoint doesn't depend on how a model is
+// byName reorders exponents from layout order to name order, so that a checkpoint doesn't depend on how the model is
 // wrapped. fromName is its inverse.
 func (l *Layout) byName(exps []int16) []int16 {
 	out := make([]int16, 0, len(exps))
@@ -238,7 +240,7 @@ func (l *Layout) fromName(exps []int16) []int16 {
 	return out
 }
 
-// names lists the tensors by name.
+// names returns the tensors' indices, sorted by name.
 func (l *Layout) names() []int {
 	order := make([]int, len(l.Tensors))
 	for i := range order {
@@ -248,7 +250,7 @@ func (l *Layout) names() []int {
 	return order
 }
 
-// saved is what becomes of the checkpoint at p that the members were asked for, if they were.
+// saved combines the members' reports on the checkpoint at p. It returns nil if no checkpoint was due.
 func (d *Decider) saved(p Position, members []ready) *Saved {
 	s := &Saved{Position: p}
 	asked := false
@@ -281,7 +283,7 @@ func (d *Decider) saved(p Position, members []ready) *Saved {
 	return s
 }
 
-// loadState fills in what a resumed run has of AdamW's state.
+// loadState reads a holding's AdamW state from Config.Resume.
 func (e *Engine) loadState(u *unit, h *holding) (err error) {
 	chunk := make([]float32, min(h.trained, saveChunk))
 	for s, to := range map[State]kernel.Buffer{AdamM: h.m, AdamV: h.v} {

@@ -11,7 +11,7 @@ import (
 	"shoal/kernel"
 )
 
-// memory keeps checkpoints of all members, by step.
+// memory is a Saver that keeps all members' checkpoints in memory, by step.
 type memory struct {
 	mu       sync.Mutex
 	values   map[int]map[string][]float32 // by step, then State and tensor
@@ -23,7 +23,8 @@ type memory struct {
 }
 
 func newMemory() *memory {
-	return &memory{values: map[int]map[string][]float32{}, losses: map[int][]float64{}, hashes: map[int][]StepHash{}, finished: map[int]*Saved{}}
+	return &memory{values: map[int]map[string][]float32{}, losses: map[int][]float64{},
+		hashes: map[int][]StepHash{}, finished: map[int]*Saved{}}
 }
 
 func (m *memory) Save(p *Part) ([]SavedFile, error) {
@@ -63,7 +64,7 @@ func (m *memory) Save(p *Part) ([]SavedFile, error) {
 func (m *memory) keep(step int, key string, first int, v []float32) {
 	list := m.values[step][key]
 	for len(list) < first+len(v) {
-		list = append(list, -12345) // of nobody
+		list = append(list, -12345) // marks elements that nobody has saved
 	}
 	copy(list[first:], v)
 	m.values[step][key] = list
@@ -87,20 +88,20 @@ func (m *memory) resume(step int) *Resume {
 		}}
 }
 
-// saving has all members save every so many steps.
+// saving makes all members save to m at the given interval.
 func (s setup) saving(m *memory, every int) setup {
 	s.change = func(_ int, c *Config) { c.Saver, c.SaveEvery = m, every }
 	return s
 }
 
-// from has all members go on from r.
+// from makes all members resume from r.
 func (s setup) from(r *Resume) setup {
 	s.start = &r.Position
 	s.change = func(_ int, c *Config) { c.Resume = r }
 	return s
 }
 
-// TestResume: whoever goes on, and from whatever mesh, with whatever strategy, ends as the run that was never interrupted.
+// A resumed run ends like an uninterrupted one, whatever the mesh and strategy before and after.
 func TestResume(t *testing.T) {
 	for _, frozen := range []bool{false, true} {
 		whole := base(t)
@@ -128,11 +129,16 @@ func TestResume(t *testing.T) {
 				step     int
 				weights  []int64
 				strategy Strategy
-			}{{2, []int64{1}, FSDP}, {4, []int64{1, 1, 1}, FSDP}, {2, []int64{1, 5, 1, 1, 1, 1, 1}, FSDP}, {4, []int64{1, 2}, Zero1}, {4, []int64{2, 1}, Zero2}, {2, []int64{1, 1}, DDP}, {6, []int64{1, 1}, FSDP}} {
-				t.Run(fmt.Sprintf("frozen %v, %v %v, step %d, %v %v", frozen, from.strategy, from.weights, to.step, to.strategy, to.weights), func(t *testing.T) {
+			}{
+				{2, []int64{1}, FSDP}, {4, []int64{1, 1, 1}, FSDP}, {2, []int64{1, 5, 1, 1, 1, 1, 1}, FSDP},
+				{4, []int64{1, 2}, Zero1}, {4, []int64{2, 1}, Zero2}, {2, []int64{1, 1}, DDP}, {6, []int64{1, 1}, FSDP},
+			} {
+				name := fmt.Sprintf("frozen %v, %v %v, step %d, %v %v",
+					frozen, from.strategy, from.weights, to.step, to.strategy, to.weights)
+				t.Run(name, func(t *testing.T) {
 					s := whole
 					s.weights, s.strategy = to.weights, to.strategy
-					if to.step == 4 { // other units
+					if to.step == 4 { // also change the wrapping
 						var err error
 						if s.model, err = Wrap("layers:2").Apply(s.model); err != nil {
 							t.Fatal(err)
@@ -144,7 +150,7 @@ func TestResume(t *testing.T) {
 							t.Errorf("step hashes %v, want %v", got.StepHashes, want.StepHashes)
 						}
 						if got.Retries > 0 {
-							t.Errorf("%d retries: the exponents are not those of the checkpoint", got.Retries)
+							t.Errorf("%d retries: the exponents differ from the checkpoint's", got.Retries)
 						}
 					}
 				})
@@ -153,8 +159,8 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// TestSavedByBackups: members that keep no files own as much as others, and backups save it for them. Where no holder of
-// something keeps files, the checkpoint is abandoned.
+// Backups save the ranges of owners that store no files. If no holder of a range stores files, the checkpoint is
+// abandoned.
 func TestSavedByBackups(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, c := range []struct {
@@ -162,7 +168,11 @@ func TestSavedByBackups(t *testing.T) {
 		backups  int
 		strategy Strategy
 		noFiles  []int
-	}{{[]int64{1, 1, 1}, 1, FSDP, []int{1}}, {[]int64{3, 1, 2, 1}, 2, FSDP, []int{0, 2}}, {[]int64{1, 1, 1}, 0, DDP, []int{0, 1}}} {
+	}{
+		{[]int64{1, 1, 1}, 1, FSDP, []int{1}},
+		{[]int64{3, 1, 2, 1}, 2, FSDP, []int{0, 2}},
+		{[]int64{1, 1, 1}, 0, DDP, []int{0, 1}},
+	} {
 		kept := newMemory()
 		s := base(t)
 		s.weights, s.backups, s.strategy, s.noFiles = c.weights, c.backups, c.strategy, c.noFiles
@@ -194,12 +204,12 @@ func TestSavedByBackups(t *testing.T) {
 	for _, got := range s.saving(kept, 2).mustRun(t) {
 		same(t, want, got)
 	}
-	if f := kept.finished[4]; f == nil || !strings.Contains(f.Failed, "nobody with files has ") {
+	if f := kept.finished[4]; f == nil || !strings.Contains(f.Failed, "no peer that stores files holds ") {
 		t.Errorf("the checkpoint of step 4 is %+v", f)
 	}
 }
 
-// TestSavingFails: one member that can't save is named, the checkpoint is abandoned for all, and training goes on.
+// If a member can't save, it is named, everybody abandons the checkpoint, and training continues.
 func TestSavingFails(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	kept := newMemory()
@@ -220,7 +230,7 @@ func TestSavingFails(t *testing.T) {
 			t.Errorf("step %d: %+v, want %q and files of three members", step, got, failed)
 		}
 	}
-	s.change = func(rank int, c *Config) { // one without a folder
+	s.change = func(rank int, c *Config) { // rank 2 has no folder
 		if c.SaveEvery = 3; rank != 2 {
 			c.Saver = kept
 		}
@@ -231,7 +241,7 @@ func TestSavingFails(t *testing.T) {
 	}
 }
 
-// TestResumeRefused: what was loaded must have the state hash of the checkpoint, and the position must fit the model.
+// The loaded state must have the checkpoint's hash, and the position must fit the model.
 func TestResumeRefused(t *testing.T) {
 	kept := newMemory()
 	base(t).saving(kept, 2).mustRun(t)
@@ -268,7 +278,7 @@ func TestResumeRefused(t *testing.T) {
 	}
 }
 
-// TestSavingMemory: the most bytes that there ever were grow by at most a tenth while checkpoints are made.
+// Saving checkpoints raises peak memory by at most 10%.
 func TestSavingMemory(t *testing.T) {
 	for _, weights := range [][]int64{{1}, {1, 1, 1}} {
 		peak := func(every int) []int64 {

@@ -2,27 +2,28 @@ package fsdp
 
 import "slices"
 
-// A gradient that is not finite makes everybody skip the step, and one beyond all bounds makes everybody round more
-// coarsely. So either is only a claim at first: the step is tried again, and those who made it compute nothing. If the
-// others find the same, it is so. If not, the member is at fault, and nothing that it said has changed the run.
-// The second try has an audit, since an owner whose state is damaged makes everybody get such numbers.
+// A non-finite gradient makes everybody skip the step, and a huge one makes everybody round more coarsely. So the
+// leader first treats either as a claim: it retries the step and gives the claimants no work. If the others get the
+// same result, the claim stands. If not, the claimant is at fault, and its report has not changed the run. The second
+// attempt includes an audit, because an owner with damaged state makes everybody compute such numbers.
 
 const (
-	maxGrowth = 16 // of a gradient from one step to the next, as a power of two, that needs no check
-	maxFirst  = 24 // the same of a tensor's first gradient, from 1
+	maxGrowth = 16 // a gradient may grow by 2^maxGrowth in one step without a check
+	maxFirst  = 24 // a tensor's first gradient may reach 2^maxFirst without a check
 )
 
-// claim is that a member's gradient of a tensor has this exponent. With expNotFinite it is about any number.
+// claim is a member's report that its gradient of Tensor has exponent Exp. A claim of expNotFinite applies to any
+// tensor, or to the loss.
 type claim struct {
 	_      struct{} `cbor:",toarray"`
 	ID     uint64
 	Tensor int
 	Exp    int16
-	From   []uint64 // members that it says have sent it NaN as parameters
+	From   []uint64 // members that it accuses of sending NaN parameters
 }
 
-// checkClaims checks the claims of the last attempt by this one, and lists those that the next is to check. Only where it
-// makes no difference who computes a sample can a claim be checked.
+// checkClaims checks the previous attempt's claims against this attempt, and returns new claims for the next one.
+// Claims can only be checked in exact formats, where it doesn't matter who computes a sample.
 func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []ready) (list []claim, err error) {
 	step, retries, _, _, exps := d.next(prev)
 	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() {
@@ -32,7 +33,7 @@ func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []r
 	if prev != nil {
 		last = prev.Notes
 	}
-	if last.Size == len(members) { // or whoever was taken out since may have caused them
+	if last.Size == len(members) { // otherwise a member that has since been removed may have caused the claims
 		if confirmed, err := verify(a, step, last.Claims, sum, members); confirmed || err != nil {
 			return nil, err
 		}
@@ -52,11 +53,12 @@ func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []r
 	return list, nil
 }
 
-// verify says whether an attempt has confirmed the claims of the one before, or who has made a false one. Where half of
-// the members or more have made one that doesn't hold, the cause was hardly in each of them, and nobody is blamed.
+// verify reports whether an attempt confirms the previous attempt's claims, or blames a member for a false one. If
+// several members made claims and they are at least half of the view, the cause is probably elsewhere, so none of them
+// is blamed.
 func verify(a *Attempt, step int, claims []claim, sum *ready, members []ready) (confirmed bool, err error) {
 	for _, c := range claims {
-		if len(c.From) != 1 { // who gets NaN from several is more likely at fault itself
+		if len(c.From) != 1 { // a member that gets NaN from several senders is probably at fault itself
 			continue
 		}
 		if r := a.rank(c.From[0]); r >= 0 && !members[r].Diverged {
@@ -66,7 +68,7 @@ func verify(a *Attempt, step int, claims []claim, sum *ready, members []ready) (
 	finite, few := sum.Finite && notFinite(sum.Max) < 0, len(claims) == 1 || 2*len(claims) < len(members)
 	for _, c := range claims {
 		r, nan := a.rank(c.ID), c.Exp == expNotFinite
-		holds := nan && !finite || !nan && sum.Max[c.Tensor] >= c.Exp-1 // without precision.exact last bits may differ
+		holds := nan && !finite || !nan && sum.Max[c.Tensor] >= c.Exp-1 // with precision.exact off, last bits may differ
 		switch {
 		case r < 0:
 		case holds:
@@ -81,8 +83,8 @@ func verify(a *Attempt, step int, claims []claim, sum *ready, members []ready) (
 	return confirmed, nil
 }
 
-// claimOf is what a Ready says that needs a check. Once the exponents were raised to fit this very step, that is any
-// gradient that doesn't fit.
+// claimOf returns the claim in a report, if anything in it needs a check. If the exponents were already raised for this
+// step, any gradient that still doesn't fit is a claim.
 func claimOf(m *ready, exps []int16, raised bool) (c claim, ok bool) {
 	if !m.Finite || slices.Contains(m.Max, expNotFinite) {
 		return claim{Exp: expNotFinite}, true

@@ -9,7 +9,7 @@ import (
 	"shoal/model"
 )
 
-// referenceNorm is the norm of the mean gradient of step 0, summed over microbatches in float64.
+// referenceNorm returns the norm of the mean gradient of step 0, summed over microbatches in float64.
 func referenceNorm(t *testing.T, s setup, order []int) float64 {
 	t.Helper()
 	dev := fast(t)
@@ -80,8 +80,7 @@ func referenceNorm(t *testing.T, s setup, order []int) float64 {
 	return math.Sqrt(squares)
 }
 
-// TestClipNorm compares the norm in the log, and the factor made from it, with a float64 reference, whatever the
-// sharding.
+// The logged norm and the clip factor match a float64 reference under any sharding.
 func TestClipNorm(t *testing.T) {
 	for _, clip := range []float64{0.01, 1e6} {
 		for _, c := range []struct {

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// What a microbatch costs each member, as the leader sees it. Deal shares out the work by that.
+// The leader estimates what a microbatch costs each member. Deal divides the work by these costs.
 
-// nextWork is the work of the attempt that follows o, and who is slow then. It completes o's notes.
+// nextWork returns the costs for the attempt that follows o, and which members are slow. It completes o's notes.
 func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
 	if a.Members == nil {
 		return d.updateCosts(o.Step, a.Work, members), nil
@@ -24,7 +24,7 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 		o.Notes.Streaks = prev.Notes.Streaks
 		for _, c := range prev.Notes.Claims {
 			if r := a.rank(c.ID); r >= 0 {
-				old[r] = max(old[r], -old[r]) // it sat out, but not for being late
+				old[r] = max(old[r], -old[r]) // it sat out because of its claim, not because it was late
 			}
 		}
 	}
@@ -33,7 +33,7 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 	if d.Hyper.Reduce.Exact() && m > 0 {
 		slow = d.findSlow(a, o, old, work, members)
 	}
-	if len(o.Notes.Claims) < len(members) { // or nobody would be left to compute
+	if len(o.Notes.Claims) < len(members) { // otherwise nobody would be left to compute
 		for _, c := range o.Notes.Claims {
 			r := a.rank(c.ID)
 			work[r] = -max(work[r], 1)
@@ -42,12 +42,12 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 	return work, slow
 }
 
-// correctCosts raises the costs that members state to what the others have seen of them.
+// correctCosts raises the costs that members report to match what the others observed.
 //
-// A member is done when its last gradient has reached the owners. Much of the time until then may be waiting that is
-// nobody's fault, as on slow links. So it is charged the same part of that time that the last of the others has spent
-// computing: in full if everybody had to wait for it, else half. A false cost, or a slow link, thus wins a member more
-// work only until it is the last one.
+// A member is done when its last gradient has reached the owners. Much of that time may be waiting that is nobody's
+// fault, as on slow links. So we assume that the member computed for the same fraction of its time as the last other
+// member to finish. It is charged all of that if it finished last, and half otherwise. A false cost or a slow link
+// therefore gains a member extra work only until it finishes last.
 func correctCosts(shares []Share, old []int64, members []ready) {
 	type finisher struct {
 		rank        int
@@ -80,7 +80,8 @@ func correctCosts(shares []Share, old []int64, members []ready) {
 	}
 }
 
-// arrived is when a rank's last gradient was with the other owners, in the median; with itself if there are none.
+// arrived returns the median time at which a rank's last gradient reached the other owners. If there are no other
+// owners, it returns the rank's own measurement.
 func arrived(rank int, members []ready) int64 {
 	var times []int64
 	for r := range members {
@@ -98,12 +99,17 @@ func arrived(rank int, members []ready) int64 {
 	return 0
 }
 
-// updateCosts is what a microbatch costs each member, from what it has cost: a quarter of what is new counts, all of it when
-// the cost has more than doubled or halved. But a moment's trouble, also the first one's, counts as four times the cost
-// at most, unless it comes in a trial, since then there was trouble before. Who computed none keeps its cost; who got
-// none since it was late is taken for just too slow to get any but trials, and for half as quick as before: whoever had
-// a moment's trouble is back soon, and is tried less and less often if it is late again. Where a sum depends on who
-// computes what, only that counts.
+// updateCosts returns each member's new cost per microbatch. This is a moving average that gives the new measurement a
+// weight of 1/4, or the measurement itself if the cost has more than doubled or halved. A member that computed nothing
+// keeps its cost.
+//
+// A single slow step, even the first, raises the cost at most fourfold. Trials are exempt from this limit, since the
+// member was slow before.
+//
+// A member that sat out for being late gets at least twice its old cost, and enough that it only gets trials. It is
+// back soon after a brief hiccup, but gets ever fewer trials if it stays late.
+//
+// In inexact formats the sums depend on who computes what, so measured times are ignored and only lateness counts.
 func (d *Decider) updateCosts(step int, old []int64, members []ready) []int64 {
 	if len(old) != len(members) {
 		old = make([]int64, len(members))
@@ -149,7 +155,7 @@ func (d *Decider) updateCosts(step int, old []int64, members []ready) []int64 {
 	return next
 }
 
-// microbatches is how many a step has; none after the last one.
+// microbatches returns the number of microbatches in a step, or 0 after the last step.
 func (d *Decider) microbatches(step int) int {
 	if step >= d.Hyper.Steps {
 		return 0

@@ -8,26 +8,27 @@ import (
 // Share is the microbatches that one member computes in a step: [First, Last) of the global batch's list.
 type Share struct{ First, Last int }
 
-// idle says whether a member computes nothing.
+// idle reports whether a member computes nothing.
 func (s Share) idle() bool { return s.First == s.Last }
 
-// NoWork, as a cost, says that a member gets no microbatches. So does any other cost below 0: it was late, and its cost was
-// so much until then.
+// NoWork is the cost of a member that gets no microbatches. Any other negative cost has the same effect: it marks a
+// late member, and its magnitude is the member's previous cost.
 const NoWork = -1
 
-// maxCost bounds what a microbatch is taken to cost, in microseconds.
+// maxCost is the upper bound on the cost of a microbatch, in microseconds.
 const maxCost = 1 << 40
 
-// A member that would get nothing, since it is too slow, is tried again now and then: it may have become faster. How often
-// follows from what that costs, so that all such trials together take no more than 1 of trialShare parts of the time.
+// A member that is too slow to get any work gets an occasional trial, in case it has become faster. The more a trial
+// costs, the rarer it is, so that all trials together take at most 1/trialShare of the time.
 const (
 	trialShare = 32
-	trialLeast = 8 // steps from one trial to the next
+	trialLeast = 8 // minimum number of steps between trials
 )
 
-// Deal deals m microbatches of a step so that all are done as early as can be, but for trials. work is what one costs each
-// member, in microseconds; 0 is unknown and counts as what the quickest needs, so that it will be known. Turns go round with the step where
-// members are equal, so that over many steps each of them computes as many. Only speed depends on the deal, never a result.
+// Deal divides a step's m microbatches among the members so that they finish as early as possible, apart from trials.
+// work is each member's cost per microbatch, in microseconds. 0 means unknown; such a member is treated like the
+// fastest, so that it gets measured. Equal members take turns from step to step, so their loads even out. The deal
+// affects only speed, never the result.
 func Deal(step, m int, work []int64) []Share {
 	cost := costs(work)
 	counts := deal(step, m, cost)
@@ -49,7 +50,7 @@ func Deal(step, m int, work []int64) []Share {
 	return shares
 }
 
-// deal is how many of m microbatches each member gets, so that all are done as early as can be.
+// deal returns how many of m microbatches each member gets, so that all finish as early as possible.
 func deal(step, m int, cost []int64) []int {
 	end := finishTime(m, cost)
 	counts := make([]int, len(cost))
@@ -66,9 +67,8 @@ func deal(step, m int, cost []int64) []int {
 	return counts
 }
 
-// trials are those who get a microbatch in this step although they are too slow for one: at most half of m, and the only
-// one at least. The times between two trials are powers of two, so that members are tried in the same steps, which costs
-// no more than the slowest of them.
+// trials returns the members that get a microbatch in this step although they are too slow: at most max(1, m/2) of
+// them. Trial intervals are powers of two, so that trials coincide and together cost no more than the slowest one.
 func trials(step, m int, cost []int64, counts []int) (list []int) {
 	if m == 0 {
 		return nil
@@ -93,7 +93,7 @@ func trials(step, m int, cost []int64, counts []int) (list []int) {
 	return list
 }
 
-// costs fills in what is unknown. If nobody is to get work, all are.
+// costs fills in unknown costs and sets excluded members to 0. If every member is excluded, all of them get work.
 func costs(work []int64) []int64 {
 	least, some := int64(0), false
 	for _, c := range work {
@@ -114,7 +114,7 @@ func costs(work []int64) []int64 {
 	return cost
 }
 
-// finishTime is the earliest time at which m microbatches can be done.
+// finishTime returns the earliest time at which m microbatches can be done.
 func finishTime(m int, cost []int64) int64 {
 	if m == 0 {
 		return 0
@@ -143,8 +143,8 @@ func finishTime(m int, cost []int64) int64 {
 	return hi
 }
 
-// last chooses those n who get one less, since at the moment end more are done than there are: of those that are done
-// just then the slowest, taking turns.
+// last chooses the n members that get one microbatch less, because by time end the members could finish n more than
+// exist. It picks the slowest of those that finish exactly at end. Equal members take turns.
 func last(step int, end int64, n int, cost []int64) []int {
 	groups := map[int64][]int{} // by cost: ranks
 	var slowest []int64
@@ -169,7 +169,7 @@ func last(step int, end int64, n int, cost []int64) []int {
 	return list
 }
 
-// turn is (step*k + i) mod n, without overflow for a step that makes no sense.
+// turn returns (step*k + i) mod n. It doesn't overflow, even for an absurd step.
 func turn(step, k, i, n int) int {
 	hi, lo := bits.Mul64(uint64(step), uint64(k))
 	_, rest := bits.Div64(hi%uint64(n), lo, uint64(n))

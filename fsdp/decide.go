@@ -13,7 +13,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// Hyper are the training settings that every member must agree on.
+// Hyper holds the training settings that every member must agree on.
 type Hyper struct {
 	Steps       int     // optimizer steps of the run
 	Microbatch  int     // samples per microbatch
@@ -35,7 +35,7 @@ type Hyper struct {
 // maxBadSteps is how many steps in a row may have a gradient that is not finite before the run ends with an error.
 const maxBadSteps = 10
 
-// ready is what a member tells the leader at the end of an attempt.
+// ready is a member's report to the leader at the end of an attempt.
 type ready struct {
 	_       struct{} `cbor:",toarray"`
 	Step    int
@@ -43,52 +43,52 @@ type ready struct {
 	Count   int64   // labels that are not ignored
 	Loss    int64   // sum of losses, fixed point
 	Finite  bool    // the loss was finite
-	Max     []int16 // per tensor: exponent of the largest |g| of the own microbatches
-	Squares []u128  // per tensor: sum of squares of the reduced gradient of what it owns, fixed point
-	Square  float64 // the same of all tensors, in floats
-	Counts  []int   // per unit: microbatches summed in what it owns; -1 if it owns nothing
+	Max     []int16 // per tensor: exponent of the largest |g| in this member's microbatches
+	Squares []u128  // per tensor: sum of squares of the reduced gradient it owns (fixed formats)
+	Square  float64 // the same, summed over all tensors (float formats)
+	Counts  []int   // per unit: microbatches in the sum it owns; -1 if it owns nothing
 	Cost    int64   // microseconds of computing per microbatch; 0 if it computed none
-	Arrived []int64 // by rank: microseconds into the attempt at which its last gradient was here; 0 if none came
-	Sent    []int64 // by rank: microseconds in which gradients were on their way to it; nil if that isn't known
+	Arrived []int64 // by rank: when that rank's last gradient arrived, in microseconds into the attempt; 0 if none did
+	Sent    []int64 // by rank: microseconds that gradients to that rank were in flight; nil if unknown
 	Cover   [][]Node
 	Audit   []byte     // see makeAudit
 	Saved   *savedPart // if a checkpoint was due before this attempt
 
-	Correct int64  // after the last step: held-out labels predicted right
+	Correct int64  // after the last step: held-out labels predicted correctly
 	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
 
-	NaNFrom  []int // ranks that sent it parameters which are not finite
-	Diverged bool  // while claims are checked: it owns such a parameter
+	NaNFrom  []int // ranks that sent it non-finite parameters
+	Diverged bool  // while claims are checked: it owns a non-finite parameter
 
 	// The leader's own notes.
-	absent bool  // it stands by, and was not waited for
-	sure   int64 // the part of Cost that can't have been waiting for others
+	absent bool  // the member is on standby and was not waited for
+	sure   int64 // the part of Cost that was certainly not spent waiting for others
 }
 
-// Outcome is the payload of a log entry that ends an attempt: everything the update needs, so that nobody computes a
-// scalar by itself.
+// Outcome is the payload of a log entry that ends an attempt. It has everything the update needs, so that no member
+// computes a scalar on its own.
 type Outcome struct {
 	_       struct{} `cbor:",toarray"`
-	Step    int      // from 0: the step that was tried
-	Attempt int      // tries of this step before
+	Step    int      // the step that was attempted, from 0
+	Attempt int      // how many earlier attempts at this step ended in a Retry
 	Kind    EntryKind
 
 	Loss    float64 // mean over the labels; NaN if it was not finite
 	Samples int64
 	Count   int64
-	Total   int64   // samples of all committed steps up to and with this one, since the run began or went on
+	Total   int64   // samples in all committed steps since the run began or resumed, this one included
 	Norm    float64 // norm of the mean gradient before clipping
 	Skipped bool    // the gradient was not finite: parameters stay as they are
 
-	Used []int16 // exponents of the sums that are to be applied
+	Used []int16 // exponents of the sums to apply
 	Next []int16 // exponents of the next attempt
 	Bad  int     // steps in a row that were skipped
 
 	Scale      float32 // clip factor / Count; times 2^(Used-F) per tensor
 	LR, Decay  float32
 	C1, C2     float32
-	Updates    int    // updates applied up to and with this one
-	StateHash  string // of the parameters before this step, or of the final ones; empty if it was not asked for
+	Updates    int    // updates applied so far, this one included
+	StateHash  string // hash of the parameters before this step, or of the final ones; empty if none was due
 	Saved      *Saved // the checkpoint before this step, if one was due
 	EvalLoss   float64
 	EvalCount  int64
@@ -98,12 +98,12 @@ type Outcome struct {
 	Notes notes // for the next decision; members don't read them
 }
 
-// notes are what one decision leaves to the next. They name members by id, since ranks change.
+// notes carry state from one decision to the next. They name members by id, since ranks change.
 type notes struct {
 	_       struct{} `cbor:",toarray"`
 	Base    []int16  // the exponents with which the step began, once a retry has raised them
-	Claims  []claim  // that the next attempt checks
-	Size    int      // of the view in which they were made
+	Claims  []claim  // the claims for the next attempt to check
+	Size    int      // size of the view in which the claims were made
 	Streaks []streak
 }
 
@@ -124,28 +124,29 @@ func DecodeOutcome(b []byte) (*Outcome, error) {
 	return &o, nil
 }
 
-// check says whether o can belong to a model of n tensors.
+// check returns an error unless o fits a model of n tensors.
 func (o *Outcome) check(n int) error {
 	if _, ok := o.Hash(); !ok && o.StateHash != "" {
-		return fmt.Errorf("fsdp: outcome in the log with the state hash %.80q", o.StateHash)
+		return fmt.Errorf("fsdp: outcome in the log has the invalid state hash %.80q", o.StateHash)
 	}
 	switch {
 	case o.Kind < EntryCommit || o.Kind > EntryDone:
-		return fmt.Errorf("fsdp: outcome in the log of unknown kind %d", o.Kind)
+		return fmt.Errorf("fsdp: outcome in the log has unknown kind %d", o.Kind)
 	case o.Saved != nil && o.Saved.Position.Step != o.Step:
-		return fmt.Errorf("fsdp: outcome in the log of step %d with a checkpoint of step %d", o.Step, o.Saved.Position.Step)
+		return fmt.Errorf("fsdp: logged outcome of step %d has a checkpoint of step %d", o.Step, o.Saved.Position.Step)
 	case o.Kind == EntryDone:
 		return nil
 	case o.Notes.Base != nil && len(o.Notes.Base) != n,
 		slices.ContainsFunc(o.Notes.Claims, func(c claim) bool { return c.Tensor < 0 || c.Tensor >= n }):
-		return errors.New("fsdp: outcome in the log with notes about another model")
+		return errors.New("fsdp: outcome in the log has notes about another model")
 	case len(o.Next) != n || o.Kind == EntryCommit && len(o.Used) != n:
-		return fmt.Errorf("fsdp: outcome in the log with %d and %d exponents, the model has %d tensors", len(o.Used), len(o.Next), n)
+		return fmt.Errorf("fsdp: outcome in the log has %d and %d exponents, but the model has %d tensors",
+			len(o.Used), len(o.Next), n)
 	}
 	return nil
 }
 
-// Hash is StateHash; ok is false where there is none.
+// Hash parses StateHash. ok is false if there is none.
 func (o *Outcome) Hash() (h Hash, ok bool) {
 	err := h.UnmarshalText([]byte(o.StateHash))
 	return h, err == nil
@@ -155,18 +156,19 @@ func (o *Outcome) Hash() (h Hash, ok bool) {
 type Decider struct {
 	Layout *Layout
 	Hyper  Hyper
-	// BatchSize is the number of samples in step's global batch.
+	// BatchSize returns the number of samples in a step's global batch.
 	BatchSize func(step int) int
-	// Start is where the run goes on; nil at its beginning.
+	// Start is the position that the run resumes from; nil for a new run.
 	Start *Position
-	// Manifest is the hash of the manifest of a checkpoint that all owners have written. An error abandons it.
+	// Manifest returns the hash of a checkpoint's manifest once all parts are written. An error abandons the
+	// checkpoint.
 	Manifest func(*Saved) (string, error)
 }
 
-// format is how gradients are summed.
+// format returns the format in which gradients are summed.
 func (d *Decider) format() format { return newFormat(&d.Hyper, d.Layout, nil) }
 
-// next says which step follows prev (nil before the first) and with which state.
+// next returns the step, counters and exponents of the attempt that follows prev. prev is nil at the start.
 func (d *Decider) next(prev *Outcome) (step, retries, updates, bad int, exps []int16) {
 	switch {
 	case prev == nil && d.Start != nil:
@@ -184,31 +186,32 @@ func (d *Decider) next(prev *Outcome) (step, retries, updates, bad int, exps []i
 	}
 }
 
-// Decide is Judge for members that have no names and are believed. next is the work of the next attempt. An error ends
-// the run.
-func (d *Decider) Decide(prev []byte, work []int64, readies [][]byte) (kind EntryKind, payload []byte, next []int64, err error) {
+// Decide is Judge for anonymous, trusted members. next is the work of the next attempt. An error ends the run.
+func (d *Decider) Decide(
+	prev []byte, work []int64, readies [][]byte,
+) (kind EntryKind, payload []byte, next []int64, err error) {
 	v, err := d.Judge(Attempt{Prev: prev, Work: work, Readies: readies})
 	return v.Kind, v.Payload, v.Work, err
 }
 
-// Attempt is what the leader knows of the attempt that it ends. Lists are by rank, unless they say otherwise.
+// Attempt is what the leader knows about the attempt it is deciding. Slices are indexed by rank unless noted.
 type Attempt struct {
 	Prev    []byte   // the last outcome; nil before the first
 	Work    []int64  // see Deal
 	Readies [][]byte // nil for a member that holds nothing and isn't ready yet
 
-	// Members, Owner and Backups are nil together. Then what members say is only checked for its form.
+	// Members, Owner and Backups are either all set or all nil. If nil, reports are only checked for being well formed.
 	Members []Member
 	Owner   []int   // by range
 	Backups [][]int // by range
 }
 
-// Member is what the leader knows of one.
+// Member is what the leader knows about a member.
 type Member struct {
-	ID   uint64 // stays when ranks change
-	Slow bool   // it would make steps longer by holding state
-	Rate int64  // bytes a second that it can encrypt; 0 if that isn't known
-	// Lag is how long the leader has waited for its Ready alone, if that was most of the attempt; else 0.
+	ID   uint64 // stable when ranks change
+	Slow bool   // giving it state would slow the steps down
+	Rate int64  // bytes per second that it can encrypt; 0 if unknown
+	// Lag is how long this member's Ready was the only one missing. It is 0 unless that was most of the attempt.
 	Lag time.Duration
 }
 
@@ -216,12 +219,12 @@ type Member struct {
 type Verdict struct {
 	Kind    EntryKind
 	Payload []byte  // an Outcome
-	Work    []int64 // of the next attempt
-	Slow    []bool  // see Member; nil: as it was
+	Work    []int64 // for the next attempt, see Deal
+	Slow    []bool  // see Member; nil means unchanged
 }
 
-// Judge is the leader's answer to the members' Readys, a pure function. ErrNotReady asks for those that are missing,
-// and a *Blame says who is at fault. Any other error ends the run.
+// Judge decides an attempt from the members' reports. It is a pure function. It returns ErrNotReady if it needs a
+// missing report, and a *Blame if a member is at fault. Any other error ends the run.
 func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 	var prev *Outcome
 	if a.Prev != nil {
@@ -246,10 +249,11 @@ func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 	return v, err
 }
 
-// maxRetries is how often one step may be tried again for its numbers. Once is enough where the same samples give the
-// same gradients; checks of claims come on top.
+// maxRetries limits the Retry entries for one step. One retry is enough if the same samples give the same gradients,
+// but checking claims takes more.
 const maxRetries = 8
 
+// decide adds up the reports and chooses between Commit, Retry and Done.
 func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, error) {
 	o := &Outcome{Kind: EntryCommit}
 	var exps []int16
@@ -271,9 +275,11 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 		return nil, err
 	}
 	if prev == nil && d.Start != nil && o.StateHash != d.Start.StateHash {
-		return nil, fmt.Errorf("fsdp: the state that the members loaded has hash %q, the checkpoint %s", o.StateHash, d.Start.StateHash)
+		return nil, fmt.Errorf("fsdp: the state that the members loaded has hash %q, but the checkpoint has %s",
+			o.StateHash, d.Start.StateHash)
 	}
-	o.Saved = d.saved(Position{Step: o.Step, Updates: o.Updates, Bad: o.Bad, Exponents: exps, StateHash: o.StateHash}, members)
+	position := Position{Step: o.Step, Updates: o.Updates, Bad: o.Bad, Exponents: exps, StateHash: o.StateHash}
+	o.Saved = d.saved(position, members)
 	if pauses {
 		return d.pause(o, exps, members), nil
 	}
@@ -300,7 +306,8 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	o.Next = nextExponents(exps, sum.Max)
 	if d.format().outgrown(exps, sum.Max) {
 		if o.Attempt >= maxRetries {
-			return nil, fmt.Errorf("fsdp: step %d was tried %d times and its gradients still outgrow their range", o.Step, o.Attempt+1)
+			return nil, fmt.Errorf("fsdp: the gradients of step %d still outgrow their range after %d attempts",
+				o.Step, o.Attempt+1)
 		}
 		o.Kind, o.Notes.Base = EntryRetry, base
 		return o, nil
@@ -312,9 +319,10 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	return o, nil
 }
 
-// sum adds up what the members said and checks that nothing is missing or counted twice.
+// sum adds up the members' reports and checks that no sample is missing or counted twice.
 func (d *Decider) sum(step int, members []ready) (*ready, error) {
-	s := &ready{Step: step, Finite: true, Max: make([]int16, len(d.Layout.Tensors)), Squares: make([]u128, len(d.Layout.Tensors))}
+	n := len(d.Layout.Tensors)
+	s := &ready{Step: step, Finite: true, Max: make([]int16, n), Squares: make([]u128, n)}
 	for i := range s.Max {
 		s.Max[i] = expZero
 	}
@@ -336,7 +344,8 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 		}
 	}
 	if !final && s.Samples != int64(d.BatchSize(step)) {
-		return nil, fmt.Errorf("fsdp: the members computed %d samples of step %d, want %d", s.Samples, step, d.BatchSize(step))
+		return nil, fmt.Errorf("fsdp: the members computed %d samples of step %d, want %d",
+			s.Samples, step, d.BatchSize(step))
 	}
 	return s, nil
 }
@@ -368,7 +377,7 @@ func (d *Decider) done(o *Outcome, sum *ready, members []ready) *Outcome {
 // ErrNotFinite ends a run whose gradients were NaN or infinite for too many steps in a row.
 var ErrNotFinite = errors.New("gradients are not finite: lower the learning rate or look for bad samples")
 
-// skip makes a step whose gradient is not finite final without an update.
+// skip commits a step without an update, because its gradient is not finite.
 func (d *Decider) skip(o *Outcome, exps []int16, tensor int) (*Outcome, error) {
 	o.Skipped, o.Used, o.Next = true, exps, exps
 	o.Bad++
@@ -382,7 +391,7 @@ func (d *Decider) skip(o *Outcome, exps []int16, tensor int) (*Outcome, error) {
 	return o, nil
 }
 
-// scalars fills in what the update needs; every one is rounded to float32 once.
+// scalars computes the scalars of the update. Each is rounded to float32 exactly once.
 func (d *Decider) scalars(o *Outcome, sum *ready) {
 	norm := d.format().norm(sum, o.Used)
 	o.Norm, _ = norm.Float64()
@@ -420,9 +429,9 @@ func notFinite(exps []int16) int {
 	return -1
 }
 
-// nextExponents takes the maxima just seen, but lets an exponent fall by one a step only: late in training a batch with
-// one mistake among many right answers has gradients far beyond the batch before it, and a range that follows every lull
-// is outgrown again and again. A tensor whose gradient was all zero keeps its exponent.
+// nextExponents follows the maxima just seen, but lets an exponent fall by at most one per step. Late in training, a
+// batch with one mistake has far larger gradients than a batch with none, so a range that followed every dip would keep
+// overflowing. A tensor whose gradient was all zero keeps its exponent.
 func nextExponents(exps, seen []int16) []int16 {
 	next := make([]int16, len(exps))
 	for t, e := range seen {

@@ -6,14 +6,13 @@ import (
 	"shoal/kernel"
 )
 
-// tracker is a Device that knows which buffers belong to a step: when an attempt is aborted they are all freed at once,
-// wherever it stood.
+// tracker is a Device that tracks the buffers of a step, so that they can all be freed wherever an attempt is aborted.
 type tracker struct {
 	kernel.Device
 	*tracked
 }
 
-// tracked is what the trackers of a device and of those that share its memory have in common.
+// tracked is the state shared by the trackers of a device and of its parts.
 type tracked struct {
 	mu    sync.Mutex
 	live  map[kernel.Memory]kernel.Buffer
@@ -29,7 +28,7 @@ func (t *tracker) Each(n, most int, f func(kernel.Device, int)) {
 	kernel.Each(t.Device, n, most, func(part kernel.Device, i int) { f(t.on(part), i) })
 }
 
-// on is the tracker of a part of the device.
+// on returns the tracker for a part of the device.
 func (t *tracker) on(part kernel.Device) *tracker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,12 +63,12 @@ func (t *tracker) Free(b kernel.Buffer) {
 	t.Device.Free(b)
 }
 
-// shared is x on the device without a copy, or the zero Buffer where that is not possible.
+// shared returns a device buffer that aliases x, or the zero Buffer if the device can't share host memory.
 func (e *Engine) shared(x []int32) kernel.Buffer {
 	return e.dev.Share(e.format.dtype(), kernel.Bytes(x))
 }
 
-// onDevice is x on the device: without a copy, if that is possible.
+// onDevice returns x as a device buffer, copying it only if necessary.
 func (e *Engine) onDevice(x []int32) kernel.Buffer {
 	b := e.shared(x)
 	if b.None() {
@@ -79,7 +78,7 @@ func (e *Engine) onDevice(x []int32) kernel.Buffer {
 	return b
 }
 
-// clear zeroes x, by all of the device's cores if it can.
+// clear zeroes x, using all the device's cores if possible.
 func (e *Engine) clear(x []int32) {
 	b := e.shared(x)
 	if b.None() {
@@ -90,7 +89,7 @@ func (e *Engine) clear(x []int32) {
 	e.dev.Free(b)
 }
 
-// freeStep frees what an attempt has left.
+// freeStep frees the buffers that an attempt has left behind.
 func (t *tracker) freeStep() {
 	for _, b := range t.live {
 		t.Device.Free(b)
@@ -98,12 +97,12 @@ func (t *tracker) freeStep() {
 	clear(t.live)
 }
 
-// concurrentBytes is how many bytes there are for the gradients of several microbatches, or pieces of the state, at the same time; a quarter
-// of Config.ActivationBudget, if that is less. Where two don't fit, all cores work on one: its ops are large enough for that. What
-// a layer's forward pass needs for a while is of the same order.
+// concurrentBytes limits the memory for processing several microbatches' gradients, or several pieces of state, at
+// once. A quarter of Config.ActivationBudget is a second limit. If two don't fit, all cores work on one, whose ops are
+// then large enough to split. A layer's forward pass needs temporary memory of a similar size.
 const concurrentBytes = 32 << 20
 
-// concurrency is how many of them may be computed at the same time, if each needs so many elements.
+// concurrency returns how many tasks may run at once if each needs this many elements.
 func (e *Engine) concurrency(elements int) int {
 	return int(max(1, min(concurrentBytes, e.cfg.ActivationBudget/4)/int64(4*max(1, elements))))
 }

@@ -10,7 +10,7 @@ import (
 
 var errVanished = errors.New("the GPU is gone")
 
-// vanishing is a device that may fail for good: what it holds can't be read any more, and ops do nothing.
+// vanishing is a device that can fail permanently. After that, downloads return garbage and ops do nothing.
 type vanishing struct {
 	kernel.Device
 	gone bool
@@ -30,8 +30,8 @@ func (v *vanishing) Download(dst []byte, src kernel.Buffer) error {
 	return v.Device.Download(dst, src)
 }
 
-// A member whose device fails at any moment ends, and nothing that it has made up gets into the run: whether it computes, or
-// only gives what it holds.
+// A member whose device fails stops, and none of its garbage gets into the run. This holds in every phase, whether the
+// member computes or only serves its shards.
 func TestDeviceFails(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases {

@@ -15,23 +15,23 @@ import (
 type Dataset interface {
 	// Len is the number of samples.
 	Len() int
-	// Sample says what one sample looks like; it must equal the model's.
+	// Spec describes one sample. It must equal the model's Sample.
 	Spec() model.Spec
 	// Read fills b with the samples of the given indices, in that order, reusing b's slices.
 	Read(indices []int, b *model.Batch) error
 }
 
-// Strategy says what is sharded.
+// Strategy selects what is sharded.
 type Strategy string
 
 const (
 	FSDP  Strategy = "fsdp"  // parameters, gradients and optimizer state (ZeRO-3)
-	Zero2 Strategy = "zero2" // gradients and optimizer state; parameters are whole, in the form in which they travel
+	Zero2 Strategy = "zero2" // gradients and optimizer state; parameters stay whole, as Config.ParamType
 	Zero1 Strategy = "zero1" // optimizer state
 	DDP   Strategy = "ddp"   // nothing: every member is owner or backup of everything
 )
 
-// whole says what a strategy keeps whole on every member beside what it holds.
+// whole lists what a strategy keeps unsharded on every member, in addition to the member's own ranges.
 type whole struct{ params, gradients bool }
 
 var strategies = map[Strategy]whole{
@@ -41,7 +41,7 @@ var strategies = map[Strategy]whole{
 	DDP:   {}, // everybody holds everything, see View
 }
 
-// Recompute says what a stage keeps for its backward pass. The bits are the same.
+// Recompute selects which activations a stage keeps for its backward pass. It does not affect the result.
 type Recompute string
 
 const (
@@ -50,72 +50,70 @@ const (
 	RecomputeNever  Recompute = "never"  // keep everything, see model.Ctx.KeepAll
 )
 
-// Config is what one member needs to train. Model, Hyper, Strategy, KeepGathered, ParamType, Order, SaveEvery, AuditEvery
-// and the data sets must be the same on every member.
+// Config is what one member needs to train. Model, Hyper, Strategy, KeepGathered, ParamType, Order, SaveEvery,
+// AuditEvery and the data sets must be the same on every member.
 type Config struct {
 	Model  model.Model
 	Device kernel.Device
 	Comm   Comm
-	Start  Entry // that began the first view with this member in it; with a Payload, this member joins a run that is under way
+	Start  Entry // the entry that began this member's first view; it has a Payload if the run is already under way
 	Hyper  Hyper
 	Frozen func(name string) bool // parameters that never change; nil means none
 
 	Strategy         Strategy
-	KeepGathered     bool // keep units from forward to backward (reshard: false)
+	KeepGathered     bool // keep units gathered from forward to backward (mesh.reshard: false)
 	Recompute        Recompute
 	ActivationBudget int64        // bytes of activations that RecomputeAuto may keep; 0 means 1 GiB
-	ParamType        kernel.DType // what parameters travel and are computed as: BF16 or F32
+	ParamType        kernel.DType // the precision in which parameters are sent and used: BF16 or F32
 
-	// Offload says that Device keeps what this member holds apart from the memory in which it computes, as kernel/offload does.
+	// Offload means that Device stores this member's state outside the memory it computes in, as kernel/offload does.
 	Offload bool
 
-	// Ahead is how many bytes of units, and as many of gradients, may be on their way at once where that is more than a few
-	// units, so that a distant link always has something to carry; 0 means 16 MiB. On slow links it is less.
+	// Ahead limits the bytes of parameters in flight, and separately the bytes of gradients. It keeps a high-latency
+	// link busy when units are small; a few units are always allowed. 0 means 16 MiB. Slow links use a lower limit.
 	Ahead int
 
 	Train Dataset
 	Eval  Dataset              // held-out samples; nil means no evaluation
 	Order func(step int) []int // sample indices of step's global batch
 
-	// Initial, if set, gives the initial parameters in place of the model's: it fills dst with a tensor's values from
-	// element first on.
+	// Initial, if set, replaces the model's initial parameters. It fills dst with a tensor's values, starting at
+	// element first.
 	Initial func(name string, first int, dst []float32) error
 
-	// Resume, if set, is what the run goes on from, in place of any initial parameters. Its Position is the same on every
-	// member.
+	// Resume, if set, is the checkpoint to resume from. It overrides any initial parameters. Its Position must be the
+	// same on every member.
 	Resume *Resume
-	// Losses and StepHashes are what is known of the steps before this member's first, for the Result and for checkpoints.
-	// If Losses is nil, a resumed run takes both from Resume.
+	// Losses and StepHashes are the history before this member's first step. They go into the Result and into
+	// checkpoints. If Losses is nil, a resumed run takes both from Resume.
 	Losses     []float64
 	StepHashes []StepHash
-	// SaveEvery is the number of steps from one checkpoint to the next; 0 means none. Saver keeps this member's parts of
-	// them.
+	// SaveEvery is the number of steps between checkpoints; 0 means no checkpoints. Saver stores this member's parts.
 	SaveEvery int
 	Saver     Saver
-	// Pause, if not nil, ends when the run is to stop between two steps, with a checkpoint: see Result.Paused. One member
-	// that wants it is enough.
+	// Pause may be nil. Cancelling it on any member makes the run save a checkpoint and stop between two steps. See
+	// Result.Paused.
 	Pause context.Context
-	// AuditEvery is the number of steps from one comparison of what a range's holders have to the next; 0 means none but
-	// those that checkpoints need.
+	// AuditEvery is the number of steps between audits, which compare the copies of each range. With 0, only
+	// checkpoints are audited.
 	AuditEvery int
-	// Backups is how many members are to hold a range beside its owner, or a negative number for all. It is for Need alone.
+	// Backups is the number of backups of each range; negative means all other members. Only Need reads it.
 	Backups int
 
-	// Export, on members that want the final parameters (see View.Exporting and View.Spared), is called for each tensor in
-	// turn with its float32 values, which are valid during the call only. Where a member was lost meanwhile it begins
-	// again.
+	// Export receives the final parameters, one tensor at a time (see View.Exporting and View.Spared). The values are
+	// valid only during the call. If a member is lost during the export, it starts over.
 	Export func(p model.Param, values []float32) error
 
-	// Progress is called after each Commit and Retry with the losses and hashes of all steps so far, which stay as they are; may
-	// be nil.
+	// Progress, if set, is called after each Commit and Retry with the losses and hashes of all steps so far. The
+	// engine never modifies these slices afterwards.
 	Progress func(o *Outcome, losses []float64, hashes []StepHash)
-	Computed func(samples int64)  // called after each Commit with those of its samples that were computed here; may be nil
+	Computed func(samples int64)  // called after each Commit with the number of samples computed here; may be nil
 	Trace    func(Event)          // called from several goroutines; may be nil
 	Stats    func(*Result) []byte // this member's row for everybody's report; may be nil
-	At       func(Point)          // called at each Point, by the engine's goroutine: to make faults happen; may be nil
+	At       func(Point)          // called by the engine's goroutine at each Point, to inject faults; may be nil
 }
 
-// Result is what a run came to. Everything but the member's own part is equal on all members.
+// Result describes a finished run. It is equal on all members, except for the fields about this member's own work.
 type Result struct {
 	Losses     []float64
 	StepHashes []StepHash // in the order of steps
@@ -125,27 +123,29 @@ type Result struct {
 	Correct    int64
 	MemberRows [][]byte // what Config.Stats returned, in rank order
 
-	RunSamples int64 // of all members in committed steps, since the run began or went on from a checkpoint
+	RunSamples int64 // samples in all committed steps since the run began or resumed
 
-	Missed int64       // of RunSamples, those of steps before this member's first one
-	Views  []ViewStart // that this member was in
+	Missed int64       // how many of RunSamples came before this member's first step
+	Views  []ViewStart // the views that this member was in
 
-	Paused bool   // the run has ended before it was done
-	Saved  *Saved // where Paused: the checkpoint of the last step; nil if there was no step
+	Paused bool   // the run stopped before it was finished
+	Saved  *Saved // if Paused: the checkpoint of the last step; nil if no step was taken
 
 	Rank     int
 	Owned    int   // parameters that this member owns
-	Samples  int64 // computed here in committed steps
-	Computed int   // committed steps in which this member computed any
+	Samples  int64 // samples computed here in committed steps
+	Computed int   // committed steps in which this member computed samples
 	Retries  int
 	Skipped  int           // steps without an update because a gradient was not finite
 	Wall     time.Duration // first attempt to last commit
-	First    time.Duration // of it, for the first committed step: until all have begun, and the exponents are known
-	Steps    int           // committed steps that this member took part in after that one
-	Times    Times         // in these, and in the attempts before them: together they are Wall - First
-	Timeline []Event       // of TimelineStep: from the commit of the step before, time 0, to its own; at most MaxEvents; none if this member was not in both
+	First    time.Duration // the part of Wall up to the first commit, which includes start-up
+	Steps    int           // committed steps that this member took part in after its first
+	Times    Times         // the breakdown of Wall - First, failed attempts included
+	// Timeline holds up to MaxEvents events of TimelineStep, from the previous commit (time 0) to the step's own. It is
+	// empty unless this member saw both commits.
+	Timeline []Event
 
-	// Bytes at rest are taken between two steps.
+	// Memory at rest, measured between two steps.
 	ParameterBytes, GradientBytes, OptimizerBytes, BackupBytes int64
 }
 
@@ -155,15 +155,15 @@ type ViewStart struct {
 	Step, Size int
 }
 
-// ErrLeft ends Run on a member that the others go on without.
-var ErrLeft = errors.New("fsdp: this member is not in the view that begins")
+// ErrLeft is returned by Run when the other members continue without this one.
+var ErrLeft = errors.New("fsdp: this member is not in the new view")
 
-// ErrRestored ends Run when the run has gone back to a checkpoint: what this engine has counts no more, and another one
-// goes on from that checkpoint.
-var ErrRestored = errors.New("fsdp: the run goes on from a checkpoint")
+// ErrRestored is returned by Run when the run has rolled back to a checkpoint. This engine's state is obsolete; the
+// caller must start a new engine from that checkpoint.
+var ErrRestored = errors.New("fsdp: the run resumes from a checkpoint")
 
-// ErrBehind ends Run on a member that stands by and has missed steps. Another engine goes on from the last entry, as a
-// newcomer's does.
+// ErrBehind is returned by Run when a member on standby has missed steps. The caller must start a new engine from the
+// latest entry, as a newcomer would.
 var ErrBehind = errors.New("fsdp: this member has missed steps")
 
 // Engine is one member's state. It belongs to the goroutine that calls Run; only the Sink is called by others.
@@ -180,30 +180,30 @@ type Engine struct {
 	res       *Result
 	watch     stopwatch
 	lane      lane
-	decidedAt time.Duration // when the log's entry that ended the last attempt was known
+	decidedAt time.Duration // when this member learned how the last attempt ended
 
-	// Memory that a step leaves to the next one.
+	// Scratch memory, reused from step to step.
 	spare        byteList
-	batch        model.Batch // that was read last
-	loaded       work        // of the last walk
+	batch        model.Batch // the samples read last
+	loaded       work        // the microbatches loaded last
 	microbatches []*microbatch
-	params       []kernel.Buffer // of the stage that is computed
-	maxima       []float32       // of these parameters' gradients
+	params       []kernel.Buffer // the current stage's parameters
+	maxima       []float32       // the largest magnitude in each of their gradients
 	adding       []sync.Mutex    // by tensor: held while a microbatch's gradient is added to the sum
 
-	place *placement // of the view
+	place *placement // who holds what in the current view
 	rank  int
 	units []*unit
 
 	fence   uint64
-	work    []int64 // what a microbatch costs each member, for Deal
-	fills   []Fill  // of this attempt
-	attempt *attempt
+	work    []int64  // what a microbatch costs each member, for Deal
+	fills   []Fill   // the fills that the log assigns to this attempt
+	attempt *attempt // the current attempt, or the one that just ended
 	step    int
-	retries int // of this step with other exponents, from 0
-	exps    []int16
+	retries int     // Retry entries for this step so far; equals Outcome.Attempt
+	exps    []int16 // by tensor: the exponents for this attempt's sums, see fixed.go
 
-	// What the next Ready says of the state before this step: see pending.
+	// What the next Ready reports about the state before this step. See describeState.
 	unreported bool
 	cover      [][]Node
 	audit      []byte
@@ -211,16 +211,17 @@ type Engine struct {
 	computed   int64 // samples of the last Ready
 
 	checking bool // this attempt checks claims
-	pausing  bool // the log says that the run is to be paused
+	pausing  bool // the log has announced a pause
 }
 
-// NewEngine checks cfg and makes the initial state of what this member holds.
+// NewEngine checks cfg and initializes the ranges that this member holds.
 func NewEngine(cfg Config) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	e := &Engine{cfg: cfg, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen), stages: cfg.Model.Stages(),
-		clock: time.Now(), res: &Result{}}
+	e := &Engine{cfg: cfg, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen),
+		stages: cfg.Model.Stages(),
+		clock:  time.Now(), res: &Result{}}
 	order := cfg.Order
 	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, BatchSize: func(s int) int { return len(order(s)) }}
 	e.adding = make([]sync.Mutex, len(e.layout.Tensors))
@@ -271,8 +272,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Run trains to the end. It returns when the run is done, the others go on without this member (ErrLeft), the run goes back to a
-// checkpoint (ErrRestored), ctx is cancelled or something failed.
+// Run trains until the run is done. It returns early if the others continue without this member (ErrLeft), the run
+// rolls back to a checkpoint (ErrRestored), ctx is cancelled, or something fails.
 func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	start := e.now()
 	e.startTiming(start)
@@ -297,7 +298,7 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	}
 }
 
-// at says which Point this member has come to.
+// at announces that this member has reached a Point.
 func (e *Engine) at(phase string, unit int) {
 	e.cfg.Comm.SetPhase(phase, unit)
 	if e.cfg.At != nil {

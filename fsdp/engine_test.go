@@ -32,7 +32,7 @@ func (d blobs) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// setup is a run of the tests: what it trains and how it is cut up.
+// setup describes a test run: what it trains and how it is sharded.
 type setup struct {
 	weights   []int64
 	model     model.Model
@@ -40,7 +40,7 @@ type setup struct {
 	eval      Dataset
 	hyper     Hyper
 	strategy  Strategy
-	named     bool // the leader knows who is who, and believes nobody
+	named     bool // the leader knows the members and checks their reports
 	keep      bool
 	ahead     int
 	recompute Recompute
@@ -48,15 +48,15 @@ type setup struct {
 	trace     func(rank int, e Event)
 	order     func(step int) []int
 	device    func(t testing.TB) kernel.Device
-	progress  func(*Outcome, []float64, []StepHash) // rank 0's
+	progress  func(*Outcome, []float64, []StepHash) // called on rank 0
 	frozen    func(name string) bool
 	change    func(rank int, c *Config)
-	backups   int   // of each range; under DDP all
+	backups   int   // per range; DDP ignores it
 	noFiles   []int // members that keep no checkpoints
 	exporting bool
 	work      []int64       // what a microbatch costs each member; nil: as measured
-	started   func(*Engine) // before the first step
-	start     *Position     // the Decider's
+	started   func(*Engine) // called before the first step
+	start     *Position     // for Decider.Start
 }
 
 func fast(t testing.TB) kernel.Device { return threads(1)(t) }
@@ -72,7 +72,7 @@ func threads(n int) func(t testing.TB) kernel.Device {
 	}
 }
 
-// offloaded has shards and optimizer state lie on another device than the one that computes.
+// offloaded stores shards and optimizer state on a separate device.
 func offloaded(s *setup) {
 	s.device = func(t testing.TB) kernel.Device { return offload.New(fast(t).(offload.Part), fast(t).(offload.Part)) }
 	s.change = func(_ int, c *Config) { c.Offload = true }
@@ -143,15 +143,16 @@ func (s setup) run(t testing.TB) ([]*Result, []kernel.Device, error) {
 	return results, devices, nil
 }
 
-// mesh is a LocalMesh for a run.
+// mesh returns a LocalMesh for the run.
 func (s setup) mesh(order func(int) []int) *LocalMesh {
-	d := &Decider{Layout: NewLayout(s.model, s.frozen), Hyper: s.hyper, BatchSize: func(i int) int { return len(order(i)) }, Start: s.start}
+	d := &Decider{Layout: NewLayout(s.model, s.frozen), Hyper: s.hyper,
+		BatchSize: func(i int) int { return len(order(i)) }, Start: s.start}
 	backups := s.backups
 	if s.strategy == DDP {
 		backups = -1
 	}
 	var mesh *LocalMesh
-	mesh = NewLocalMesh(d.Layout, s.weights, backups, func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error) {
+	decide := func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error) {
 		if s.named {
 			a := Attempt{Prev: prev, Work: make([]int64, len(readies)), Readies: readies}
 			a.Owner, a.Backups = mesh.have.Owner, mesh.have.Backups
@@ -167,12 +168,13 @@ func (s setup) mesh(order func(int) []int) *LocalMesh {
 			next = s.work[:len(readies)]
 		}
 		return kind, payload, next, err
-	})
+	}
+	mesh = NewLocalMesh(d.Layout, s.weights, backups, decide)
 	mesh.NoFiles = s.noFiles
 	return mesh
 }
 
-// config is a member's, but for its device and where it starts.
+// config returns a member's Config, without Device and Start.
 func (s setup) config(mesh *LocalMesh, member int, order func(int) []int) Config {
 	return Config{Model: s.model, Comm: mesh.Comm(member), Hyper: s.hyper,
 		Strategy: s.strategy, KeepGathered: s.keep, Ahead: s.ahead, Recompute: s.recompute, ParamType: s.params,
@@ -180,7 +182,7 @@ func (s setup) config(mesh *LocalMesh, member int, order func(int) []int) Config
 		Stats: func(*Result) []byte { return []byte{byte(member)} }}
 }
 
-// sequence is the order of samples of a run that has none of its own.
+// sequence returns the order of samples: s.order, or consecutive samples by default.
 func (s setup) sequence() func(int) []int {
 	if s.order != nil {
 		return s.order
@@ -223,7 +225,7 @@ func same(t *testing.T, want, got *Result) {
 	}
 }
 
-// goldenHash holds every architecture and instruction set to the same numbers. A change of it needs a reason.
+// goldenHash pins the result on every architecture and instruction set. Don't change it without a reason.
 const goldenHash = "909cc6e2d1b22fd3a7b5ef10ad4567dc7508ad793cf9619f9c3c2895ffaa0f85"
 
 func TestOneRunOneHash(t *testing.T) {
@@ -235,7 +237,8 @@ func TestOneRunOneHash(t *testing.T) {
 		t.Errorf("loss went from %v to %v: it should fall", first, last)
 	}
 	if len(want.Losses) != 6 || len(want.StepHashes) != 3 || want.EvalCount != 30 {
-		t.Errorf("%d losses, %d step hashes, %d held-out samples; want 6, 3, 30", len(want.Losses), len(want.StepHashes), want.EvalCount)
+		t.Errorf("%d losses, %d step hashes, %d held-out samples; want 6, 3, 30",
+			len(want.Losses), len(want.StepHashes), want.EvalCount)
 	}
 	cases := []struct {
 		name   string

@@ -6,8 +6,8 @@ import (
 	"shoal/kernel"
 )
 
-// export gathers the float32 master parameters unit by unit, so that members that want the final model can write it
-// while nobody holds more than one unit of it.
+// export gathers the float32 master parameters for the members that want the final model. It works unit by unit, so
+// that nobody needs room for the whole model.
 func (a *attempt) export() error {
 	if !a.e.place.Exporting {
 		return nil
@@ -49,10 +49,10 @@ func (a *attempt) exportUnit(unit int) error {
 	return a.reclaim(&a.giving, 0)
 }
 
-// exports says whether this member takes the final parameters.
+// exports reports whether this member wants the final parameters.
 func (e *Engine) exports() bool { return e.cfg.Export != nil && !e.place.Spared }
 
-// exportWhole brings a unit's parameters into its order and hands them over.
+// exportWhole puts a unit's parameters in order and passes them to Config.Export.
 func (e *Engine) exportWhole(unit int, staging []byte, everywhere bool) error {
 	if !e.exports() {
 		return nil
@@ -74,7 +74,7 @@ func (e *Engine) exportWhole(unit int, staging []byte, everywhere bool) error {
 	return e.exportTensors(u, data)
 }
 
-// exportTensors hands over each tensor of a unit whose values, in the unit's order, are data.
+// exportTensors calls Config.Export for each tensor of a unit. data holds the unit's flat vector.
 func (e *Engine) exportTensors(u *unit, data []byte) error {
 	for _, s := range u.Spans {
 		if err := e.cfg.Export(s.Param, kernel.Floats(data[4*s.Off:4*(s.Off+s.N)])); err != nil {

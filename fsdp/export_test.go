@@ -9,8 +9,7 @@ import (
 	"shoal/model"
 )
 
-// TestExport: the members that want the final model get the same values whatever the sharding, those that start a run of
-// no steps get the initial ones.
+// Members that want the final model get the same values under any sharding. Frozen tensors keep their initial values.
 func TestExport(t *testing.T) {
 	export := func(s setup) []map[string][]float32 {
 		t.Helper()
@@ -19,7 +18,7 @@ func TestExport(t *testing.T) {
 		s.exporting = true
 		s.change = func(rank int, c *Config) {
 			if rank == 1 && len(s.weights) > 2 {
-				return // one that doesn't want it
+				return // this member doesn't want the model
 			}
 			got[rank] = map[string][]float32{}
 			c.Export = func(p model.Param, values []float32) error {
@@ -52,7 +51,7 @@ func TestExport(t *testing.T) {
 		for rank, got := range export(s) {
 			for name := range want {
 				if rank != 1 && !slices.Equal(got[name], want[name]) {
-					t.Errorf("%s: rank %d got another %s than one peer alone", strategy, rank, name)
+					t.Errorf("%s: rank %d and a lone peer differ in %s", strategy, rank, name)
 				}
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"shoal/kernel"
 )
 
-// scenario is a run in which members vanish, come and go at chosen points.
+// scenario is a run in which members die, join and leave at chosen points.
 type scenario struct {
 	setup
 	at         func(d *scenario, member int, p Point) // called by the member's goroutine
@@ -29,7 +29,7 @@ type scenario struct {
 	once    map[string]bool
 }
 
-// play runs it and returns the results of those who were there at the end.
+// play runs the scenario and returns the results of the members that finish.
 func (d *scenario) play(t *testing.T) map[int]*Result {
 	t.Helper()
 	d.t, d.order = t, d.sequence()
@@ -48,7 +48,7 @@ func (d *scenario) play(t *testing.T) map[int]*Result {
 	return d.results
 }
 
-// live is one member's life.
+// live runs one member in the background.
 func (d *scenario) live(member int) {
 	dev := fast(d.t)
 	d.mu.Lock()
@@ -59,7 +59,7 @@ func (d *scenario) live(member int) {
 		if errors.Is(err, errDead) {
 			return
 		}
-		if errors.Is(err, errVanished) { // the program ends, and the others see that
+		if errors.Is(err, errVanished) { // the process exits, and the others notice
 			d.mesh.Kill(member)
 			return
 		}
@@ -85,7 +85,7 @@ func (d *scenario) train(member int, dev kernel.Device) (*Result, error) {
 	if cfg.Start, err = d.mesh.Enter(ctx, member); err != nil {
 		return nil, err
 	}
-	if cfg.Start.Payload != nil { // what a newcomer is told
+	if cfg.Start.Payload != nil { // a newcomer is given the history
 		last, err := DecodeOutcome(cfg.Start.Payload)
 		if err != nil {
 			return nil, err
@@ -103,7 +103,7 @@ func (d *scenario) train(member int, dev kernel.Device) (*Result, error) {
 	return e.Run(ctx)
 }
 
-// first says whether this is the first time that something happens.
+// first reports whether this is the first call with this label.
 func (d *scenario) first(what string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -112,7 +112,7 @@ func (d *scenario) first(what string) bool {
 	return !was
 }
 
-// die ends the member that calls it, here and now.
+// die kills the calling member immediately.
 func (d *scenario) die(member int) {
 	d.mesh.Kill(member)
 	runtime.Goexit()
@@ -124,11 +124,11 @@ func (d *scenario) join(member int) {
 	d.live(member)
 }
 
-// ends fails unless those members that are there at the end have the undisturbed run's result.
+// ends checks that exactly these members finished, each with the result of the undisturbed run.
 func (d *scenario) ends(want *Result, members ...int) {
 	d.t.Helper()
 	if len(d.results) != len(members) {
-		d.t.Errorf("%d members are there at the end, want %v", len(d.results), members)
+		d.t.Errorf("%d members finished, want %v", len(d.results), members)
 	}
 	for _, i := range members {
 		got := d.results[i]
@@ -136,8 +136,10 @@ func (d *scenario) ends(want *Result, members ...int) {
 			d.t.Errorf("member %d has no result", i)
 			continue
 		}
-		if got.StateHash != want.StateHash || got.EvalLoss != want.EvalLoss || got.Correct != want.Correct || got.RunSamples != want.RunSamples {
-			d.t.Errorf("member %d: hash %s, evaluation %v, %d, %d samples; want %s, %v, %d, %d", i, got.StateHash, got.EvalLoss, got.Correct, got.RunSamples,
+		if got.StateHash != want.StateHash || got.EvalLoss != want.EvalLoss || got.Correct != want.Correct ||
+			got.RunSamples != want.RunSamples {
+			d.t.Errorf("member %d: hash %s, evaluation %v, %d, %d samples; want %s, %v, %d, %d",
+				i, got.StateHash, got.EvalLoss, got.Correct, got.RunSamples,
 				want.StateHash, want.EvalLoss, want.Correct, want.RunSamples)
 		}
 		missed := int64(0)
@@ -147,7 +149,7 @@ func (d *scenario) ends(want *Result, members ...int) {
 		if got.Missed != missed {
 			d.t.Errorf("member %d missed %d samples, want %d", i, got.Missed, missed)
 		}
-		n := min(3, len(want.Losses)) // of the last steps, which newcomers know too
+		n := min(3, len(want.Losses)) // compare only the last steps, which newcomers also know
 		for k := len(want.Losses) - n; k < len(want.Losses); k++ {
 			if k >= len(got.Losses) || got.Losses[k] != want.Losses[k] {
 				d.t.Errorf("member %d: losses %v, want %v", i, got.Losses, want.Losses)
@@ -163,7 +165,7 @@ func (d *scenario) ends(want *Result, members ...int) {
 	}
 }
 
-// withBackups is a run of 3 members with backups that saves and audits.
+// withBackups returns a run of 3 members with backups, checkpoints and audits.
 func withBackups(t *testing.T) setup {
 	s := base(t)
 	s.weights, s.backups = []int64{1, 1, 1}, 1
@@ -172,9 +174,11 @@ func withBackups(t *testing.T) setup {
 	return s
 }
 
-var phases = []string{PhaseGather, PhaseForward, PhaseBackward, PhaseReduce, PhaseReady, PhaseCommit, PhaseUpdate, PhaseCheckpoint}
+var phases = []string{
+	PhaseGather, PhaseForward, PhaseBackward, PhaseReduce, PhaseReady, PhaseCommit, PhaseUpdate, PhaseCheckpoint,
+}
 
-// TestDeaths: each member dies in each phase, and the others end as the undisturbed run does.
+// Whichever member dies in whichever phase, the others get the result of the undisturbed run.
 func TestDeaths(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases {
@@ -205,21 +209,21 @@ func TestDeaths(t *testing.T) {
 	}
 }
 
-// TestDeathsUnderEachStrategy: the same with whole copies, frozen parameters, other units, other formats, odd shapes.
+// Like TestDeaths, with other strategies, frozen parameters, wrapping, formats and odd shapes.
 func TestDeathsUnderEachStrategy(t *testing.T) {
 	for name, change := range map[string]func(s *setup){
-		"zero1":             func(s *setup) { s.strategy = Zero1 },
-		"zero2":             func(s *setup) { s.strategy = Zero2 },
-		"ddp":               func(s *setup) { s.strategy = DDP },
-		"reshard false":     func(s *setup) { s.keep = true },
-		"frozen":            func(s *setup) { s.frozen = freezeBlocks },
-		"fp32 parameters":   func(s *setup) { s.params = kernel.F32 },
-		"fixed16":           func(s *setup) { s.hyper.Reduce = Fixed16 },
-		"recompute":         func(s *setup) { s.recompute = RecomputeAlways },
-		"uneven":            func(s *setup) { s.weights = []int64{5, 1, 2} },
-		"joined units":      func(s *setup) { s.model, _ = Wrap("layers:2").Apply(s.model) },
-		"tiny and odd":      func(s *setup) { odd(s, 5, 7) },
-		"several odd leafs": func(s *setup) { odd(s, 33, 17) },
+		"zero1":              func(s *setup) { s.strategy = Zero1 },
+		"zero2":              func(s *setup) { s.strategy = Zero2 },
+		"ddp":                func(s *setup) { s.strategy = DDP },
+		"reshard false":      func(s *setup) { s.keep = true },
+		"frozen":             func(s *setup) { s.frozen = freezeBlocks },
+		"fp32 parameters":    func(s *setup) { s.params = kernel.F32 },
+		"fixed16":            func(s *setup) { s.hyper.Reduce = Fixed16 },
+		"recompute":          func(s *setup) { s.recompute = RecomputeAlways },
+		"uneven":             func(s *setup) { s.weights = []int64{5, 1, 2} },
+		"joined units":       func(s *setup) { s.model, _ = Wrap("layers:2").Apply(s.model) },
+		"tiny and odd":       func(s *setup) { odd(s, 5, 7) },
+		"several odd leaves": func(s *setup) { odd(s, 33, 17) },
 	} {
 		for _, phase := range []string{PhaseGather, PhaseBackward, PhaseReady, PhaseUpdate} {
 			t.Run(name+", "+phase, func(t *testing.T) {
@@ -241,13 +245,13 @@ func TestDeathsUnderEachStrategy(t *testing.T) {
 	}
 }
 
-// odd is the model of odd shapes.
+// odd switches s to the model with odd shapes.
 func odd(s *setup, in, mid int) {
 	s.model, s.train, s.eval = tied{in, mid}, onehots{20, in, one}, onehots{3, in, one}
 	s.hyper.Batch, s.hyper.Microbatch = 6, 2
 }
 
-// TestTwoDieAtOnce: with two backups any two may die at any two moments.
+// With two backups, two members may die at once, in any phase.
 func TestTwoDieAtOnce(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, first := range phases[:7] {
@@ -275,7 +279,7 @@ func TestTwoDieAtOnce(t *testing.T) {
 	}
 }
 
-// TestOneAfterTheOther: redundancy is restored by fills, so that one member after the other may die.
+// Fills restore redundancy, so members may die one after another.
 func TestOneAfterTheOther(t *testing.T) {
 	s := withBackups(t)
 	s.hyper.Steps = 12
@@ -298,7 +302,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// TestJoin: a newcomer gets work at once, is filled while training goes on, and becomes an owner.
+// A newcomer gets work at once, is filled while training continues, and becomes an owner.
 func TestJoin(t *testing.T) {
 	for name, change := range map[string]func(s *setup){
 		"fsdp":           func(s *setup) {},
@@ -354,14 +358,16 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// TestDeathsWhileFilling: donor, receiver or somebody else dies while a newcomer is filled.
+// The sender, the receiver or a bystander dies while a newcomer is being filled.
 func TestDeathsWhileFilling(t *testing.T) {
 	s := withBackups(t)
 	s.hyper.Steps = 8
 	alone := s
 	alone.weights, alone.change = []int64{1}, nil
 	want := alone.mustRun(t)[0]
-	for _, phase := range []string{PhaseFill, PhaseGather, PhaseBackward, PhaseReduce, PhaseReady, PhaseCommit, PhaseUpdate} {
+	for _, phase := range []string{
+		PhaseFill, PhaseGather, PhaseBackward, PhaseReduce, PhaseReady, PhaseCommit, PhaseUpdate,
+	} {
 		for victim := range 4 {
 			for _, step := range []int{2, 4} {
 				t.Run(fmt.Sprintf("%s, member %d, step %d", phase, victim, step), func(t *testing.T) {
@@ -390,7 +396,7 @@ func TestDeathsWhileFilling(t *testing.T) {
 	}
 }
 
-// TestLeave: who leaves politely gives away what it holds, without any attempt being tried again.
+// A member that leaves gracefully hands over its ranges, and no attempt is aborted.
 func TestLeave(t *testing.T) {
 	for leaver := range 3 {
 		d := &scenario{setup: withBackups(t), fillRanges: 60}
@@ -422,7 +428,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// TestExpelled: who is thrown out though it lives sees so, and the others go on.
+// A live member that is expelled finds out, and the others continue.
 func TestExpelled(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases[:6] {
@@ -440,7 +446,7 @@ func TestExpelled(t *testing.T) {
 	}
 }
 
-// TestLate: an attempt that takes too long is tried again with the work dealt otherwise, wherever its members are.
+// An attempt can be ended for lateness in any phase. The next one deals the work differently.
 func TestLate(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, strategy := range []Strategy{FSDP, Zero2, DDP} {
@@ -458,7 +464,7 @@ func TestLate(t *testing.T) {
 	}
 }
 
-// TestDeathInTheEvaluation: also after the last step nothing is lost.
+// A death after the last step loses nothing either.
 func TestDeathInTheEvaluation(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseEvaluate, PhaseGather, PhaseForward, PhaseReady} {
@@ -477,7 +483,7 @@ func TestDeathInTheEvaluation(t *testing.T) {
 	}
 }
 
-// trimmed counts its Trims.
+// trimmed counts calls to Trim.
 type trimmed struct {
 	kernel.Device
 	times int
@@ -488,7 +494,7 @@ func (d *trimmed) Trim() {
 	d.Device.Trim()
 }
 
-// TestTrimsAfterAView: each view cuts the shards anew, so memory that is kept for lengths of the one before would only grow.
+// Each view changes the shard sizes. Without a Trim, buffers cached for the old sizes would pile up.
 func TestTrimsAfterAView(t *testing.T) {
 	d := &scenario{setup: withBackups(t), fillRanges: 3}
 	d.hyper.Steps = 8
@@ -509,6 +515,6 @@ func TestTrimsAfterAView(t *testing.T) {
 	}
 	d.play(t)
 	if later := len(d.results[0].Views) - 1; later < 2 || dev.times < later {
-		t.Errorf("%d times in %d views after the first", dev.times, later)
+		t.Errorf("%d trims in %d views after the first", dev.times, later)
 	}
 }

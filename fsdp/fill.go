@@ -7,20 +7,20 @@ import (
 	"shoal/kernel"
 )
 
-// A fill gives a range's state, as of the step that is tried, to a member that is to hold it; the range's sum of the same
-// attempt comes forwarded, as to any backup. When the attempt is committed the receiver takes the same update from there,
-// and is a backup. Else nothing has happened.
+// A fill copies a range to a new holder. During an attempt, the owner sends the range's state from before the step, and
+// then its sum, as it does to any backup. If the attempt is committed, the receiver applies the same update and becomes
+// a backup. Otherwise the fill is discarded.
 
-// filling is a range that arrives in this attempt: its parameters, then AdamW's state where it is trained.
+// filling is a range that arrives in this attempt: its parameters, followed by its AdamW state unless it is frozen.
 type filling struct {
 	k    int // the range
 	h    *holding
 	data []byte
-	have int // bytes of it
+	have int // bytes received
 	got  bool
 }
 
-// stateBytes is how much of a range travels.
+// stateBytes returns the size of a range's state.
 func stateBytes(r Range) int {
 	if r.Frozen {
 		return 4 * r.N
@@ -28,7 +28,7 @@ func stateBytes(r Range) int {
 	return 12 * r.N
 }
 
-// expectFills makes room for what this member is to hold.
+// expectFills allocates memory for the ranges that this member is about to receive.
 func (a *attempt) expectFills() error {
 	e := a.e
 	for _, f := range a.fills {
@@ -46,7 +46,7 @@ func (a *attempt) expectFills() error {
 	return nil
 }
 
-// giveFills sends what others are to hold of what is owned here.
+// giveFills sends ranges that this member owns to their new holders.
 func (a *attempt) giveFills() error {
 	e := a.e
 	given := map[int]bool{}
@@ -62,7 +62,9 @@ func (a *attempt) giveFills() error {
 		data := e.lend(kernel.Gathered, stateBytes(r))
 		err := e.dev.Download(data[:4*r.N], h.p.Slice(at, r.N))
 		if !r.Frozen {
-			err = errors.Join(err, e.dev.Download(data[4*r.N:8*r.N], h.m.Slice(at, r.N)), e.dev.Download(data[8*r.N:], h.v.Slice(at, r.N)))
+			err = errors.Join(err,
+				e.dev.Download(data[4*r.N:8*r.N], h.m.Slice(at, r.N)),
+				e.dev.Download(data[8*r.N:], h.v.Slice(at, r.N)))
 		}
 		parts := make([][]byte, e.place.Size)
 		for _, g := range a.fills {
@@ -80,7 +82,7 @@ func (a *attempt) giveFills() error {
 	return nil
 }
 
-// awaited is the fill of range k that comes from source.
+// awaited returns the fill of range k that is expected from source.
 func (a *attempt) awaited(k, source int) (*filling, error) {
 	if k >= 0 && k < len(a.e.layout.Ranges) && a.e.place.Owner[k] == source {
 		for _, f := range a.e.units[a.e.layout.Ranges[k].Unit].fills {
@@ -98,7 +100,7 @@ func (a *attempt) addFill(k, source, offset int, data []byte) error {
 		return err
 	}
 	if offset > len(f.data)/4 || len(data) > len(f.data)-4*offset {
-		return fmt.Errorf("fsdp: rank %d fills %s with more than it has", source, a.e.layout.name(k))
+		return fmt.Errorf("fsdp: rank %d sent too much data to fill %s", source, a.e.layout.name(k))
 	}
 	f.have += copy(f.data[4*offset:], data)
 	return nil
@@ -122,7 +124,7 @@ func (a *attempt) fillDone(k, source int) error {
 	return nil
 }
 
-// loadFill brings what has arrived to the device: the state before the update that is to follow.
+// loadFill uploads a received range to the device, ready for the update.
 func (e *Engine) loadFill(f *filling) {
 	n := f.h.p.Len
 	e.dev.Upload(f.h.p, f.data[:4*n])
@@ -139,7 +141,7 @@ func (e *Engine) dropData(f *filling) {
 	f.data = nil
 }
 
-// forgetFills frees what has arrived in an attempt that was not committed.
+// forgetFills frees the fills of an attempt that was not committed.
 func (e *Engine) forgetFills() {
 	for _, u := range e.units {
 		for _, f := range u.fills {

@@ -7,8 +7,8 @@ import (
 	"shoal/kernel"
 )
 
-// Who is sent NaN as a parameter computes NaN, through no fault of its own. So it notes the sender, and when the claim
-// is checked, owners say whether they really have such a parameter.
+// A member that receives a NaN parameter computes NaN through no fault of its own, so it records the sender. When the
+// claim is checked, owners report whether they really have such a parameter.
 
 // inspect notes the ranks whose part of a gathered unit is not finite.
 func (a *attempt) inspect(g *gathering) {
@@ -20,7 +20,8 @@ func (a *attempt) inspect(g *gathering) {
 	}
 }
 
-// allFinite is for bf16 or float32, by their width. Adding 1 to an exponent that is all ones carries into the sign.
+// allFinite reports whether all values in b are finite. width is 2 for bf16 and 4 for float32. It relies on a carry:
+// adding 1 to an all-ones exponent sets the sign bit.
 func allFinite(b []byte, width int) bool {
 	ones := uint64(0x0080_0080_0080_0080)
 	if width == 4 {
@@ -38,19 +39,19 @@ func allFinite(b []byte, width int) bool {
 	return carried&(ones<<8) == 0
 }
 
-// diverged says whether a parameter that is owned here is not finite, or may not be once it is rounded to bf16.
+// diverged reports whether this member owns a parameter that is not finite or could overflow when rounded to bf16.
 func (e *Engine) diverged() bool {
 	largest, values := e.dev.Alloc(kernel.GradientWork, kernel.F32, len(e.units)), make([]float32, len(e.units))
 	defer e.dev.Free(largest)
 	e.dev.Zero(largest)
 	for i, u := range e.units {
 		if n := u.own.p.Len; n > 0 {
-			p := e.dev.Alloc(kernel.Gathered, kernel.F32, n) // where ops compute, also under Offload
+			p := e.dev.Alloc(kernel.Gathered, kernel.F32, n) // under Offload, ops can't use u.own.p directly
 			e.dev.Copy(p, u.own.p)
 			e.dev.MaxAbs(largest.Slice(i, 1), p)
 			e.dev.Free(p)
 		}
 	}
-	_ = e.dev.Download(kernel.Bytes(values), largest) // Sync tells
+	_ = e.dev.Download(kernel.Bytes(values), largest) // Sync reports the error
 	return slices.Max(values) > 0x1p127
 }

@@ -10,24 +10,26 @@ import (
 	"shoal/kernel/ref"
 )
 
-// Gradients are summed as integers, in format fixed32: a float sum depends on the order of its summands, an integer sum does not. Tensor t
-// has an exponent E_t with |g| <= 2^E_t, so that a microbatch's gradient becomes round(g * 2^(F-E_t)), where F leaves
-// room for all microbatches and a 16-fold growth in 31 bits. In fixed16 each summand has that growth in 16 bits, so that
-// sums travel in half the bytes; rounding to nearest would lose what is small for good, rounding at random keeps its mean.
+// Gradients are quantized and summed as integers, because an integer sum, unlike a float sum, does not depend on order.
+// Tensor t has an exponent E_t with |g| <= 2^E_t, and a microbatch's gradient becomes round(g * 2^(F-E_t)).
+//
+// In fixed32, F leaves room in 31 bits for the sum of all microbatches and a 16-fold growth. In fixed16, each summand
+// has room for that growth in 16 bits, which halves the traffic. Rounding to nearest would then lose small gradients
+// for good, so fixed16 rounds stochastically, which preserves their mean.
 
-// Values of an exponent that are no power of two.
+// Special exponent values.
 const (
 	expZero      = -1 << 14 // no nonzero gradient was ever seen
 	expNotFinite = 1 << 14  // NaN or infinity
 )
 
-// headroom is the growth, as a power of two, that an exponent allows before the step must be tried again.
+// headroom is how far a gradient may exceed its exponent, as a power of two, before the step must be retried.
 const headroom = 4
 
-// fixed is the kind of format that sums integers.
+// fixed implements the formats that sum integers.
 type fixed struct {
 	fraction int  // F
-	random   bool // gradients are rounded at random, not to nearest
+	random   bool // round stochastically, not to nearest
 	seed     uint64
 }
 
@@ -35,9 +37,10 @@ var _ format = (*fixed)(nil)
 
 func (f *fixed) dtype() kernel.DType { return kernel.I32 }
 
+// collect quantizes the gradient g and adds it to sum.
 func (f *fixed) collect(dev kernel.Device, sum, g kernel.Buffer, s summand) {
 	switch {
-	case s.exp == expZero: // nothing is known about its range: should it not be zero, the step is tried again
+	case s.exp == expZero: // the range is unknown; if g is not zero, the step will be retried
 	case f.random:
 		dev.QuantizeStochastic(sum, g, f.fraction-int(s.exp), roundingKey(f.seed, s))
 	default:
@@ -45,7 +48,7 @@ func (f *fixed) collect(dev kernel.Device, sum, g kernel.Buffer, s summand) {
 	}
 }
 
-// roundingKey is where the random numbers for rounding one gradient come from.
+// roundingKey returns the key of the random numbers that round one gradient.
 func roundingKey(seed uint64, s summand) uint64 {
 	key := ref.Hash64(seed, "rounding of ", s.tensor)
 	for _, part := range []int{s.step, s.microbatch, s.stage} {
@@ -58,7 +61,7 @@ func (f *fixed) encode(kernel.Device, kernel.Buffer) {}
 
 func (f *fixed) alone(e *Engine, u *unit) kernel.Buffer {
 	if e.cfg.Offload {
-		return kernel.Buffer{} // it is far from where gradients are computed
+		return kernel.Buffer{} // the sum is not on the device that computes
 	}
 	return e.shared(u.own.acc)
 }
@@ -105,7 +108,7 @@ func (f *fixed) measure(e *Engine, report *ready, parts []part) {
 	e.dev.Free(squares)
 }
 
-// outgrown says whether a gradient did not fit: beyond the headroom, or in a tensor without history.
+// outgrown reports whether a gradient exceeded the headroom, or was the first nonzero one of its tensor.
 func (f *fixed) outgrown(exps, seen []int16) bool {
 	for t, e := range seen {
 		if e != expZero && (exps[t] == expZero || e > exps[t]+headroom) {
@@ -126,11 +129,11 @@ func (f *fixed) factor(o *Outcome, tensor int) float32 {
 	return float32(math.Ldexp(float64(o.Scale), int(o.Used[tensor])-f.fraction))
 }
 
-// fractionBits is F for a global batch of m microbatches in a model in which up to uses stages share one tensor: at most
-// top, and so that the sum fits.
+// fractionBits returns the largest F, up to top, for which the sum fits. m is the number of microbatches in the global
+// batch, and uses is the most stages that share one tensor.
 func fractionBits(top, m, uses int) int { return min(top, 26-bits.Len(uint(m*max(uses, 1)-1))) }
 
-// exponentOf is the smallest E with x <= 2^E, for x >= 0.
+// exponentOf returns the smallest E with x <= 2^E, for x >= 0.
 func exponentOf(x float32) int16 {
 	if math.IsNaN(float64(x)) || math.IsInf(float64(x), 0) {
 		return expNotFinite
@@ -154,7 +157,7 @@ func (a u128) add(b u128) u128 {
 	return u128{hi, lo}
 }
 
-// u128Of is the number that SumSquares writes as four words, the lowest first.
+// u128Of decodes the four words that SumSquares writes, lowest first.
 func u128Of(words [4]int32) u128 {
 	two := func(lo, hi int32) uint64 { return uint64(uint32(hi))<<32 | uint64(uint32(lo)) }
 	return u128{two(words[2], words[3]), two(words[0], words[1])}
@@ -174,8 +177,8 @@ func addInto(acc []int32, data []byte) {
 	}
 }
 
-// gradientNorm is the Euclidean norm of the mean gradient: sqrt(sum over tensors of squares[t] * 2^(2(exps[t]-f))) /
-// count, exact but for the one rounding to prec bits at the end.
+// gradientNorm returns the Euclidean norm of the mean gradient: sqrt(sum over tensors of squares[t] * 2^(2(exps[t]-f)))
+// / count. The sum is exact; the result is rounded to 128 bits.
 func gradientNorm(squares []u128, exps []int16, f int, count int64) *big.Float {
 	var sum, square, low big.Int
 	base := math.MaxInt
@@ -201,7 +204,7 @@ func gradientNorm(squares []u128, exps []int16, f int, count int64) *big.Float {
 	return norm.Quo(norm, new(big.Float).SetInt64(count))
 }
 
-// lossBits is the fixed-point position in which losses are summed.
+// lossBits is the number of fraction bits with which losses are summed.
 const lossBits = 24
 
 // fixedLoss turns one microbatch's sum of losses into an integer; ok is false if it is not finite or absurdly large.

@@ -9,8 +9,8 @@ import (
 	"shoal/kernel"
 )
 
-// float is the kind of format that sums in float32: each member its own microbatches in their order, the owner the
-// members' sums in rank order once all are there. So the result is the same on a mesh of the same members, and only there.
+// float implements the formats that sum in float32. Each member adds its microbatches in order. Once all local sums
+// have arrived, the owner adds them in rank order. The result is therefore only reproducible with the same members.
 type float struct {
 	half  bool // members' sums are rounded to bf16
 	meter *kernel.Meter
@@ -24,7 +24,7 @@ func (f *float) dtype() kernel.DType { return kernel.F32 }
 
 func (f *float) collect(dev kernel.Device, sum, g kernel.Buffer, _ summand) { dev.Add(sum, sum, g) }
 
-// encode rounds the own sum of what is owned here too, so that who owns an element makes no difference.
+// encode also rounds the part that this member owns, so that the result doesn't depend on who owns an element.
 func (f *float) encode(dev kernel.Device, sum kernel.Buffer) {
 	if !f.half {
 		return
@@ -39,7 +39,7 @@ func (f *float) alone(*Engine, *unit) kernel.Buffer { return kernel.Buffer{} }
 
 func (f *float) addHere(*Engine, *unit, kernel.Buffer) bool { return false }
 
-// add keeps what came until every member's sum is there.
+// add buffers the data until every member's sum has arrived.
 func (f *float) add(u *unit, own []int32, source, offset int, data []byte) {
 	if u.given[source] == nil {
 		u.given[source] = f.take(4 * len(own))
@@ -77,7 +77,7 @@ func (f *float) give(b []byte) {
 	f.spare.give(b)
 }
 
-// measure also finds sums that are not finite though each summand was.
+// measure also detects sums that overflowed although each summand was finite.
 func (f *float) measure(_ *Engine, report *ready, parts []part) {
 	for _, p := range parts {
 		var s float64

@@ -7,29 +7,30 @@ import (
 	"shoal/kernel"
 )
 
-// Format says how gradients are summed: over a member's microbatches, on their way to their owner, and there.
+// Format selects the number format in which gradients are summed and sent.
 type Format string
 
 const (
-	Fixed32  Format = "fixed32" // as integers of 32 bits; the default
-	Fixed16  Format = "fixed16" // as integers on a grid of 16 bits, rounded at random
+	Fixed32  Format = "fixed32" // 32-bit integers; the default
+	Fixed16  Format = "fixed16" // 16-bit integers, rounded stochastically
 	Float32  Format = "fp32"    // in float32, members in rank order
 	BFloat16 Format = "bf16"    // the same, each member's sum rounded to bf16
 )
 
-// Exact says whether a sum depends on its summands alone: not on who computed them, nor on any order. The other formats
-// are there to compare with, and give up that a run's result is one hash for any number of members.
+// Exact reports whether a sum depends only on its summands, not on their order or on who computed them. The inexact
+// formats exist for comparison. With them, the state hash depends on the number of members.
 func (f Format) Exact() bool { return f == Fixed32 || f == Fixed16 || f == "" }
 
-// Warning says in words what a run in a format that is not exact gives up; it is empty for the others.
+// Warning returns a message for the user if the format is inexact, and "" otherwise.
 func (f Format) Warning() string {
 	if f.Exact() {
 		return ""
 	}
-	return fmt.Sprintf("precision.reduce %s: the result depends on the peers, other ones end with another state hash", string(f))
+	return fmt.Sprintf("precision.reduce %s: the result depends on the peers; other peers give a different state hash",
+		string(f))
 }
 
-// valid says whether f is one of the formats, or empty for the default.
+// valid returns an error unless f is a known format or empty.
 func (f Format) valid() error {
 	if f.Exact() || f == Float32 || f == BFloat16 {
 		return nil
@@ -37,7 +38,7 @@ func (f Format) valid() error {
 	return fmt.Errorf("fsdp: gradients summed as %q: want fixed32, fixed16, fp32 or bf16", f)
 }
 
-// wire is the number of bytes that an element of a member's sum takes on its way, and one of the sum of all.
+// wire returns the bytes per element on the wire for a member's local sum and for the total.
 func (f Format) wire() (own, all int64) {
 	switch f {
 	case Fixed16:
@@ -48,39 +49,39 @@ func (f Format) wire() (own, all int64) {
 	return 4, 4
 }
 
-// format is what a Format does. There are two kinds of it, fixed and float. Elements of sums have 4 bytes, and are kept as
-// int32 on the host, whatever they are.
+// format implements a Format; see fixed and float. A "local sum" covers one member's microbatches, and the "total"
+// covers all members. Elements of sums have 4 bytes and are stored as int32 on the host, whatever their real type.
 type format interface {
-	// dtype is the type of sums on a device.
+	// dtype returns the type of sums on a device.
 	dtype() kernel.DType
-	// collect adds the gradient g of one tensor in one microbatch to the own sum.
+	// collect adds g, one microbatch's gradient of one tensor, to the local sum.
 	collect(dev kernel.Device, sum, g kernel.Buffer, s summand)
-	// encode rounds an own sum to what travels.
+	// encode rounds a local sum to the wire format.
 	encode(dev kernel.Device, sum kernel.Buffer)
-	// alone is the sum of all of what is owned of u, if the only member that computes can collect its gradients right
-	// there.
+	// alone returns u's total as a device buffer, so that the only member that computes can collect gradients directly
+	// into it. It returns the zero Buffer if that is not possible.
 	alone(e *Engine, u *unit) kernel.Buffer
-	// addHere adds the own sum of what is owned of u to the sum of all without a way through the host's memory, if it can.
+	// addHere adds this member's own part of the local sum to the total without a download. It reports whether it
+	// could.
 	addHere(e *Engine, u *unit, sum kernel.Buffer) bool
-	// add takes a piece of a member's sum of what is owned of u, from element offset on. own is the sum of all. u is
-	// locked.
+	// add adds a piece of a member's local sum to the total, own, starting at element offset. The caller holds u.mu.
 	add(u *unit, own []int32, source, offset int, data []byte)
-	// finish makes own whole once every member's sum is there. u is locked.
+	// finish completes the total once every local sum has arrived. The caller holds u.mu.
 	finish(u *unit, own []int32)
-	// forget drops what add has kept, since the attempt is over.
+	// forget drops the data that add has buffered.
 	forget(u *unit)
-	// measure tells the leader about parts of tensors' sums.
+	// measure adds the squares of the given parts to the report.
 	measure(e *Engine, report *ready, parts []part)
 
-	// outgrown says whether gradients as large as seen do not fit, so that the step must be tried again.
+	// outgrown reports whether the gradients seen overflowed their range, which requires a retry.
 	outgrown(exps, seen []int16) bool
-	// norm is the Euclidean norm of the mean gradient.
+	// norm returns the Euclidean norm of the mean gradient.
 	norm(sum *ready, exps []int16) *big.Float
-	// factor turns a tensor's sum into its clipped mean gradient.
+	// factor returns the multiplier that turns a tensor's total into its clipped mean gradient.
 	factor(o *Outcome, tensor int) float32
 }
 
-// summand names a gradient in a step: a tensor's in a stage and a microbatch of the global batch.
+// summand identifies one gradient by its tensor, step, stage and microbatch in the global batch.
 type summand struct {
 	tensor                  string
 	exp                     int16
@@ -93,7 +94,7 @@ type part struct {
 	sum    []int32
 }
 
-// newFormat is what h.Reduce names, for the model of l. What it holds for a while is counted by meter.
+// newFormat returns the implementation of h.Reduce for layout l. meter counts its temporary memory.
 func newFormat(h *Hyper, l *Layout, meter *kernel.Meter) format {
 	m := len(microbatches(h.Batch, h.Microbatch))
 	switch h.Reduce {

@@ -11,7 +11,7 @@ import (
 
 var formats = []Format{Fixed32, Fixed16, Float32, BFloat16}
 
-// in is s with gradients summed as f.
+// in returns s with gradients summed in format f.
 func (s setup) in(f Format) setup {
 	s.hyper.Reduce = f
 	return s
@@ -23,7 +23,7 @@ const (
 	goldenGPTHash16 = "1790d73a1cf61bd778193281520d68ba2b062730448a96dda5877ab0e7d5f575"
 )
 
-// Integers on a coarser grid, rounded at random, still end with the same bits however the run is cut up.
+// Despite stochastic rounding, fixed16 gives the same bits under any sharding.
 func TestFixed16OneRunOneHash(t *testing.T) {
 	for name, m := range map[string]struct {
 		setup func(testing.TB) setup
@@ -46,7 +46,9 @@ func TestFixed16OneRunOneHash(t *testing.T) {
 			{"zero1", func(s *setup) { s.strategy, s.weights = Zero1, []int64{1, 2} }},
 			{"zero2", func(s *setup) { s.strategy, s.weights = Zero2, []int64{1, 2} }},
 			{"ddp", func(s *setup) { s.strategy, s.weights = DDP, []int64{1, 1, 1} }},
-			{"reshard false, recompute", func(s *setup) { s.keep, s.recompute, s.weights = true, RecomputeAlways, []int64{3, 1, 2} }},
+			{"reshard false, recompute", func(s *setup) {
+				s.keep, s.recompute, s.weights = true, RecomputeAlways, []int64{3, 1, 2}
+			}},
 			{"everything in one unit", func(s *setup) {
 				wrapped, err := Wrap("layers:9").Apply(s.model)
 				if err != nil {
@@ -60,7 +62,7 @@ func TestFixed16OneRunOneHash(t *testing.T) {
 				s := m.setup(t).in(Fixed16)
 				c.change(&s)
 				for _, got := range s.mustRun(t) {
-					if c.name == "everything in one unit" { // its hash is another tree over the same elements
+					if c.name == "everything in one unit" { // compare everything except the hashes
 						want := *want
 						want.StateHash, want.StepHashes = got.StateHash, nil
 						same(t, &want, got)
@@ -73,7 +75,7 @@ func TestFixed16OneRunOneHash(t *testing.T) {
 	}
 }
 
-// Each gradient is rounded by random numbers of its own, the same on each try.
+// Each gradient is rounded with its own random numbers, which are the same in every attempt.
 func TestRoundingKeys(t *testing.T) {
 	seen := map[uint64]string{}
 	for _, name := range []string{"a", "b"} {
@@ -83,7 +85,7 @@ func TestRoundingKeys(t *testing.T) {
 					for seed := range uint64(2) {
 						key := roundingKey(seed, summand{name, 0, step, stage, microbatch})
 						if seen[key] != "" {
-							t.Errorf("%s and %s of step %d have one key", seen[key], name, step)
+							t.Errorf("%s and %s of step %d have the same key", seen[key], name, step)
 						}
 						seen[key] = name
 					}
@@ -96,7 +98,7 @@ func TestRoundingKeys(t *testing.T) {
 	}
 }
 
-// long is s for as many steps as it takes to learn something.
+// long returns s with enough steps to learn something.
 func (s setup) long() setup {
 	s.hyper.Steps, s.hyper.Warmup, s.hyper.HashEvery = 60, 5, 0
 	return s
@@ -108,7 +110,7 @@ func TestFormatsLearn(t *testing.T) {
 		reference := make(t).long().mustRun(t)[0]
 		first, want := reference.Losses[0], reference.EvalLoss
 		if want > first/2 {
-			t.Fatalf("%s: fixed32 went from %v to %v: this shows little", name, first, want)
+			t.Fatalf("%s: fixed32 went from %v to %v: too little progress for a comparison", name, first, want)
 		}
 		for _, f := range formats {
 			for _, weights := range [][]int64{{1}, {2, 1, 1}} {
@@ -116,7 +118,8 @@ func TestFormatsLearn(t *testing.T) {
 				s.weights = weights
 				got := s.mustRun(t)[0]
 				if math.Abs(got.EvalLoss-want) > 0.05*(first-want) {
-					t.Errorf("%s, %s on %d members: held-out loss %v, with fixed32 %v, from %v", name, f, len(weights), got.EvalLoss, want, first)
+					t.Errorf("%s, %s on %d members: held-out loss %v, with fixed32 %v, from %v",
+						name, f, len(weights), got.EvalLoss, want, first)
 				}
 				if f.Exact() != (got.Retries > 0) {
 					t.Errorf("%s, %s: %d retries", name, f, got.Retries)
@@ -126,8 +129,8 @@ func TestFormatsLearn(t *testing.T) {
 	}
 }
 
-// Sums of floats depend on who adds what: the same mesh gives the same bits however it shards, another mesh nearly the
-// same losses.
+// Float sums depend on who adds what. The same mesh gives the same bits under any strategy, and a different mesh gives
+// nearly the same losses.
 func TestFloatsDependOnTheMesh(t *testing.T) {
 	for _, f := range []Format{Float32, BFloat16} {
 		one := base(t).in(f).mustRun(t)[0]
@@ -153,7 +156,7 @@ func TestFloatsDependOnTheMesh(t *testing.T) {
 	}
 }
 
-// What arrives in any order, in pieces, is added in rank order; nothing stays in memory.
+// Pieces are added in rank order, whatever order they arrive in, and their buffers are freed.
 func TestFloatSumsInRankOrder(t *testing.T) {
 	sums := [][]float32{{1e8, 1, 0}, {-1e8, 1e-8, 2}, {3, -1, 4}}
 	for _, order := range [][]int{{0, 1, 2}, {2, 0, 1}, {1, 2, 0}} {
@@ -184,7 +187,7 @@ func TestFloatSumsInRankOrder(t *testing.T) {
 	}
 }
 
-// A step whose gradient is not finite is skipped in every format, also where only the sum is not finite.
+// Every format skips a step whose gradient is not finite, even if only the sum overflows.
 func TestNotFiniteInEveryFormat(t *testing.T) {
 	nan := float32(math.NaN())
 	for _, f := range formats {
@@ -222,7 +225,7 @@ func TestNotFiniteInEveryFormat(t *testing.T) {
 	}
 }
 
-// Sums that wait for their turn are counted, and gone when the run is over.
+// Buffered sums are metered, and freed by the end of the run.
 func TestFormatMemory(t *testing.T) {
 	for _, f := range formats {
 		s := base(t).in(f)
@@ -237,8 +240,8 @@ func TestFormatMemory(t *testing.T) {
 			most = max(most, u.Len)
 		}
 		for r, d := range devices {
-			// The own sum of a unit and its staging area, for up to 3 units; then the members' sums of the own
-			// intervals; and bf16's rounding, half a unit.
+			// Allow for the local sums and staging buffers of 3 units. Float formats also buffer every member's sum of
+			// the owned ranges, and need half a unit for rounding to bf16.
 			limit := int64(3 * 2 * 4 * most)
 			if !f.Exact() {
 				limit += int64(4*len(devices)*results[r].Owned + 2*most)
@@ -253,7 +256,7 @@ func TestFormatMemory(t *testing.T) {
 	}
 }
 
-// What a member says of its squares can't upset the leader: a sum that makes no sense is a step that is skipped.
+// An invalid sum of squares in a report only makes the leader skip the step.
 func TestSquaresThatAreNoNumber(t *testing.T) {
 	d := testDecider(t)
 	d.Hyper.Reduce = Float32

@@ -9,7 +9,8 @@ import (
 
 // freezeBlocks freezes one whole unit, a part of another, and a part of the root.
 func freezeBlocks(name string) bool {
-	return strings.HasPrefix(name, "blocks.0.") || strings.HasPrefix(name, "blocks.2.attn") || strings.HasPrefix(name, "pos")
+	return strings.HasPrefix(name, "blocks.0.") || strings.HasPrefix(name, "blocks.2.attn") ||
+		strings.HasPrefix(name, "pos")
 }
 
 func TestFrozen(t *testing.T) {
@@ -41,7 +42,7 @@ func TestFrozen(t *testing.T) {
 	}
 }
 
-// TestFrozenStays looks at the parameters themselves: a frozen tensor keeps its initial values, its neighbours move.
+// A frozen tensor keeps its initial values, while the other tensors change.
 func TestFrozenStays(t *testing.T) {
 	s := base(t)
 	s.frozen = freezeBlocks
@@ -57,7 +58,7 @@ func TestFrozenStays(t *testing.T) {
 	}
 }
 
-// parameters are the master parameters by name after so many steps of a run of one.
+// parameters returns the master parameters, by name, after a lone member has taken this many steps.
 func (s setup) parameters(t *testing.T, steps int) map[string][]float32 {
 	t.Helper()
 	s.hyper.Steps = steps
@@ -72,7 +73,8 @@ func (s setup) parameters(t *testing.T, steps int) map[string][]float32 {
 		t.Fatal(err)
 	}
 	e, err := NewEngine(Config{Model: s.model, Device: fast(t), Comm: mesh.Comm(0), Start: start, Hyper: s.hyper,
-		Frozen: s.frozen, Strategy: FSDP, Recompute: RecomputeNever, ParamType: s.params, Train: s.train, Order: func(int) []int { return order }})
+		Frozen: s.frozen, Strategy: FSDP, Recompute: RecomputeNever, ParamType: s.params, Train: s.train,
+		Order: func(int) []int { return order }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +94,7 @@ func (s setup) parameters(t *testing.T, steps int) map[string][]float32 {
 	return values
 }
 
-// TestFrozenCostsNothing: no optimizer state, no gradient memory.
+// Frozen parameters need no optimizer state and no gradient memory.
 func TestFrozenCostsNothing(t *testing.T) {
 	s := base(t)
 	s.frozen = freezeBlocks

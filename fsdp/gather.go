@@ -7,14 +7,14 @@ import (
 	"shoal/kernel"
 )
 
-// gathering is an all-gather on its way.
+// gathering is an all-gather in flight.
 type gathering struct {
 	unit    int
-	staging []byte // the whole unit as it travels, the own part included; nil if it is all here already
+	staging []byte // the whole unit in wire format, local shard included; nil if nothing has to arrive
 	wait    func() error
 }
 
-// share deals m microbatches, and is what this member gets. step only says whose turn it is.
+// share deals m microbatches and returns this member's share. step only determines whose turn it is.
 func (a *attempt) share(step, m int) Share {
 	shares := Deal(step, m, a.e.work)
 	a.takes = make([]bool, len(shares))
@@ -24,7 +24,7 @@ func (a *attempt) share(step, m int) Share {
 	return shares[a.e.rank]
 }
 
-// startSchedule begins a walk by plan: the first units travel while the samples are read.
+// startSchedule requests the first units of a schedule, so that they travel while the samples are read.
 func (a *attempt) startSchedule(sched schedule) {
 	a.inflight, a.planned = nil, 0
 	if a.takes[a.e.rank] {
@@ -33,8 +33,8 @@ func (a *attempt) startSchedule(sched schedule) {
 	}
 }
 
-// gather returns when the unit is whole on the device, and sets out for the next ones of the plan. A member that computes
-// nothing only gives its part.
+// gather waits until the whole unit is on the device, and prefetches the next units. A member with no microbatches only
+// sends its shard.
 func (a *attempt) gather(sched schedule, unit int) error {
 	e := a.e
 	u := e.units[unit]
@@ -45,7 +45,7 @@ func (a *attempt) gather(sched schedule, unit int) error {
 	if idle && (a.planned == len(sched.gathers) || sched.gathers[a.planned] != unit) {
 		return nil
 	}
-	if !idle && a.planned == len(a.inflight) { // the first: its Point was before it set out
+	if !idle && a.planned == len(a.inflight) { // the first unit: startSchedule has announced its Point
 		e.cfg.Comm.SetPhase(PhaseGather, unit)
 	} else {
 		e.at(PhaseGather, unit)
@@ -70,7 +70,7 @@ func (a *attempt) gather(sched schedule, unit int) error {
 	return nil
 }
 
-// await waits until all of a unit is here, and the others have enough of what is given to them.
+// await waits until the whole unit has arrived and this member's outgoing shards are within their limit.
 func (a *attempt) await(g *gathering) error {
 	e := a.e
 	defer e.endSpan(e.startSpan(TraceWait, g.unit))
@@ -80,8 +80,9 @@ func (a *attempt) await(g *gathering) error {
 	return a.waitForRoom(&a.giving, maxGiving)
 }
 
-// prefetch sets out for the next units of the plan: so many that the network has something to carry at any time, and more
-// while all of them are small. Whether a unit must travel again is known when it has arrived the first time.
+// prefetch starts gathering the next units to keep the network busy: minAhead of them, or more while they fit in
+// a.ahead bytes. It stops at a unit that is already in flight, because whether that unit must be sent again is only
+// known once it has arrived.
 func (a *attempt) prefetch(sched schedule) {
 	for a.planned < len(sched.gathers) {
 		unit := sched.gathers[a.planned]
@@ -95,13 +96,13 @@ func (a *attempt) prefetch(sched schedule) {
 	}
 }
 
-// wireBytes is how many bytes a unit has as it travels.
+// wireBytes returns the size of a unit's parameters in wire format.
 func (a *attempt) wireBytes(unit int) int64 {
 	return int64(a.e.units[unit].Len * a.e.cfg.ParamType.Size())
 }
 
-// startGather sets out for the next unit of the plan. It travels to those who compute and don't hold all of it, unless
-// everybody still has it.
+// startGather starts gathering the next unit of the schedule. The unit goes to the members that compute and don't hold
+// all of it. Nothing is sent if everybody still has a fresh copy.
 func (a *attempt) startGather(sched schedule) {
 	if a.planned == len(sched.gathers) {
 		return
@@ -118,7 +119,7 @@ func (a *attempt) startGather(sched schedule) {
 	a.inflight = append(a.inflight, g)
 }
 
-// gatherShards starts the all-gather of a unit's parameters into a staging area: rank by rank, each one's runs.
+// gatherShards starts the all-gather of a unit's parameters. The staging buffer holds each rank's runs, in rank order.
 func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	e := a.e
 	defer e.endSpan(e.startSpan(TracePack, g.unit))
@@ -158,8 +159,8 @@ func (e *Engine) staged(unit int, staging []byte, width int) [][]byte {
 	return parts
 }
 
-// unpack turns what travelled into the float32 that the stages see. Where nothing had to travel, what is held here is
-// rounded the same way.
+// unpack converts a gathered unit to the float32 that the stages use. If nothing had to be received, it rounds the
+// local parameters in the same way.
 func (a *attempt) unpack(g *gathering) {
 	e := a.e
 	defer e.endSpan(e.startSpan(TraceUnpack, g.unit))
@@ -193,12 +194,12 @@ func (a *attempt) unpack(g *gathering) {
 	}
 }
 
-// inPlace says whether the stages can compute with what this member owns of a unit as it lies there.
+// inPlace reports whether the stages can use this member's master copy of a unit directly.
 func (e *Engine) inPlace(u *unit) bool {
 	return e.cfg.ParamType == kernel.F32 && !e.cfg.Offload && u.whole.None() && slices.Equal(u.own.runs, []run{{0, u.Len}})
 }
 
-// unstage brings what was gathered rank by rank, in elements of width bytes, into the order of the unit.
+// unstage uploads a staging buffer to t, converting from rank order to the unit's order. Elements have width bytes.
 func (e *Engine) unstage(t kernel.Buffer, unit int, staging []byte, width int) {
 	for _, runs := range e.place.units[unit].owned {
 		for _, r := range runs {
@@ -208,7 +209,7 @@ func (e *Engine) unstage(t kernel.Buffer, unit int, staging []byte, width int) {
 	}
 }
 
-// assemble calls f for each run of a unit that is held here: n parameters from element off of the unit on.
+// assemble calls f for each run of a unit that is held here. p has n parameters, starting at element off of the unit.
 func (e *Engine) assemble(u *unit, f func(off, n int, p kernel.Buffer)) {
 	for _, h := range u.holdings() {
 		at := 0
@@ -219,7 +220,7 @@ func (e *Engine) assemble(u *unit, f func(off, n int, p kernel.Buffer)) {
 	}
 }
 
-// release gives back a gathered unit.
+// release frees a gathered unit.
 func (e *Engine) release(unit int) {
 	u := e.units[unit]
 	if !e.inPlace(u) {

@@ -12,8 +12,8 @@ import (
 	"shoal/model/gpt"
 )
 
-// ladders are token sequences that climb by a step of their own and end early, each at its own length: what follows is
-// padding. So microbatches have different counts of labels.
+// ladders are rising token sequences, each with its own stride and length. The rest is padding, so microbatches have
+// different numbers of labels.
 type ladders struct{ n, context, vocab int }
 
 func (d ladders) Len() int         { return d.n }
@@ -49,7 +49,7 @@ func language(t testing.TB) setup {
 // goldenGPTHash is goldenHash for the gpt of these tests.
 const goldenGPTHash = "5cd32c1b6e8f0a00e5debb1661fed2b9219fab59d2cff6c07875637d72c6825e"
 
-// A gpt ends with the same bits however it is sharded, its tied and its frozen tensors too.
+// A gpt gives the same bits under any sharding, including its tied and frozen tensors.
 func TestOneRunOneHashGPT(t *testing.T) {
 	want := language(t).mustRun(t)[0]
 	if want.StateHash != goldenGPTHash {
@@ -76,7 +76,9 @@ func TestOneRunOneHashGPT(t *testing.T) {
 		{"zero2", func(s *setup) { s.strategy, s.weights = Zero2, []int64{1, 2} }},
 		{"zero1", func(s *setup) { s.strategy, s.weights = Zero1, []int64{1, 2} }},
 		{"ddp", func(s *setup) { s.strategy, s.weights = DDP, []int64{1, 1, 1} }},
-		{"reshard false, recompute", func(s *setup) { s.keep, s.recompute, s.weights = true, RecomputeAlways, []int64{3, 1, 2} }},
+		{"reshard false, recompute", func(s *setup) {
+			s.keep, s.recompute, s.weights = true, RecomputeAlways, []int64{3, 1, 2}
+		}},
 	}
 	for _, c := range cases {
 		for name, f := range map[string]func(string) bool{"": nil, ", frozen": frozen} {
@@ -95,7 +97,7 @@ func TestOneRunOneHashGPT(t *testing.T) {
 	}
 }
 
-// goldenText is the data of a golden of model/gpt, see scripts/goldens/gpt.py.
+// goldenText is the data set in one of model/gpt's golden files. See scripts/goldens/gpt.py.
 type goldenText struct {
 	Config         gpt.Config
 	Tokens, Labels []int32
@@ -119,8 +121,8 @@ func (d *goldenText) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// The engine's steps are PyTorch's: tied head, clipping, four microbatches a step with different counts of labels, with
-// and without frozen parameters, on one peer and on three, with integer sums and float sums.
+// The engine's steps match PyTorch's. This covers a tied head, clipping, four microbatches with different numbers of
+// labels, frozen parameters, one and three peers, and integer and float sums.
 func TestGoldenGPT(t *testing.T) {
 	for _, name := range []string{"small", "odd"} {
 		d := &goldenText{}
@@ -165,7 +167,7 @@ func TestGoldenGPT(t *testing.T) {
 					}
 					s.mustRun(t)
 					if clipped < 3 {
-						t.Errorf("%d of %d steps are clipped: this shows little", clipped, g.Steps)
+						t.Errorf("%d of %d steps are clipped: too few to test clipping", clipped, g.Steps)
 					}
 				})
 			}

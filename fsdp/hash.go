@@ -10,11 +10,14 @@ import (
 )
 
 // The state hash is a Merkle tree over the float32 master parameters, so that each owner hashes its own part and nobody
-// needs the whole model. Per unit of the model (however Wrap joins them), and apart for trained and frozen elements: leaf = SHA-256(0x00 || up to 256 elements, little-endian), inner = SHA-256(0x01 ||
-// left || right), the odd last node of a level is carried up unchanged. The state hash is SHA-256(0x02 || the roots in
-// order).
+// needs the whole model. Each of the model's original units, regardless of Wrap, has one tree for its trained elements
+// and one for its frozen elements. The odd last node of a level is carried up unchanged.
+//
+//	leaf       = SHA-256(0x00 || up to 256 elements, little-endian)
+//	inner node = SHA-256(0x01 || left || right)
+//	state hash = SHA-256(0x02 || the roots in order)
 
-// Node is one hash in a unit's tree. Level 0 are the leaves.
+// Node is one hash in a unit's tree. Leaves have level 0.
 type Node struct {
 	_     struct{} `cbor:",toarray"`
 	Level uint8
@@ -41,8 +44,7 @@ func hashInner(l, r [sha256.Size]byte) [sha256.Size]byte {
 	return sha256.Sum256(b[:])
 }
 
-// cover hashes the leaves [lo, hi) of a unit that has n of them into the fewest tree nodes. data are the bytes of the
-// elements from leaf lo on.
+// cover returns the fewest nodes that cover leaves [lo, hi) of a tree with n leaves. data starts at leaf lo.
 func cover(lo, hi, n int, data []byte) []Node {
 	var list []Node
 	for at := lo; at < hi; {
@@ -57,7 +59,7 @@ func cover(lo, hi, n int, data []byte) []Node {
 	return list
 }
 
-// subtree is the hash of the node of the given level that starts at leaf at, of n leaves whose bytes are data.
+// subtree returns the hash of the node at the given level whose first leaf is at. data holds n leaves.
 func subtree(at, level, n int, data []byte) [sha256.Size]byte {
 	if level == 0 {
 		return hashLeaf(data[at*Granule*4 : min(len(data), (at+1)*Granule*4)])
@@ -70,7 +72,7 @@ func subtree(at, level, n int, data []byte) [sha256.Size]byte {
 	return hashInner(l, subtree(at+half, level-1, n, data))
 }
 
-// hash covers what is owned here for the next Ready.
+// hash hashes the ranges that this member owns, for the next Ready.
 func (e *Engine) hash() error {
 	defer e.endSpan(e.startSpan(TraceHash, -1))
 	vectors, largest := e.layout.vectors(), 0
@@ -78,18 +80,20 @@ func (e *Engine) hash() error {
 		largest = max(largest, v.n)
 	}
 	e.cover = make([][]Node, len(vectors))
-	e.dev.Each(len(vectors), e.concurrency(largest), func(dev kernel.Device, i int) { e.cover[i] = e.hashVector(dev, vectors[i]) })
+	e.dev.Each(len(vectors), e.concurrency(largest), func(dev kernel.Device, i int) {
+		e.cover[i] = e.hashVector(dev, vectors[i])
+	})
 	return e.dev.Sync()
 }
 
-// hashVector covers what is owned here of v.
+// hashVector returns the nodes that cover this member's part of v.
 func (e *Engine) hashVector(dev kernel.Device, v vector) (list []Node) {
 	own, at := e.units[v.unit].own, 0
 	for _, r := range own.runs {
 		lo, hi := max(r.off, v.off), min(r.off+r.n, v.off+v.n)
 		if lo < hi {
 			data := e.spare.take(4 * (hi - lo))
-			if dev.Download(data, own.p.Slice(at+lo-r.off, hi-lo)) == nil { // or Sync tells
+			if dev.Download(data, own.p.Slice(at+lo-r.off, hi-lo)) == nil { // Sync reports any error
 				list = append(list, cover((lo-v.off)/Granule, leaves(hi-v.off), leaves(v.n), data)...)
 			}
 			e.spare.give(data)
@@ -107,23 +111,23 @@ func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 // MarshalText never fails.
 func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
-// UnmarshalText refuses everything but 64 hexadecimal digits.
+// UnmarshalText accepts exactly 64 hexadecimal digits.
 func (h *Hash) UnmarshalText(text []byte) error {
 	if len(text) == hex.EncodedLen(len(h)) {
 		if _, err := hex.Decode(h[:], text); err == nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("fsdp: %.80q is no state hash", text)
+	return fmt.Errorf("fsdp: %.80q is not a state hash", text)
 }
 
-// StepHash is the state hash after so many steps.
+// StepHash is the state hash after Step steps.
 type StepHash struct {
 	Step int  `json:"step"`
 	Hash Hash `json:"hash"`
 }
 
-// hashed adds the state hash after a step, if the list does not go so far yet.
+// hashed records the state hash after a step, unless the list already reaches that step.
 func (r *Result) hashed(step int, h Hash) {
 	if n := len(r.StepHashes); n == 0 || r.StepHashes[n-1].Step < step {
 		r.StepHashes = append(r.StepHashes, StepHash{step, h})

@@ -18,7 +18,7 @@ func TestHashText(t *testing.T) {
 	}
 	for _, bad := range []string{"", text[1:], text + "0", "x" + text[1:]} {
 		if err := new(Hash).UnmarshalText([]byte(bad)); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 		o := Outcome{Kind: EntryDone, StateHash: bad}
 		if _, ok := o.Hash(); ok || (o.check(0) == nil) != (bad == "") {

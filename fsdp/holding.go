@@ -8,39 +8,39 @@ import (
 	"shoal/kernel"
 )
 
-// holding is a part of a unit whose state is here: the parameters, AdamW's state, and this step's summed gradient. Its runs
-// lie one after another in p, the trained ones first; those also in m, v and acc.
+// holding is the state of a part of a unit: its parameters (p), AdamW state (m, v) and this step's gradient sum (acc).
+// The runs are stored back to back in p, trained ones first. m, v and acc contain only the trained runs.
 type holding struct {
 	runs    []run
 	trained int // elements that are trained
 	p, m, v kernel.Buffer
 	acc     []int32
-	class   kernel.Class // of acc
+	class   kernel.Class // how acc is metered
 }
 
 // unit is one unit's state on this member.
 type unit struct {
 	UnitLayout
-	own    *holding   // what this member owns
-	backup *holding   // what it holds for others
-	fills  []*filling // what it is to hold for others once this attempt is committed
+	own    *holding   // the ranges that this member owns
+	backup *holding   // the ranges that it backs up
+	fills  []*filling // the ranges that it will back up once this attempt is committed
 
-	whole  kernel.Buffer // under zero1 and zero2: all parameters, in the form in which they travel
+	whole  kernel.Buffer // under zero1 and zero2: all parameters, as Config.ParamType
 	fresh  bool          // whole is up to date
-	others []byte        // under zero1: room for the gradient of what others own
+	others []byte        // under zero1: room for the gradients of other owners' ranges
 
 	mu    sync.Mutex
-	given map[int][]byte // by rank: sums of what is owned that are not in own.acc yet, see float
+	given map[int][]byte // by rank: local sums not yet added to own.acc, see float
 
 	full  kernel.Buffer // the whole unit, F32, while it is gathered
-	work  kernel.Buffer // the own microbatches' gradient of the trained elements, in the backward pass
+	work  kernel.Buffer // the local sum of the gradient, during the backward pass
 	added bool          // work is own.acc itself
 }
 
-// holdings are what this member has of the unit's state.
+// holdings returns this member's state of the unit.
 func (u *unit) holdings() []*holding { return []*holding{u.own, u.backup} }
 
-// classes are what the parameters, AdamW's state and the gradients of a holding count as.
+// classes says how to meter a holding's parameters, AdamW state and gradients.
 type classes struct{ p, mv, acc kernel.Class }
 
 var (
@@ -73,7 +73,8 @@ func (e *Engine) freeHolding(h *holding) {
 	h.acc = nil
 }
 
-// find is the place in p of element off of the unit, and how many follow it there; n is 0 if it is not here.
+// find returns the index in p of the unit's element off, and the length of its run from there. n is 0 if h doesn't hold
+// the element.
 func (h *holding) find(off int) (at, n int) {
 	for _, r := range h.runs {
 		if r.off <= off && off < r.off+r.n {
@@ -84,7 +85,8 @@ func (h *holding) find(off int) (at, n int) {
 	return 0, 0
 }
 
-// each calls f for the part of each tensor of u that is here: n elements from off on of the unit, from at on in p.
+// each calls f for each piece of a tensor that h holds. The piece has n elements, starting at index off in the unit and
+// at index at in p.
 func (h *holding) each(u *UnitLayout, f func(s Span, off, n, at int)) {
 	at := 0
 	for _, r := range h.runs {
@@ -93,7 +95,7 @@ func (h *holding) each(u *UnitLayout, f func(s Span, off, n, at int)) {
 	}
 }
 
-// rearrange makes what is here of unit i what the placement says. What it takes is here already, perhaps in another role.
+// rearrange makes the holdings of unit i match the placement. All the ranges must already be here, in any role.
 func (e *Engine) rearrange(i int) error {
 	u := e.units[i]
 	old := u.holdings()
@@ -104,7 +106,8 @@ func (e *Engine) rearrange(i int) error {
 	if err != nil {
 		return err
 	}
-	backup, err := e.buildHolding(u, old, e.place.runs(i, func(k int) bool { return e.place.backs(k, e.rank) }), backupClasses)
+	backed := e.place.runs(i, func(k int) bool { return e.place.backs(k, e.rank) })
+	backup, err := e.buildHolding(u, old, backed, backupClasses)
 	if err != nil {
 		return err
 	}
@@ -117,8 +120,8 @@ func (e *Engine) rearrange(i int) error {
 	return nil
 }
 
-// buildHolding makes a holding of runs from what old holdings have; the gradient is not kept. Where nothing changes it is one
-// of them.
+// buildHolding returns a holding of runs, copied from the old holdings without their gradients. It reuses an old
+// holding that already matches.
 func (e *Engine) buildHolding(u *unit, old []*holding, runs []run, c classes) (*holding, error) {
 	for _, h := range old {
 		if slices.Equal(h.runs, runs) && h.class == c.acc {
@@ -138,7 +141,7 @@ func (e *Engine) buildHolding(u *unit, old []*holding, runs []run, c classes) (*
 			}
 			if src == nil {
 				e.freeHolding(h)
-				return nil, fmt.Errorf("fsdp: step %d: the log says that this member holds elements %d to %d of unit %s, and it does not",
+				return nil, fmt.Errorf("fsdp: step %d: this member lacks elements %d to %d of unit %s, which the log says it holds",
 					e.step, r.off+done, r.off+r.n, u.Name)
 			}
 			n = min(n, r.n-done)
@@ -154,7 +157,7 @@ func (e *Engine) buildHolding(u *unit, old []*holding, runs []run, c classes) (*
 	return h, nil
 }
 
-// allocWhole allocates, or frees, what a strategy wants beside the holdings.
+// allocWhole reallocates the unsharded buffers that the strategy keeps for unit i.
 func (e *Engine) allocWhole(i int) {
 	u := e.units[i]
 	kept := strategies[e.cfg.Strategy]

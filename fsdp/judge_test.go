@@ -27,17 +27,17 @@ func encoded(t testing.TB, members ...ready) (list [][]byte) {
 	return list
 }
 
-// leaderSim plays attempts of 16 microbatches before a Decider. Nothing is computed: members say what they would say.
+// leaderSim feeds a Decider simulated reports on attempts of 16 microbatches. Nothing is really computed.
 type leaderSim struct {
 	t *testing.T
 	d *Decider
 	Attempt
 	last   *Outcome
-	cost   []int64 // what a microbatch really takes
-	shares []Share // of the last attempt
+	cost   []int64 // by rank: the true cost of a microbatch
+	shares []Share // the last attempt's deal
 }
 
-// newLeaderSim has played the first step.
+// newLeaderSim returns a simulation that has committed its first step.
 func newLeaderSim(t *testing.T, cost ...int64) *leaderSim {
 	c := &leaderSim{t: t, d: testDecider(t), cost: cost}
 	c.d.Hyper.Microbatch, c.d.Hyper.Steps = 1, 10_000
@@ -52,7 +52,7 @@ func newLeaderSim(t *testing.T, cost ...int64) *leaderSim {
 	return c
 }
 
-// attempt plays an attempt in which change has its way with each Ready.
+// attempt simulates one attempt. change may alter each Ready.
 func (c *leaderSim) attempt(change func(rank int, m *ready)) error {
 	step, _, _, _, _ := c.d.next(c.last)
 	c.shares = Deal(step, 16, c.Work)
@@ -194,7 +194,7 @@ func TestClaims(t *testing.T) {
 	})
 }
 
-// An owner whose state is damaged has everybody get NaN. It is found before a step is skipped.
+// An owner with damaged state makes everybody compute NaN. It is identified before any step is skipped.
 func TestDamagedOwner(t *testing.T) {
 	s := base(t)
 	s.weights, s.backups, s.named = []int64{1, 1, 1, 1}, 2, true
@@ -212,7 +212,7 @@ func TestDamagedOwner(t *testing.T) {
 	blames(t, err, 1)
 }
 
-// Range 0 is with ranks 0 and 1, range 1 with ranks 1 and 2.
+// Ranks 0 and 1 hold range 0. Ranks 1 and 2 hold range 1.
 func TestWhoDiffersFromTwoIsTheOddOne(t *testing.T) {
 	audit := func(k, hash byte) []byte { return append([]byte{k, hash}, make([]byte, auditBytes-1)...) }
 	for second, want := range [][]int{{0, 1}, {1}} {
@@ -278,7 +278,7 @@ func TestAllFinite(t *testing.T) {
 	}
 }
 
-// A member that stands by is waited for when it has work, for a checkpoint, and at the roll call.
+// The leader waits for a member on standby when it has work, when a checkpoint is due, and at the roll call.
 func TestWhoIsWaitedFor(t *testing.T) {
 	c, absent := newLeaderSim(t, 1000, 1000), only(1, func(m *ready) { m.absent = true })
 	waits := func(why string, change func(int, *ready)) {

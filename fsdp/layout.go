@@ -6,25 +6,25 @@ import (
 	"shoal/model"
 )
 
-// Granule is the number of elements at whose multiples a unit is cut into ranges, counted from the beginning of each of
-// the model's own units that it was made of. It is also a leaf of the state hash.
+// Granule is the number of elements in a leaf of the state hash. Ranges start at multiples of it, counted from the
+// start of each of the model's original units.
 const Granule = 256
 
 // maxRanges is the most ranges that one vector is cut into.
 const maxRanges = 64
 
 // Layout maps every parameter to a place in its unit's flat vector, and cuts the vectors into ranges, which a View's
-// members own and back up. It depends on the model alone, and is the only such mapping there is.
+// members own and back up. It depends only on the model, and all code uses this one mapping.
 type Layout struct {
 	Units   []UnitLayout
-	Ranges  []Range  // in the order of units, and of elements in a unit
+	Ranges  []Range  // ordered by unit, then by offset
 	Tensors []string // names, in unit order: the order of exponents and sums of squares
-	labels  int      // of a sample
+	labels  int      // labels per sample
 	uses    int      // most stages that share one tensor
 	stages  [][]int  // per stage: tensor ids
 }
 
-// Range is a piece of a unit's flat vector: N elements from element Off on, all of them trained or all of them frozen.
+// Range is a piece of a unit's flat vector: N elements starting at Off. They are either all trained or all frozen.
 type Range struct {
 	Unit, Off, N int
 	Frozen       bool
@@ -38,7 +38,7 @@ type UnitLayout struct {
 	Spans   []Span // one per tensor, ascending, without gaps
 
 	first, end      int       // its ranges are [first, end) of Layout.Ranges
-	trained, frozen []segment // by the model's own units, of which Wrap may have joined several
+	trained, frozen []segment // one per original unit; Wrap may have joined several
 }
 
 // segment is a piece of a unit's flat vector.
@@ -87,7 +87,7 @@ func NewLayout(m model.Model, frozen func(name string) bool) *Layout {
 	return l
 }
 
-// cut divides a segment into ranges of whole granules, as even as can be. They are the same however Wrap joins units.
+// cut divides a segment as evenly as possible into ranges of whole granules. The ranges don't depend on Wrap.
 func (l *Layout) cut(unit int, s segment, frozen bool) {
 	granules := leaves(s.n)
 	k := min(maxRanges, granules)
@@ -99,8 +99,9 @@ func (l *Layout) cut(unit int, s segment, frozen bool) {
 	}
 }
 
-// lay appends those of the parameters that are frozen, or those that aren't, to the unit.
-func (l *Layout) lay(u *UnitLayout, ids map[string]int, params []model.Param, frozen func(string) bool, want bool) segment {
+// lay appends the frozen parameters to the unit if want is true, and the trained ones otherwise.
+func (l *Layout) lay(u *UnitLayout, ids map[string]int, params []model.Param,
+	frozen func(string) bool, want bool) segment {
 	s := segment{off: u.Len}
 	for _, p := range params {
 		if (frozen != nil && frozen(p.Name)) != want {
@@ -115,7 +116,7 @@ func (l *Layout) lay(u *UnitLayout, ids map[string]int, params []model.Param, fr
 	return s
 }
 
-// Parameters is the number of elements of the whole model.
+// Parameters returns the number of elements in the whole model.
 func (l *Layout) Parameters() int {
 	n := 0
 	for _, u := range l.Units {
@@ -124,20 +125,20 @@ func (l *Layout) Parameters() int {
 	return n
 }
 
-// name says in words which part of the model range i is.
+// name describes range i for messages.
 func (l *Layout) name(i int) string {
 	r := l.Ranges[i]
 	return fmt.Sprintf("range %d (unit %s, elements %d to %d)", i, l.Units[r.Unit].Name, r.Off, r.Off+r.N)
 }
 
-// vector is the trained or the frozen part of one of the model's own units, so that wrapping doesn't matter: what the
-// state hash has a tree for.
+// vector is the trained or the frozen part of one of the model's original units. The state hash has one tree per
+// vector, so it doesn't depend on Wrap.
 type vector struct {
 	segment
 	unit int
 }
 
-// vectors lists the parts of all units, without empty ones but for a unit that has nothing at all.
+// vectors lists the vectors of all units. Empty vectors are left out, except that an empty unit gets one.
 func (l *Layout) vectors() []vector {
 	var list []vector
 	for i := range l.Units {

@@ -11,13 +11,13 @@ import (
 	"shoal/internal/place"
 )
 
-// LocalMesh joins members in one process: a Comm for each, and a log, without network or clock. Members may vanish, join
-// and leave as on a real mesh. It is what the engine is tested and simulated with. Members have numbers that stay; a
-// member's rank is its place in the view.
+// LocalMesh connects members within one process, for tests and simulations. It provides a log and a Comm for each
+// member, without a network or a clock. Members may die, join and leave as on a real mesh. A member's number never
+// changes; its rank is its position in the view.
 type LocalMesh struct {
 	// FillRanges is the most ranges that are filled in one attempt; 0 means 8. Set it before the first step.
 	FillRanges int
-	// NoFiles are the members that keep no checkpoints. Set it before anybody enters.
+	// NoFiles lists the members that store no checkpoints. Set it before the first Enter.
 	NoFiles []int
 
 	ranges  []place.Range
@@ -31,27 +31,27 @@ type LocalMesh struct {
 	joining []int // members that the next Commit lets in
 	have    place.Map
 	want    place.Map
-	log     []localEntry // by fence: what began the attempt
+	log     []localEntry // by fence: the entry that began the attempt
 	prev    []byte       // payload of the last decision
 	readies map[int][]byte
 	shards  map[localKey]*localShard
 	err     error
 }
 
-// localMember is one that was ever there.
+// localMember is a current or former member.
 type localMember struct {
 	peer   place.Peer
 	dead   bool
 	fence  int // the attempt that it is in; -1 before the first
 	sink   Sink
-	ctx    context.Context // of that attempt
+	ctx    context.Context // ends with that attempt
 	cancel context.CancelCauseFunc
 }
 
-// localEntry is an entry for all: View.Rank is filled in for each.
+// localEntry is a log entry shared by all members. LocalMesh.entry fills in View.Rank for each.
 type localEntry struct {
 	Entry
-	view []int // if it begins one
+	view []int // members by rank, if the entry begins a view
 }
 
 type localKey struct {
@@ -59,15 +59,16 @@ type localKey struct {
 	tag           uint32
 }
 
-// localShard is what a member gives in an all-gather, and how many have taken it.
+// localShard is a member's contribution to an all-gather, and the number of members that have received it.
 type localShard struct {
 	data  []byte
 	taken int
 }
 
-// NewLocalMesh makes a mesh of members 0, 1, ... with these weights, whose attempts decide ends. Each range of l has so many
-// backups; a negative number means that every member holds everything. The first fence is 0.
-func NewLocalMesh(l *Layout, weights []int64, backups int, decide func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error)) *LocalMesh {
+// NewLocalMesh returns a mesh of members 0, 1, ... with the given weights. It calls decide to end each attempt. backups
+// is the number of backups per range; if it is negative, every member holds everything. The first fence is 0.
+func NewLocalMesh(l *Layout, weights []int64, backups int,
+	decide func(prev []byte, work []int64, readies [][]byte) (EntryKind, []byte, []int64, error)) *LocalMesh {
 	m := &LocalMesh{backups: backups, decide: decide, members: map[int]*localMember{}, readies: map[int][]byte{},
 		shards: map[localKey]*localShard{}}
 	m.changed.L = &m.mu
@@ -87,10 +88,10 @@ func NewLocalMesh(l *Layout, weights []int64, backups int, decide func(prev []by
 	return m
 }
 
-// Comm is the end that belongs to a member.
+// Comm returns a member's Comm.
 func (m *LocalMesh) Comm(member int) Comm { return &localComm{m, member} }
 
-// Enter waits until a member is in the view, and is the entry with which it begins.
+// Enter waits until a member is in the view, and returns the entry for its Config.Start.
 func (m *LocalMesh) Enter(ctx context.Context, member int) (Entry, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -128,7 +129,7 @@ var (
 	errDead  = errors.New("this member is dead")
 )
 
-// until waits, with the lock held, for cond.
+// until waits for cond to become true. The caller holds m.mu.
 func (m *LocalMesh) until(ctx context.Context, cond func() bool) error {
 	stop := context.AfterFunc(ctx, func() {
 		m.mu.Lock()
@@ -179,10 +180,10 @@ func (c *localComm) Begin(ctx context.Context, fence uint64, sink Sink) (context
 	return ctx, m.err
 }
 
-// ended says whether the log has what ended an attempt. The lock is held.
+// ended reports whether a log entry has ended the attempt. The caller holds m.mu.
 func (m *LocalMesh) ended(fence int) bool { return len(m.log) > fence+1 }
 
-// attempt is the attempt that the member is in, and its view, if it goes on. The lock is held.
+// attempt returns the member's current attempt and view, or an error if the attempt is over. The caller holds m.mu.
 func (c *localComm) attempt() (fence int, view []int, err error) {
 	m := c.mesh
 	x := m.members[c.member]
@@ -198,7 +199,8 @@ func (c *localComm) attempt() (fence int, view []int, err error) {
 }
 
 // AllGather implements Comm.
-func (c *localComm) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+func (c *localComm) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool,
+	parts [][]byte) (wait, given func() error) {
 	m := c.mesh
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -278,7 +280,7 @@ func (c *localComm) Give(ctx context.Context, kind Kind, tag uint32, parts [][]b
 	return func() error { return <-done }
 }
 
-// give gives one member its part.
+// give delivers one part to a member's sink.
 func (c *localComm) give(ctx context.Context, fence, member int, kind Kind, tag uint32, part []byte, count int) error {
 	m := c.mesh
 	m.mu.Lock()
@@ -303,14 +305,14 @@ func (c *localComm) give(ctx context.Context, fence, member int, kind Kind, tag 
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err != nil && until.Err() != nil { // it has given up, and doesn't say so: the log will
+	if err != nil && until.Err() != nil { // the receiver has aborted the attempt; wait for the log to end it
 		if err := m.until(ctx, func() bool { return m.ended(fence) }); err != nil {
 			return err
 		}
 		return errEnded
 	}
 	if err != nil && !m.ended(fence) && ctx.Err() == nil {
-		m.fail(err) // what no mesh should do
+		m.fail(err) // a sink refused data during a live attempt, which is a bug
 	}
 	return err
 }
@@ -330,7 +332,7 @@ func (c *localComm) Ready(payload []byte) error {
 	return nil
 }
 
-// Next implements Comm. A member that missed entries gets one for all of them.
+// Next implements Comm. A member that missed entries gets a single entry that summarizes them.
 func (c *localComm) Next(ctx context.Context) (Entry, error) {
 	m := c.mesh
 	m.mu.Lock()

@@ -7,7 +7,7 @@ import (
 	"shoal/internal/place"
 )
 
-// What a LocalMesh's log says: here is what the leader of a real mesh does.
+// This file writes a LocalMesh's log. It does what the leader does on a real mesh.
 
 // peers describes members, by rank.
 func (m *LocalMesh) peers(view []int) []place.Peer {
@@ -18,8 +18,8 @@ func (m *LocalMesh) peers(view []int) []place.Peer {
 	return list
 }
 
-// append adds an entry to the log, which ends the attempt. view says whether it begins m.view, with m.have. The lock is
-// held.
+// append adds an entry to the log, ending the attempt. If view is set, the entry begins a view made from m.view and
+// m.have. The caller holds m.mu.
 func (m *LocalMesh) append(e Entry, view bool) {
 	limit := m.FillRanges
 	if limit == 0 {
@@ -47,7 +47,7 @@ func (m *LocalMesh) append(e Entry, view bool) {
 	m.changed.Broadcast()
 }
 
-// newest is the end of the log as one entry, for whoever missed some.
+// newest summarizes the log as one entry, for a member that missed some.
 func (m *LocalMesh) newest() localEntry {
 	x := m.log[len(m.log)-1]
 	x.Kind = EntryView
@@ -63,7 +63,7 @@ func (m *LocalMesh) newest() localEntry {
 	return x
 }
 
-// entry is x as a member sees it.
+// entry returns x as the given member sees it.
 func (m *LocalMesh) entry(x localEntry, member int) Entry {
 	e := x.Entry
 	if x.View != nil {
@@ -78,7 +78,7 @@ func (m *LocalMesh) entry(x localEntry, member int) Entry {
 	return e
 }
 
-// end ends an attempt for which all are ready.
+// end decides an attempt once all members are ready.
 func (m *LocalMesh) end() {
 	var list [][]byte
 	for _, i := range m.view {
@@ -115,7 +115,7 @@ func (m *LocalMesh) end() {
 	m.append(entry, view)
 }
 
-// settle makes what was wanted so once everything is where it is wanted.
+// settle switches to the wanted placement once all its fills are done. It reports whether it switched.
 func (m *LocalMesh) settle() bool {
 	if len(place.Missing(m.have, m.want)) > 0 || m.have.Equal(m.want) {
 		return false
@@ -124,7 +124,7 @@ func (m *LocalMesh) settle() bool {
 	return true
 }
 
-// left says whether a member that wants to leave holds nothing any more.
+// left reports whether a leaving member has handed over all its ranges.
 func (m *LocalMesh) left(member int) bool {
 	if m.members[member].peer.Keep {
 		return false
@@ -151,7 +151,7 @@ func (m *LocalMesh) remove(member int) {
 	}
 	var lost []int
 	if m.have, lost = m.have.Survive(ranks, m.peers(view), m.ranges); len(lost) > 0 {
-		m.fail(fmt.Errorf("fsdp: nobody holds %d ranges any more, the first is %d", len(lost), lost[0]))
+		m.fail(fmt.Errorf("fsdp: %d ranges have no holder left; the first is %d", len(lost), lost[0]))
 		m.view = nil
 		return
 	}
@@ -159,7 +159,7 @@ func (m *LocalMesh) remove(member int) {
 	m.want = place.Want(m.ranges, m.peers(view), m.backups, m.have)
 }
 
-// Kill has a member vanish: it says nothing more, and the others go on without it.
+// Kill makes a member vanish. It sends nothing more, and the others continue without it.
 func (m *LocalMesh) Kill(member int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +167,7 @@ func (m *LocalMesh) Kill(member int) {
 	m.expel(member)
 }
 
-// Expel has the others go on without a member that is there and will see it.
+// Expel removes a live member from the view. The member finds out from the log.
 func (m *LocalMesh) Expel(member int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,14 +197,14 @@ func (m *LocalMesh) Join(member int, weight int64) {
 	m.joining = append(m.joining, member)
 }
 
-// Leave has a member give away what it holds; then it is not in the view any more.
+// Leave makes a member hand over its ranges and then leave the view.
 func (m *LocalMesh) Leave(member int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.members[member].peer.Keep = false
 }
 
-// Late ends the attempt for lateness: the step is tried again, with other work.
+// Late ends the attempt as if a member were late. The next attempt at the step uses the given work.
 func (m *LocalMesh) Late(work []int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -2,11 +2,13 @@ package fsdp
 
 import "cmp"
 
-// Need is about how many bytes of memory this member needs for parameters, gradients and optimizer state in the view
-// c.Start.View: at rest, and at most at one moment of a step, gathered units and gradients on their way included. What it
-// holds for others counts. Without a view it is alone; a member that holds nothing yet is taken to get its share of
-// everything, and of c.Backups copies. The activations come on top; they depend on the model and the microbatch. So do the
-// gradients of further microbatches that are computed at the same time: of fewer where there is less memory.
+// Need estimates the bytes that this member needs for parameters, gradients and optimizer state in the view
+// c.Start.View, backups included. rest applies between steps. peak adds gathered units and gradients in flight. Without
+// a view, the member is assumed to be alone. A member that holds nothing yet is assumed to get an equal share of the
+// model and of c.Backups copies.
+//
+// Activations are not included; they depend on the model and the microbatch. Neither are the gradients of additional
+// microbatches computed concurrently, whose number adapts to the available memory.
 func Need(c *Config) (rest, peak int64) {
 	l := NewLayout(c.Model, c.Frozen)
 	kept := strategies[c.Strategy]
@@ -37,7 +39,7 @@ func Need(c *Config) (rest, peak int64) {
 		gathered = 4 * all
 	}
 	travelling := max((maxGiving+1)*width*max(root, largest), min(c.ahead(), 2*width*all))
-	gradients := 4 * (root + largest + max(root, largest)) // fixed point of two units, float32 of one stage
+	gradients := 4 * (root + largest + max(root, largest)) // two units in fixed point, one stage in float32
 	sending := max((maxSending+1)*4*max(root, largest), min(c.ahead()+4*max(root, largest), 4*all))
 	if size == 1 {
 		travelling = width * max(root, largest)
@@ -47,17 +49,17 @@ func Need(c *Config) (rest, peak int64) {
 	return rest, rest + gathered + travelling + gradients + sending
 }
 
-// ahead is Config.Ahead with its default.
+// ahead returns Config.Ahead or its default.
 func (c *Config) ahead() int64 { return int64(cmp.Or(c.Ahead, defaultAhead)) }
 
-// aheadAt is how much of that may be on its way where so many bytes a second are sent: a quarter of a second's. More would let one of
-// the streams that share a slow link get far ahead of the others, for which all wait at the end. But a distant link looks slow as long as
-// little is on its way there.
+// aheadAt returns the limit on bytes in flight for a speed in bytes per second: a quarter of a second's worth. With
+// more, one stream on a slow link could get far ahead of the others, and everybody would wait for those at the end.
+// There is a lower bound, because a high-latency link looks slow while little is in flight.
 func (c *Config) aheadAt(speed float64) int64 {
 	return int64(min(float64(c.ahead()), max(leastAhead, speed/4)))
 }
 
-// backups is c.Backups among so many members.
+// backups returns the actual number of backups per range in a view of this size.
 func backups(c *Config, size int) int {
 	if c.Backups < 0 {
 		return size - 1
@@ -68,7 +70,7 @@ func backups(c *Config, size int) int {
 // share is how many elements of a unit a member has.
 type share struct{ own, ownTrained, backup, backupTrained int64 }
 
-// holds is what the member of Need has of each unit.
+// holds returns the size of the view and this member's share of each unit, for Need.
 func holds(c *Config, l *Layout) (size int, held []share) {
 	held = make([]share, len(l.Units))
 	v, some := c.Start.View, false
@@ -89,7 +91,8 @@ func holds(c *Config, l *Layout) (size int, held []share) {
 	for i, u := range l.Units {
 		if n := int64(v.Size); !some && n > 0 && !v.Standby {
 			b := int64(backups(c, v.Size))
-			held[i] = share{(int64(u.Len) + n - 1) / n, (int64(u.Trained) + n - 1) / n, int64(u.Len) * b / n, int64(u.Trained) * b / n}
+			all, trained := int64(u.Len), int64(u.Trained)
+			held[i] = share{(all + n - 1) / n, (trained + n - 1) / n, all * b / n, trained * b / n}
 		}
 	}
 	return v.Size, held

@@ -9,10 +9,10 @@ import (
 	"shoal/model/vit"
 )
 
-// perParameter is how many bytes at rest docs/memory.md promises for each of the model's parameters, with n equal members.
+// perParameter returns the bytes at rest per parameter that docs/costs.md promises for n equal members.
 func perParameter(s Strategy, n int) float64 {
 	if n == 1 {
-		return 4 + 4 + 8 // one member shares out nothing
+		return 4 + 4 + 8 // a lone member shards nothing
 	}
 	share := 1 / float64(n)
 	return map[Strategy]float64{
@@ -23,8 +23,7 @@ func perParameter(s Strategy, n int) float64 {
 	}[s]
 }
 
-// TestMemoryFallsWithMembers: parameters, gradients and optimizer state at rest fall as 1/N under fsdp, and as
-// docs/memory.md says under the others, within a tenth.
+// Memory at rest falls as 1/N under fsdp, and as docs/costs.md says under the other strategies, within 10%.
 func TestMemoryFallsWithMembers(t *testing.T) {
 	m, err := vit.New(vit.Config{Image: 14, Patch: 7, Channels: 1, Dim: 48, Depth: 3, Heads: 2, Classes: 5})
 	if err != nil {

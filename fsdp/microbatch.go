@@ -7,35 +7,35 @@ import (
 	"shoal/model"
 )
 
-// microbatch is one that this member computes. Several are computed at the same time.
+// microbatch is the state of one of this member's microbatches. Several may be computed concurrently.
 type microbatch struct {
 	model.DeviceBatch
-	labels int             // that are not ignored
-	inputs []kernel.Buffer // of each stage
+	labels int             // number of labels that are not ignored
+	inputs []kernel.Buffer // by stage
 	kept   []*model.Ctx    // by stage; nil where it will be recomputed
-	dy     kernel.Buffer   // gradient with respect to what the stage returned that comes next in the backward pass
+	dy     kernel.Buffer   // gradient of the output of the next stage in the backward pass
 
 	loss    [1]float32 // sum over labels
 	correct int64      // labels that the model predicted; in evaluation only
 
-	grads  []kernel.Buffer // of the stage that is computed
+	grads  []kernel.Buffer // the current stage's parameter gradients
 	unused []*model.Ctx
 }
 
-// reset makes m another one, for a model with so many stages.
+// reset prepares m for reuse with new samples.
 func (m *microbatch) reset(b model.DeviceBatch, labels, stages int) {
 	*m = microbatch{DeviceBatch: b, labels: labels, inputs: zeroed(m.inputs, stages), kept: zeroed(m.kept, stages),
 		grads: m.grads, unused: m.unused}
 }
 
-// zeroed is n zeros, in the memory of s if that is enough.
+// zeroed returns a slice of n zeros, reusing s if it is large enough.
 func zeroed[T any](s []T, n int) []T {
 	s = slices.Grow(s[:0], n)[:n]
 	clear(s)
 	return s
 }
 
-// context is one for a stage, which goes back to m.unused once it is dropped.
+// context returns a Ctx for one stage, reusing one from m.unused if possible.
 func (m *microbatch) context(dev kernel.Device) *model.Ctx {
 	n := len(m.unused)
 	if n == 0 {
@@ -48,13 +48,13 @@ func (m *microbatch) context(dev kernel.Device) *model.Ctx {
 	return c
 }
 
-// forget frees what c has kept.
+// forget frees the activations that c has kept and makes c available for reuse.
 func (m *microbatch) forget(c *model.Ctx) {
 	c.Drop()
 	m.unused = append(m.unused, c)
 }
 
-// forwardOne computes a stage with parameters p for m.
+// forwardOne runs a stage's forward pass on one microbatch, with parameters p.
 func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, training bool) {
 	x, c := m.inputs[stage], m.context(dev)
 	c.KeepAll = training && e.cfg.Recompute == RecomputeNever
@@ -78,16 +78,16 @@ func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []ker
 	}
 }
 
-// addLoss adds up and frees the losses.
+// addLoss sums losses into m.loss and frees the buffer.
 func (m *microbatch) addLoss(dev kernel.Device, losses kernel.Buffer) {
 	sum := dev.Alloc(kernel.Activations, kernel.F32, 1)
 	dev.Sum(sum, losses)
-	_ = dev.Download(kernel.Bytes(m.loss[:]), sum) // Sync tells
+	_ = dev.Download(kernel.Bytes(m.loss[:]), sum) // Sync reports the error
 	dev.Free(sum)
 	dev.Free(losses)
 }
 
-// countCorrect counts the labels that the model predicted, if it is one that predicts.
+// countCorrect counts the labels predicted correctly, if the model makes predictions.
 func (m *microbatch) countCorrect(dev kernel.Device, predicted kernel.Buffer) {
 	if predicted.None() || predicted.Len != m.Labels.Len {
 		return
@@ -103,9 +103,11 @@ func (m *microbatch) countCorrect(dev kernel.Device, predicted kernel.Buffer) {
 	}
 }
 
-// backwardOne computes the gradients of a stage with parameters p for m, the number-th microbatch of the global batch, and adds them to
-// the unit's. maxima gets the largest element of each.
-func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, maxima kernel.Buffer, number int) {
+// backwardOne runs a stage's backward pass on one microbatch, with parameters p. format.collect then quantizes each
+// gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude. number is the index
+// of m in the global batch.
+func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer,
+	maxima kernel.Buffer, number int) {
 	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
 	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
 	m.grads = zeroed(m.grads, len(ids)) // zero Buffers for frozen tensors
@@ -131,7 +133,7 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 	dev.Free(all)
 }
 
-// backward computes the gradients of a stage for m.
+// backward computes a stage's gradients into m.grads. It first recomputes the activations if they were not kept.
 func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p []kernel.Buffer) {
 	x, c := m.inputs[stage], m.kept[stage]
 	if c == nil {

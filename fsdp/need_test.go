@@ -6,7 +6,7 @@ import (
 	"shoal/kernel"
 )
 
-// TestNeed compares the estimate with what members hold: at rest exactly, at most never more than it says.
+// Need is exact at rest, and an upper bound at the peak.
 func TestNeed(t *testing.T) {
 	for _, strategy := range []Strategy{FSDP, Zero2, Zero1, DDP} {
 		for _, weights := range [][]int64{{1}, {3, 1, 1}} {
@@ -22,14 +22,14 @@ func TestNeed(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					rest, peak := Need(&Config{Model: s.model, Start: start, Backups: s.backups, Strategy: strategy, KeepGathered: keep,
-						ParamType: s.params, Frozen: s.frozen})
+					rest, peak := Need(&Config{Model: s.model, Start: start, Backups: s.backups, Strategy: strategy,
+						KeepGathered: keep, ParamType: s.params, Frozen: s.frozen})
 					if got := res.ParameterBytes + res.GradientBytes + res.OptimizerBytes + res.BackupBytes; got != rest {
 						t.Errorf("%s, %d members, rank %d: %d bytes at rest, estimated %d", strategy, len(weights), r, got, rest)
 					}
 					m := devices[r].Meter()
 					if got := rest + m.Peak(kernel.Gathered) + m.Peak(kernel.GradientWork); got > peak {
-						t.Errorf("%s, %d members, rank %d: %d bytes at most, estimated %d", strategy, len(weights), r, got, peak)
+						t.Errorf("%s, %d members, rank %d: %d bytes at peak, estimated %d", strategy, len(weights), r, got, peak)
 					}
 				}
 			}

@@ -14,14 +14,16 @@ import (
 	"shoal/model"
 )
 
-// tied is a model of awkward shapes: in features, a hidden layer of width mid in its own unit, and a head that shares
-// its matrix with the embedding. poison makes the gradient of one sample NaN.
+// tied is a model with awkward shapes. It has an input of width in, a hidden layer of width mid in its own unit, and a
+// head that shares its matrix with the embedding.
 type tied struct{ in, mid int }
 
 func (m tied) Sample() model.Spec { return model.Spec{Floats: m.in, Labels: 1} }
 func (m tied) Units() []model.Unit {
 	return []model.Unit{
-		{Name: "root", Params: []model.Param{{Name: "embed", Shape: []int{m.mid, m.in}, Init: model.Init{Kind: model.Uniform, A: 0.5}, Decay: true}}},
+		{Name: "root", Params: []model.Param{
+			{Name: "embed", Shape: []int{m.mid, m.in}, Init: model.Init{Kind: model.Uniform, A: 0.5}, Decay: true},
+		}},
 		{Name: "middle", Params: []model.Param{{Name: "gain", Shape: []int{1, m.mid}, Init: model.Init{Kind: model.Ones}}}},
 		{Name: "last", Params: []model.Param{{Name: "bias", Shape: []int{m.in}, Init: model.Init{Kind: model.Zeros}}}},
 	}
@@ -96,7 +98,7 @@ func (m tiedLoss) Backward(c *model.Ctx, _, dp []kernel.Buffer, _, _ kernel.Buff
 	return dx
 }
 
-// onehots are samples whose class is where the large value is; bad ones are NaN or far too large.
+// onehots are samples whose class is the index of their one large value. value can make it NaN or huge.
 type onehots struct {
 	n, in int
 	value func(i int) float32
@@ -244,7 +246,8 @@ func TestSkippedStepChangesNothing(t *testing.T) {
 	}
 	s.hyper.Steps, s.hyper.HashEvery, s.eval = 4, 1, nil
 	res := s.mustRun(t)[0]
-	if h := res.StepHashes; len(h) != 4 || h[1].Hash != h[2].Hash || h[0].Hash == h[1].Hash || h[2].Hash.String() == res.StateHash {
+	h := res.StepHashes
+	if len(h) != 4 || h[1].Hash != h[2].Hash || h[0].Hash == h[1].Hash || h[2].Hash.String() == res.StateHash {
 		t.Errorf("hashes after steps 1 to 4: %v, %v; only 2 and 3 should be equal", res.StepHashes, res.StateHash)
 	}
 }
@@ -331,7 +334,7 @@ func TestFractionBits(t *testing.T) {
 		if got := fractionBits(24, c.m, c.uses); got != c.want {
 			t.Errorf("F for %d microbatches, %d uses: %d, want %d", c.m, c.uses, got, c.want)
 		}
-		// Every summand at the limit still fits.
+		// The sum fits even if every summand is at the limit.
 		if sum := float64(c.m*c.uses) * math.Ldexp(1, fractionBits(24, c.m, c.uses)+headroom); sum > 1<<30 {
 			t.Errorf("%d microbatches can sum to %v", c.m, sum)
 		}

@@ -18,7 +18,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// dealt is how many microbatches each member gets, and the time at which the last one is done.
+// dealt returns how many microbatches each member gets, and the time at which the last one is done.
 func dealt(t *testing.T, step, m int, work, cost []int64) (counts []int, end int64) {
 	t.Helper()
 	at := 0
@@ -36,7 +36,7 @@ func dealt(t *testing.T, step, m int, work, cost []int64) (counts []int, end int
 	return counts, end
 }
 
-// TestDeal compares with the best of all ways to deal.
+// TestDeal compares Deal with the optimum found by brute force.
 func TestDeal(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for range 300 {
@@ -45,7 +45,7 @@ func TestDeal(t *testing.T) {
 		for r := range cost {
 			cost[r] = 1 + rng.Int64N(12)
 		}
-		_, got := dealt(t, trialLeast*rng.IntN(100), m, cost, cost) // not a step of trials
+		_, got := dealt(t, trialLeast*rng.IntN(100), m, cost, cost) // a step without trials
 		var best func(r, left int) int64
 		best = func(r, left int) int64 {
 			if r == n-1 {
@@ -92,7 +92,7 @@ func TestDealWithCosts(t *testing.T) {
 		{8, []int64{10, 0, 10, 10}, []int{2, 2, 2, 2}},
 		{8, []int64{10, NoWork, 10}, []int{4, 0, 4}},
 		{6, []int64{10, 20}, []int{4, 2}},
-		{3, []int64{NoWork, NoWork}, []int{2, 1}}, // somebody has to
+		{3, []int64{NoWork, NoWork}, []int{2, 1}}, // somebody has to compute
 		{0, []int64{1, 1}, []int{0, 0}},
 		{2, []int64{1 << 62, 1 << 62}, []int{1, 1}},
 		{1 << 20, []int64{1, 1}, []int{1 << 19, 1 << 19}},
@@ -101,10 +101,10 @@ func TestDealWithCosts(t *testing.T) {
 			t.Errorf("%d microbatches, work %v: %v, want %v", c.m, c.work, got, c.want)
 		}
 	}
-	_ = Deal(-1<<62, 5, []int64{1, 1, 1}) // a step that makes no sense
+	_ = Deal(-1<<62, 5, []int64{1, 1, 1}) // an absurd step must not panic
 }
 
-// TestRanges: whole granules, at most 64 in a vector, as even as can be, without gaps, and the same however units are joined.
+// A vector is cut evenly and without gaps into at most 64 ranges of whole granules, regardless of Wrap.
 func TestRanges(t *testing.T) {
 	for _, n := range []int{1, 255, 256, 257, 64 * 256, 64*256 + 1, 100000, 1 << 22} {
 		l := &Layout{Units: []UnitLayout{{Name: "a"}}}
@@ -112,7 +112,8 @@ func TestRanges(t *testing.T) {
 		at, granules := 512, (n+Granule-1)/Granule
 		for i, r := range l.Ranges {
 			k := (r.N + Granule - 1) / Granule
-			if r.Off != at || r.N < 1 || (r.N%Granule != 0 && i < len(l.Ranges)-1) || k < granules/len(l.Ranges) || k > granules/len(l.Ranges)+1 {
+			if r.Off != at || r.N < 1 || (r.N%Granule != 0 && i < len(l.Ranges)-1) ||
+				k < granules/len(l.Ranges) || k > granules/len(l.Ranges)+1 {
 				t.Errorf("%d elements: range %d is %+v", n, i, r)
 			}
 			at += r.N
@@ -130,7 +131,9 @@ func TestRanges(t *testing.T) {
 		set := map[string]bool{}
 		for _, r := range l.Ranges {
 			text := ""
-			l.Units[r.Unit].within(r.Off, r.Off+r.N, func(s Span, off, n int) { text += fmt.Sprint(s.Param.Name, off-s.Off, n, " ") })
+			l.Units[r.Unit].within(r.Off, r.Off+r.N, func(s Span, off, n int) {
+				text += fmt.Sprint(s.Param.Name, off-s.Off, n, " ")
+			})
 			set[text] = true
 		}
 		return set
@@ -140,7 +143,7 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-// TestHashTree compares covers by any cut with the tree written down as docs/report.md has it.
+// However the leaves are divided among members, the hash equals the tree defined in docs/report.md.
 func TestHashTree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, n := range []int{1, 255, 256, 257, 512, 700, 1024, 5 * 256, 6*256 + 1, 13 * 256} {
@@ -169,7 +172,8 @@ func TestHashTree(t *testing.T) {
 		want := sha256.Sum256(slices.Concat([]byte{2}, level[0], empty[:]))
 		for _, members := range []int{1, 2, 3, 5, 8} {
 			all, none := []segment{{0, n}}, []segment{{0, 0}}
-			l := &Layout{Units: []UnitLayout{{Name: "a", Len: n, trained: all, frozen: none}, {Name: "b", trained: none, frozen: none}}}
+			l := &Layout{Units: []UnitLayout{{Name: "a", Len: n, trained: all, frozen: none},
+				{Name: "b", trained: none, frozen: none}}}
 			var covers [][][]Node
 			for r := range members {
 				c := make([][]Node, 2)
@@ -206,7 +210,8 @@ func TestWalk(t *testing.T) {
 	if k := newSchedule(units, true, true); !slices.Equal(k.gathers, []int{0, 1, 2, 3}) {
 		t.Errorf("gathers %v with reshard false", k.gathers)
 	}
-	for _, sched := range []schedule{w, newSchedule(units, true, true), newSchedule(units, false, false), newSchedule([]int{0, 1, 2, 1, 0, 2}, true, false)} {
+	for _, sched := range []schedule{w, newSchedule(units, true, true), newSchedule(units, false, false),
+		newSchedule([]int{0, 1, 2, 1, 0, 2}, true, false)} {
 		held, most := map[int]bool{}, 0
 		finished := map[int]int{}
 		for _, v := range sched.passes {
@@ -225,15 +230,15 @@ func TestWalk(t *testing.T) {
 		if len(sched.passes) > 6 {
 			for u, n := range finished {
 				if n != 1 {
-					t.Errorf("unit %d is given back %d times", u, n)
+					t.Errorf("unit %d is reduced %d times", u, n)
 				}
 			}
 		}
 	}
 }
 
-// TestPrefetch trains with a trace on: the next unit is asked for before the one before it is computed, and gradients
-// travel while earlier units are computed.
+// The trace shows that each unit is requested before the previous one is computed, and that gradients travel during the
+// rest of the backward pass.
 func TestPrefetch(t *testing.T) {
 	s := base(t)
 	s.weights, s.work = []int64{1, 1}, []int64{1, 1}
@@ -277,8 +282,8 @@ func TestPrefetch(t *testing.T) {
 	}
 }
 
-// TestMemoryIsShared checks by the device's meter that a member of four holds a quarter at rest, and never more than
-// the root unit, two others, and what is on its way.
+// Each of four members holds a quarter of the state at rest. It never has more gathered than the root unit, two other
+// units and the data in flight.
 func TestMemoryIsShared(t *testing.T) {
 	s := base(t)
 	whole := s.mustRun(t)[0]
@@ -314,7 +319,7 @@ func TestMemoryIsShared(t *testing.T) {
 	}
 }
 
-// Small units are on their way in any number up to Config.Ahead, which doesn't change what comes out.
+// Config.Ahead limits how many small units are in flight. It doesn't change the result.
 func TestAhead(t *testing.T) {
 	s := base(t)
 	s.weights = []int64{1, 1, 1}
@@ -337,24 +342,25 @@ func TestAhead(t *testing.T) {
 		}
 	}
 	if peaks[1] >= peaks[0] || peaks[20_000] > peaks[1]+20_000 {
-		t.Errorf("bytes of gathered units at most, by bytes ahead: %v", peaks)
+		t.Errorf("peak bytes of gathered units, by Ahead: %v", peaks)
 	}
 }
 
-// On a slow link less is on its way than Config.Ahead, and never more.
+// A slow link lowers the limit on bytes in flight. The limit never exceeds Config.Ahead.
 func TestAheadOfSlowLinks(t *testing.T) {
 	for _, x := range []struct {
 		ahead int
 		speed float64
 		want  int64
-	}{{0, 0, leastAhead}, {0, 1e6, leastAhead}, {0, 25e6, 6_250_000}, {0, 1.25e9, defaultAhead}, {1000, 25e6, 1000}, {0, math.Inf(1), defaultAhead}} {
+	}{{0, 0, leastAhead}, {0, 1e6, leastAhead}, {0, 25e6, 6_250_000}, {0, 1.25e9, defaultAhead},
+		{1000, 25e6, 1000}, {0, math.Inf(1), defaultAhead}} {
 		if got := (&Config{Ahead: x.ahead}).aheadAt(x.speed); got != x.want {
 			t.Errorf("Ahead %d, %g bytes/s: %d bytes may be on their way, want %d", x.ahead, x.speed, got, x.want)
 		}
 	}
 }
 
-// goodReady is what the only member of a run says after its first attempt.
+// goodReady returns a lone member's valid report on its first attempt.
 func goodReady(d *Decider) ready {
 	n := len(d.Layout.Tensors)
 	r := ready{Samples: 16, Count: 16, Finite: true, Max: make([]int16, n), Squares: make([]u128, n)}
@@ -451,7 +457,7 @@ func testEngine(t *testing.T) *Engine {
 	return e
 }
 
-// What belongs to no such model or view is an error on every member, not a panic.
+// An entry that doesn't fit the model or the view causes an error, not a panic.
 func TestApplyRefuses(t *testing.T) {
 	e := testEngine(t)
 	all := make([]int16, len(e.layout.Tensors))
@@ -461,7 +467,7 @@ func TestApplyRefuses(t *testing.T) {
 		"short exponents": {Kind: EntryCommit, Used: all[1:], Next: all},
 		"short next":      {Kind: EntryRetry, Next: all[1:]},
 		"another step":    {Kind: EntryRetry, Next: all, Step: 1},
-		"another try":     {Kind: EntryRetry, Next: all, Attempt: 1},
+		"another attempt": {Kind: EntryRetry, Next: all, Attempt: 1},
 	} {
 		b, err := cbor.Marshal(o)
 		if err != nil {
@@ -498,7 +504,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 	for _, f := range []Fill{{-1, 0}, {ranges, 0}, {0, -1}, {0, 1}} {
 		if _, err := e.place.wanted([]Fill{f}); err == nil {
-			t.Errorf("%v is taken for a fill", f)
+			t.Errorf("%v was accepted as a fill", f)
 		}
 	}
 	other := testEngine(t)
@@ -523,9 +529,13 @@ func TestSinkRefuses(t *testing.T) {
 	for _, c := range []struct {
 		kind                   Kind
 		tag, source, offset, n int
-	}{{Gradient, -1, 0, 0, 4}, {Gradient, 99, 0, 0, 4}, {Gradient, 0, 5, 0, 4}, {Gradient, 0, 0, -1, 4}, {Gradient, 0, 0, 0, 3},
-		{Gradient, 0, 0, 1 << 30, 4}, {Gradient, 0, 0, 1<<63 - 1, 4}, {BackupSum, 0, 0, 0, 4}, {BackupSum, -1, 0, 0, 4}, {FillData, 0, 0, 0, 4},
-		{FillData, -1, 0, 0, 4}, {FillData, 1 << 20, 0, 0, 4}, {0, 0, 0, 0, 4}, {9, 0, 0, 0, 4}} {
+	}{
+		{Gradient, -1, 0, 0, 4}, {Gradient, 99, 0, 0, 4}, {Gradient, 0, 5, 0, 4}, {Gradient, 0, 0, -1, 4},
+		{Gradient, 0, 0, 0, 3}, {Gradient, 0, 0, 1 << 30, 4}, {Gradient, 0, 0, 1<<63 - 1, 4},
+		{BackupSum, 0, 0, 0, 4}, {BackupSum, -1, 0, 0, 4},
+		{FillData, 0, 0, 0, 4}, {FillData, -1, 0, 0, 4}, {FillData, 1 << 20, 0, 0, 4},
+		{0, 0, 0, 0, 4}, {9, 0, 0, 0, 4},
+	} {
 		if err := a.Add(c.kind, c.tag, c.source, c.offset, make([]byte, c.n)); err == nil {
 			t.Errorf("%+v was added", c)
 		}
@@ -533,7 +543,8 @@ func TestSinkRefuses(t *testing.T) {
 	for _, c := range []struct {
 		kind               Kind
 		tag, source, count int
-	}{{Gradient, 0, 0, 3}, {Gradient, 0, 0, 0}, {Gradient, 0, 0, -1}, {Gradient, 99, 0, 1}, {Gradient, 0, 1, 1}, {BackupSum, 0, 0, 2}, {FillData, 0, 0, 1}, {0, 0, 0, 1}} {
+	}{{Gradient, 0, 0, 3}, {Gradient, 0, 0, 0}, {Gradient, 0, 0, -1}, {Gradient, 99, 0, 1}, {Gradient, 0, 1, 1},
+		{BackupSum, 0, 0, 2}, {FillData, 0, 0, 1}, {0, 0, 0, 1}} {
 		if err := a.Done(c.kind, c.tag, c.source, c.count); err == nil {
 			t.Errorf("%+v was counted", c)
 		}

@@ -7,23 +7,26 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// [Note: pausing] A run is paused between two steps: every member saves its part of a checkpoint, and the run is over.
-// Who wants that (Config.Pause) says so with its Ready, by Stats before the last step. The Commit tells everybody, by
-// its MemberRows. In the next attempt nobody computes: all say paused for Count, and the log's Done, with paused for
-// EvalCount, has the checkpoint. A member that is alone doesn't wait for the end of a step: it drops the attempt.
+// [Note: pausing] A run pauses between two steps: every member saves its part of a checkpoint, and the run ends.
+//
+//  1. A member whose Config.Pause is cancelled sets Stats in its Ready, which is otherwise nil during training.
+//  2. The Commit announces the pause with a non-nil MemberRows.
+//  3. In the next attempt nobody computes, and every Ready has Count == paused.
+//  4. The log's Done has EvalCount == paused and names the checkpoint.
+//
+// A lone member doesn't wait for the end of the step. It aborts the attempt.
 
 const paused = -1
 
-var errPaused = errors.New("fsdp: the run is to be paused")
+var errPaused = errors.New("fsdp: the run is pausing")
 
-// pauseRequested says whether somebody wants the run to be paused, as far as this member knows.
+// pauseRequested reports whether Config.Pause is cancelled.
 func (e *Engine) pauseRequested() bool { return e.cfg.Pause != nil && e.cfg.Pause.Err() != nil }
 
-// mustPause says whether the attempt that begins, or goes on, is to be dropped.
+// mustPause reports whether the current attempt must be aborted for a pause.
 func (e *Engine) mustPause() bool { return e.pausing || e.pauseRequested() && e.place.Size == 1 }
 
-// pause is an attempt in which nothing is computed: this member saves what it owns, and waits for the others to do the
-// same.
+// pause is an attempt that computes nothing. This member saves its ranges and waits for the others to save theirs.
 func (e *Engine) pause(ctx context.Context) (Entry, error) {
 	if err := e.hash(); err != nil {
 		return Entry{}, err
@@ -48,14 +51,14 @@ func (e *Engine) pause(ctx context.Context) (Entry, error) {
 	return e.cfg.Comm.Next(ctx)
 }
 
-// requestPause has said tell the others that this member wants the run to be paused.
+// requestPause marks the report if this member wants the run to pause.
 func (e *Engine) requestPause(report *ready) {
 	if e.pauseRequested() && e.step < e.cfg.Hyper.Steps {
 		report.Stats = []byte{}
 	}
 }
 
-// countPaused is how many members have computed nothing since the run is paused.
+// countPaused returns the number of members that have paused.
 func countPaused(members []ready) (n int) {
 	for i := range members {
 		if members[i].Count == paused {
@@ -65,8 +68,8 @@ func countPaused(members []ready) (n int) {
 	return n
 }
 
-// pause is the outcome of an attempt in which some members, at least, have paused. Those that haven't do so in the next
-// one.
+// pause returns the outcome of an attempt in which at least one member has paused. Any others pause in the next
+// attempt.
 func (d *Decider) pause(o *Outcome, exps []int16, members []ready) *Outcome {
 	if countPaused(members) < len(members) {
 		o.Kind, o.Next, o.MemberRows = EntryRetry, exps, [][]byte{}
@@ -75,7 +78,7 @@ func (d *Decider) pause(o *Outcome, exps []int16, members []ready) *Outcome {
 	return d.done(o, &ready{Finite: true, Count: paused}, members)
 }
 
-// pauseMarker says whether a member wants the run to be paused after this step.
+// pauseMarker returns a non-nil value for Outcome.MemberRows if a member wants to pause after this step.
 func (d *Decider) pauseMarker(members []ready) [][]byte {
 	for i := range members {
 		if members[i].Stats != nil {

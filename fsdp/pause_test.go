@@ -6,16 +6,15 @@ import (
 	"testing"
 )
 
-// TestPause: a run that one member wants to be paused, at any moment, is saved as of a whole step, and goes on from
-// there to where it would have come.
+// Whenever a member requests a pause, the run is saved at a step boundary. Resuming gives the uninterrupted result.
 func TestPause(t *testing.T) {
 	want := base(t).mustRun(t)[0]
 	for _, c := range []struct {
 		weights []int64
 		at      Point
-		step    int // that is saved
+		step    int // the step that is saved
 	}{
-		{[]int64{1}, Point{Step: 3, Phase: PhaseBackward, Unit: 1}, 3}, // nobody waits for the end of the step
+		{[]int64{1}, Point{Step: 3, Phase: PhaseBackward, Unit: 1}, 3}, // a lone member doesn't finish the step
 		{[]int64{1}, Point{Step: 3, Phase: PhaseReady, Unit: -1}, 4},
 		{[]int64{1}, Point{Step: 6, Phase: PhaseEvaluate, Unit: -1}, 6},
 		{[]int64{1}, Point{Step: 0, Phase: PhaseForward, Unit: 0}, 0},

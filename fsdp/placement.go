@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// run is n elements of a unit, from element off on.
+// run is n consecutive elements of a unit, starting at off.
 type run struct{ off, n int }
 
-// extend appends r to list, as a part of the last run if it follows that one.
+// extend appends r to list, merging it with the last run if they are adjacent.
 func extend(list []run, r run) []run {
 	if n := len(list); n > 0 && list[n-1].off+list[n-1].n == r.off {
 		list[n-1].n += r.n
@@ -17,36 +17,36 @@ func extend(list []run, r run) []run {
 	return append(list, r)
 }
 
-// placement is a view as the engine needs it.
+// placement is a View with the lookup tables that the engine needs.
 type placement struct {
 	View
 	layout *Layout
 	units  []unitPlace
 }
 
-// unitPlace is who owns what of a unit. What a rank gives in an all-gather are its runs one after another.
+// unitPlace records who owns which parts of a unit. In an all-gather, each rank sends its runs back to back.
 type unitPlace struct {
 	owned      [][]run // by rank: trained ones, then frozen ones, each ascending
 	trained    []int   // by rank: elements owned, without frozen ones
 	all        []int   // by rank: elements owned
-	whole      []bool  // by rank: holds all of it, and gathers nothing
-	everywhere bool    // every member holds all of it: it need not travel
+	whole      []bool  // by rank: holds the whole unit, and so gathers nothing
+	everywhere bool    // every member holds the whole unit
 }
 
-// holdsAny says whether this member is a holder of some range.
+// holdsAny reports whether this member holds any range.
 func (v *View) holdsAny() bool {
 	backs := func(ranks []int) bool { return slices.Contains(ranks, v.Rank) }
 	return slices.Contains(v.Owner, v.Rank) || slices.ContainsFunc(v.Backups, backs)
 }
 
-// newPlacement checks what the log says.
+// newPlacement checks a view from the log and builds its tables.
 func newPlacement(l *Layout, v *View) (*placement, error) {
 	if v.Size < 1 || v.Rank < 0 || v.Rank >= v.Size || len(v.Owner) != len(l.Ranges) || len(v.Backups) != len(l.Ranges) {
-		return nil, fmt.Errorf("fsdp: view %d: rank %d of %d members, %d owners and %d lists of backups, the model has %d ranges",
+		return nil, fmt.Errorf("fsdp: view %d: rank %d of %d members, %d owners and %d backup lists for %d ranges",
 			v.Fence, v.Rank, v.Size, len(v.Owner), len(v.Backups), len(l.Ranges))
 	}
 	if v.NoFiles != nil && len(v.NoFiles) != v.Size {
-		return nil, fmt.Errorf("fsdp: view %d tells of %d of %d members whether they keep files", v.Fence, len(v.NoFiles), v.Size)
+		return nil, fmt.Errorf("fsdp: view %d: NoFiles has %d entries for %d members", v.Fence, len(v.NoFiles), v.Size)
 	}
 	p := &placement{View: *v, layout: l}
 	p.Owner, p.Backups = slices.Clone(v.Owner), make([][]int, len(v.Backups))
@@ -55,7 +55,8 @@ func newPlacement(l *Layout, v *View) (*placement, error) {
 		slices.Sort(p.Backups[i])
 		for j, r := range append([]int{p.Owner[i]}, p.Backups[i]...) {
 			if r < 0 || r >= v.Size || j > 0 && r == p.Owner[i] || j > 1 && r == p.Backups[i][j-2] {
-				return nil, fmt.Errorf("fsdp: view %d: %s has owner %d and backups %v of %d members", v.Fence, l.name(i), p.Owner[i], list, v.Size)
+				return nil, fmt.Errorf("fsdp: view %d: %s has owner %d and backups %v of %d members",
+					v.Fence, l.name(i), p.Owner[i], list, v.Size)
 			}
 		}
 	}
@@ -87,7 +88,7 @@ func (p *placement) place(i int) unitPlace {
 	return x
 }
 
-// runs joins the ranges of a unit that has names.
+// runs returns the ranges of a unit for which has is true, with adjacent ones merged.
 func (p *placement) runs(unit int, has func(k int) bool) []run {
 	u := &p.layout.Units[unit]
 	var list []run
@@ -105,19 +106,20 @@ func (p *placement) runs(unit int, has func(k int) bool) []run {
 	return list
 }
 
-// backs says whether rank is a backup of range k.
+// backs reports whether rank is a backup of range k.
 func (p *placement) backs(k, rank int) bool {
 	_, ok := slices.BinarySearch(p.Backups[k], rank)
 	return ok
 }
 
-// holds says whether rank is a holder of range k.
+// holds reports whether rank is a holder of range k.
 func (p *placement) holds(k, rank int) bool { return p.Owner[k] == rank || p.backs(k, rank) }
 
-// keeps says whether rank keeps its part of checkpoints.
+// keeps reports whether rank stores checkpoints.
 func (p *placement) keeps(rank int) bool { return p.NoFiles == nil || !p.NoFiles[rank] }
 
-// saver is the rank that saves range k: its owner, or a backup where that keeps no checkpoints; -1 where nobody does.
+// saver returns the rank that saves range k: the first holder that stores checkpoints, starting with the owner. It
+// returns -1 if there is none.
 func (p *placement) saver(k int) int {
 	for _, r := range append([]int{p.Owner[k]}, p.Backups[k]...) {
 		if p.keeps(r) {
@@ -127,7 +129,7 @@ func (p *placement) saver(k int) int {
 	return -1
 }
 
-// owned is the number of elements that the member owns.
+// owned returns the number of elements that the member owns.
 func (p *placement) owned() int {
 	n := 0
 	for i := range p.units {
@@ -136,7 +138,7 @@ func (p *placement) owned() int {
 	return n
 }
 
-// fill makes the receivers of fills backups, after the attempt was committed.
+// fill records the receivers of fills as backups, once the attempt is committed.
 func (p *placement) fill(fills []Fill) {
 	for _, f := range fills {
 		if at, ok := slices.BinarySearch(p.Backups[f.Range], f.To); !ok {
@@ -150,12 +152,13 @@ func (p *placement) fill(fills []Fill) {
 	}
 }
 
-// wanted are the fills that have something to do: not to whom holds the range, and each once.
+// wanted checks fills and returns them without duplicates and without fills to existing holders.
 func (p *placement) wanted(fills []Fill) ([]Fill, error) {
 	var list []Fill
 	for _, f := range fills {
 		if f.Range < 0 || f.Range >= len(p.Owner) || f.To < 0 || f.To >= p.Size {
-			return nil, fmt.Errorf("fsdp: the log fills range %d to rank %d: there are %d ranges and %d members", f.Range, f.To, len(p.Owner), p.Size)
+			return nil, fmt.Errorf("fsdp: the log fills range %d to rank %d: there are %d ranges and %d members",
+				f.Range, f.To, len(p.Owner), p.Size)
 		}
 		if !p.holds(f.Range, f.To) && !slices.Contains(list, f) {
 			list = append(list, f)

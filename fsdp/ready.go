@@ -6,16 +6,16 @@ import (
 	"slices"
 )
 
-// The leader checks each Ready by itself before it adds them up, so that one that makes no sense has a sender.
+// The leader checks each Ready separately before adding them up, so that it can name the sender of an invalid one.
 
-// ErrNotReady says that an attempt can't be decided without a Ready that is missing.
+// ErrNotReady means that an attempt can't be decided until a missing Ready arrives.
 var ErrNotReady = errors.New("fsdp: a member is not ready yet")
 
-// Blame is why an attempt can't be decided, where members are at fault.
+// Blame is the error for an attempt that can't be decided because members are at fault.
 type Blame struct {
 	Ranks   []int  // one member; or several, if nobody can tell which of them is wrong
-	What    string // they have done, as in "says that it is at step 7"
-	Tainted bool   // wrong parameters may have gone into steps that are committed
+	What    string // what they did, such as "says that it is at step 7"
+	Tainted bool   // committed steps may have used wrong parameters
 }
 
 func (b *Blame) Error() string {
@@ -33,17 +33,17 @@ func blame(rank int, format string, args ...any) *Blame {
 	return &Blame{Ranks: []int{rank}, What: fmt.Sprintf(format, args...)}
 }
 
-// rank is that of the member with this id, or -1.
+// rank returns the rank of the member with this id, or -1.
 func (a *Attempt) rank(id uint64) int {
 	return slices.IndexFunc(a.Members, func(m Member) bool { return m.ID == id })
 }
 
-// holds says whether a rank holds range k, or may.
+// holds reports whether a rank holds range k. It is always true if the members are unknown.
 func (a *Attempt) holds(k, rank int) bool {
 	return a.Members == nil || a.Owner[k] == rank || slices.Contains(a.Backups[k], rank)
 }
 
-// read decodes and checks the Readys of the attempt that follows prev.
+// read decodes and checks the members' reports on the attempt that follows prev.
 func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 	step, _, _, _, _ := d.next(prev)
 	var shares []Share
@@ -78,11 +78,12 @@ func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 }
 
 const (
-	maxRow      = 96 << 10 // bytes of a member's row of the report: those of all members must fit into one entry
+	maxRow      = 96 << 10 // bytes in a member's row of the run's report; all rows must fit in one entry
 	maxFileName = 255
 )
 
-// malformed says what is wrong with a Ready of a step among so many members, whoever sent it; "" if nothing is.
+// malformed describes what is wrong with a Ready, regardless of its sender, or returns "". size is the number of
+// members.
 func (d *Decider) malformed(m *ready, step, size int) string {
 	times := func(list []int64) bool {
 		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
@@ -91,13 +92,13 @@ func (d *Decider) malformed(m *ready, step, size int) string {
 	long := func(f SavedFile) bool { return len(f.Name) > maxFileName }
 	switch tensors := len(d.Layout.Tensors); {
 	case m.Step != step:
-		return fmt.Sprintf("says that it is at step %d, the run is at %d", m.Step+1, step+1)
+		return fmt.Sprintf("says that it is at step %d, but the run is at %d", m.Step+1, step+1)
 	case len(m.Stats) > maxRow:
-		return fmt.Sprintf("sent %d bytes for the report, at most %d are allowed", len(m.Stats), maxRow)
+		return fmt.Sprintf("sent %d bytes for the report; the limit is %d", len(m.Stats), maxRow)
 	case m.Saved != nil && (len(m.Saved.Files) > 3*len(d.Layout.Units)+1 || slices.ContainsFunc(m.Saved.Files, long)):
-		return "names files that no checkpoint has"
+		return "reports invalid checkpoint files"
 	case impossible(m.Cost) || !times(m.Arrived) || !times(m.Sent):
-		return "states times that can't be"
+		return "reports impossible times"
 	case m.Count == paused:
 		return ""
 	case m.Samples < 0 || m.Count < 0 || m.Correct < 0 || max(m.Count, m.Correct) > m.Samples*int64(d.Layout.labels):
@@ -120,7 +121,7 @@ func (d *Decider) malformed(m *ready, step, size int) string {
 
 func impossible(microseconds int64) bool { return microseconds < 0 || microseconds > maxCost }
 
-// contradiction says how a Ready contradicts what the log has given its sender to hold and to do; "" if it doesn't.
+// contradiction describes how a Ready contradicts the ranges and work that the log gave its sender, or returns "".
 func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
 	pausing := prev != nil && prev.MemberRows != nil
 	due := m.Step == d.Hyper.Steps || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
@@ -128,17 +129,17 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 	case (due || m.Cover != nil) && !d.covers(a, rank, m.Cover):
 		return "sent hashes that don't fit what it owns"
 	case m.Count == paused && !pausing && len(a.Members) > 1:
-		return "has paused, though the run goes on"
+		return "has paused although the run continues"
 	case m.Count != paused && pausing:
-		return "goes on, though the run is paused"
+		return "continues although the run is paused"
 	case m.Count == paused || m.Step == d.Hyper.Steps:
 		return ""
 	}
 	n, size := d.BatchSize(m.Step), d.Hyper.Microbatch
 	if want := min(n, share.Last*size) - min(n, share.First*size); m.Samples != int64(want) {
-		return fmt.Sprintf("says that it computed %d samples of step %d, its share was %d", m.Samples, m.Step+1, want)
+		return fmt.Sprintf("says that it computed %d samples of step %d, but its share was %d", m.Samples, m.Step+1, want)
 	}
-	if !d.Hyper.Reduce.Exact() { // there owners tell of their sums, too
+	if !d.Hyper.Reduce.Exact() { // in these formats, idle owners also report on their sums
 		return ""
 	}
 	some := slices.ContainsFunc(m.Max, func(e int16) bool { return e != expZero })
@@ -148,14 +149,14 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 	return ""
 }
 
-// covers says whether a rank's part of the state hash has the leaves that it owns, and no others.
+// covers reports whether a rank's part of the state hash covers exactly the leaves that it owns.
 func (d *Decider) covers(a *Attempt, rank int, cover [][]Node) bool {
 	vectors := d.Layout.vectors()
 	if len(cover) != len(vectors) {
 		return false
 	}
 	for i, v := range vectors {
-		var owned, hashed []run // of leaves
+		var owned, hashed []run // counted in leaves
 		u, n := &d.Layout.Units[v.unit], leaves(v.n)
 		for k := u.first; k < u.end; k++ {
 			if r := d.Layout.Ranges[k]; a.Owner[k] == rank && r.Off >= v.off && r.Off < v.off+v.n {

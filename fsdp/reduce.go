@@ -7,8 +7,8 @@ import (
 	"shoal/kernel"
 )
 
-// expect says what must be here before this member is ready: the sums of what it owns, which all members' gradients make
-// up, and those that owners forward.
+// expect works out what must arrive before this member is ready: all members' gradients for the ranges it owns, and the
+// owners' sums for the ranges it backs up.
 func (a *attempt) expect() {
 	e := a.e
 	for i, u := range e.units {
@@ -33,8 +33,8 @@ func (a *attempt) expect() {
 	}
 }
 
-// reduceScatter hands the finished gradient of a unit, summed over n own microbatches, to its owners, and goes on while it
-// travels.
+// reduceScatter sends a unit's gradient, summed over this member's n microbatches, to the owners. It does not wait for
+// the gradient to arrive.
 func (a *attempt) reduceScatter(unit, n int) error {
 	e := a.e
 	u := e.units[unit]
@@ -58,15 +58,16 @@ func (a *attempt) reduceScatter(unit, n int) error {
 	wait := e.traced(TraceReduce, unit, start, e.cfg.Comm.Give(a.ctx, Gradient, uint32(unit), parts, n))
 	a.sending = append(a.sending, lent{data, kernel.GradientWork, wait})
 	if u.own.trained > 0 {
-		if err := errors.Join(a.Add(Gradient, unit, e.rank, 0, parts[e.rank]), a.Done(Gradient, unit, e.rank, n)); err != nil {
+		err := errors.Join(a.Add(Gradient, unit, e.rank, 0, parts[e.rank]), a.Done(Gradient, unit, e.rank, n))
+		if err != nil {
 			return err
 		}
 	}
 	return a.waitForRoom(&a.sending, maxSending)
 }
 
-// summands brings the own microbatches' gradient of a unit to the host, by owner, but for what is owned here if that was added
-// already. data is what was taken from the spare memory; under zero1 there is room for what others own.
+// summands downloads a unit's local sum and splits it by owner. If added is set, this member's own part is left out.
+// data is the spare memory that was lent for the parts. Under zero1, the other owners' parts use u.others instead.
 func (e *Engine) summands(unit int, work kernel.Buffer, added bool) (parts [][]byte, data []byte, err error) {
 	u, p := e.units[unit], &e.place.units[unit]
 	room, size := u.others, 4*u.Trained-len(u.others)
@@ -98,14 +99,15 @@ func (e *Engine) summands(unit int, work kernel.Buffer, added bool) (parts [][]b
 	return parts, data, err
 }
 
-// addGradient adds a piece of a member's gradient to the sum of what is owned here.
+// addGradient adds a piece of a member's gradient to the sum that this member owns.
 func (a *attempt) addGradient(unit, source, offset int, data []byte) error {
 	u, err := a.unit(unit, source)
 	if err != nil {
 		return err
 	}
 	if n := len(data) / 4; offset > len(u.own.acc)-n {
-		return fmt.Errorf("fsdp: gradient of unit %s from rank %d: %d elements from %d on, of %d", u.Name, source, n, offset, len(u.own.acc))
+		return fmt.Errorf("fsdp: gradient of unit %s from rank %d: %d elements at offset %d do not fit in %d",
+			u.Name, source, n, offset, len(u.own.acc))
 	}
 	if a.shares[source].idle() {
 		return fmt.Errorf("fsdp: gradient of unit %s from rank %d, which has no microbatches", u.Name, source)
@@ -124,7 +126,7 @@ func (a *attempt) unit(unit, source int) (*unit, error) {
 	return a.e.units[unit], nil
 }
 
-// gradientDone counts what a member's gradient was summed over. A sum that is whole goes to the backups at once.
+// gradientDone counts the microbatches in a member's gradient. Once the sum is complete, it goes to the backups.
 func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	u, err := a.unit(unit, source)
 	if err != nil {
@@ -141,7 +143,8 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	a.arrived[source] = max(1, (a.e.now() - a.start).Microseconds())
 	if microbatches < 1 || microbatches > a.want-x.counted || u.own.trained == 0 {
 		defer a.mu.Unlock()
-		return fmt.Errorf("fsdp: unit %s has %d microbatches and %d more from rank %d, want %d", u.Name, x.counted, microbatches, source, a.want)
+		return fmt.Errorf("fsdp: unit %s has %d microbatches and %d more from rank %d, want %d",
+			u.Name, x.counted, microbatches, source, a.want)
 	}
 	x.counted += microbatches
 	counted := x.counted
@@ -159,8 +162,8 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	return nil
 }
 
-// awaitSums waits until everything that this member holds or is to hold is whole. That its backups have their copies they say
-// by their own Ready, without which nothing is committed.
+// awaitSums waits for the sums and fills of every range that this member holds or is about to hold. It need not wait
+// for this member's backups: they confirm their copies with their own Ready, which the commit requires.
 func (a *attempt) awaitSums() error {
 	defer a.e.endSpan(a.e.startSpan(TraceSum, -1))
 	if err := a.reclaim(&a.sending, 0); err != nil {
@@ -172,7 +175,7 @@ func (a *attempt) awaitSums() error {
 		if k := a.missingRange(); k >= 0 {
 			unit = a.e.layout.Ranges[k].Unit
 		}
-		a.e.cfg.Comm.SetPhase(PhaseReduce, unit) // so that whoever doesn't give its part is found out
+		a.e.cfg.Comm.SetPhase(PhaseReduce, unit) // lets the leader find out who is holding us up
 		select {
 		case <-a.allWhole:
 			waits = false
@@ -184,15 +187,16 @@ func (a *attempt) awaitSums() error {
 	return a.reclaim(&a.filling, 0)
 }
 
-// checkSums says whether all that is held here has the whole sum of this attempt.
+// checkSums returns an error unless every range held here has its complete sum.
 func (a *attempt) checkSums() error {
 	if k := a.missingRange(); k >= 0 {
-		return fmt.Errorf("fsdp: internal error: step %d is committed and the sum of %s is not whole here", a.e.step, a.e.layout.name(k))
+		return fmt.Errorf("fsdp: internal error: step %d is committed and the sum of %s is not whole here",
+			a.e.step, a.e.layout.name(k))
 	}
 	return nil
 }
 
-// missingRange is a range that is held here without the whole sum of this attempt, or -1.
+// missingRange returns a range held here whose sum is incomplete, or -1 if there is none.
 func (a *attempt) missingRange() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

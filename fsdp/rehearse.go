@@ -7,30 +7,36 @@ import (
 	"time"
 )
 
-// Rehearsal is what Rehearse has measured of a member's steps. Times are medians.
+// Rehearsal holds the measurements of Rehearse. Times are medians.
 type Rehearsal struct {
 	Share        int           // the most microbatches of a step that a member gets
-	Microbatches int           // that were computed in a measured step: Share, or fewer where that would have taken long
+	Microbatches int           // microbatches in a measured step: Share, or fewer if that would take too long
 	Step         time.Duration // from one attempt to the next
 	Microbatch   time.Duration // the part of Step that each microbatch takes
 	Update       time.Duration // the part of Step that comes after its commit
 }
 
-// Given is what a member gives to others, as it is before packing.
+// Given is data that a member sends to others, before packing.
 type Given struct {
-	Parameters bool   // or a gradient
+	Parameters bool   // false for a gradient
 	Width      int    // bytes of an element
-	Data       []byte // unchanged until it is carried
+	Data       []byte // stays unchanged until the transfer is done
 	To         []int  // ranks that get it
-	Early      bool   // in a step that is not measured, with numbers as later ones have
+	Early      bool   // from an unmeasured step, with values typical of later steps
 }
 
-// Rehearse has member c.Start.View.Rank take steps on c.Device, as in a mesh whose members are equally fast, for about so
-// long, and at least one. The member gets what can't be dealt out evenly. Nobody else is there: what others would give is
-// made up, and arrives when what the member gives at that time does. So the state that it comes to makes no sense, but work and memory are those of real
-// steps. carry stands for the network: its wait blocks until all have what is given. Nil takes no time. The members of company rehearse
-// at the same time, this one among them, unless it is nil. An error is that of NewEngine, of the data, of the device or of ctx.
-func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Given) (wait func() error), company *Company) (*Rehearsal, error) {
+// Rehearse measures the steps of member c.Start.View.Rank on c.Device, as if in a mesh of equally fast members. It runs
+// for roughly the duration about, and for at least one step. If the work doesn't divide evenly, this member gets the
+// larger share.
+//
+// The other members are simulated. Their data is made up, and arrives when this member's matching data would. The
+// resulting state is meaningless, but the work and memory are realistic.
+//
+// carry stands in for the network: its wait blocks until all receivers have the data. If carry is nil, transfers take
+// no time. company, if not nil, synchronizes members that rehearse at the same time. Errors come from NewEngine, the
+// data, the device or ctx.
+func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Given) (wait func() error),
+	company *Company) (*Rehearsal, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -62,13 +68,13 @@ var errRehearsed = errors.New("fsdp: the rehearsal is over")
 
 // rehearsalClock measures a member's steps, from one attempt to the next.
 type rehearsalClock struct {
-	about                 time.Duration // how long all of it may take
-	start, began, decided time.Time     // of all, and of the attempt
-	cost                  time.Duration // of a microbatch in the attempt
+	about                 time.Duration // time budget for the whole rehearsal
+	start, began, decided time.Time     // start of the rehearsal; start and decision of the attempt
+	cost                  time.Duration // time per microbatch in the attempt
 	steps, costs, updates []time.Duration
 }
 
-// stepped takes note of the step that has just ended, and says whether there are enough.
+// stepped records the step that has just ended, and reports whether the time is up.
 func (c *rehearsalClock) stepped() bool {
 	now := time.Now()
 	c.steps = append(c.steps, now.Sub(c.began))
@@ -77,7 +83,8 @@ func (c *rehearsalClock) stepped() bool {
 	return now.Sub(c.start) >= c.about
 }
 
-// fits is how many microbatches a step may have, if the attempt that ends now had one, so that some steps can be measured.
+// fits returns how many microbatches a step may have so that several steps fit in the time budget. It assumes that the
+// attempt now ending had one.
 func (c *rehearsalClock) fits() int { return int(c.about / 4 / max(1, time.Since(c.began))) }
 
 func median(list []time.Duration) time.Duration {

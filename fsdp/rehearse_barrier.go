@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// Company are members of one mesh that rehearse at the same time. Each waits where it would wait for the others in real steps: for
-// their parts of a unit or of a gradient until they give them, and for a commit until all are ready.
+// Company is a barrier for members that rehearse at the same time. Each member waits where it would in a real step: for
+// the others' shards, for their gradients, and for everybody to be ready.
 type Company struct {
 	mu    sync.Mutex
 	moved *sync.Cond
 	paces []pace
 }
 
-// pace is how far a member has come.
+// pace is a member's progress.
 type pace struct {
 	attempt int
-	done    [waypoints]int // in the attempt
+	done    [waypoints]int // how often it has reached each waypoint in this attempt
 	gone    bool
 }
 
@@ -30,7 +30,7 @@ const (
 	waypoints
 )
 
-// NewCompany is the company of ranks 0 to n-1.
+// NewCompany returns a barrier for ranks 0 to n-1.
 func NewCompany(n int) *Company {
 	c := &Company{paces: make([]pace, n)}
 	c.moved = sync.NewCond(&c.mu)
@@ -47,15 +47,15 @@ func (c *Company) move(rank int, f func(*pace)) {
 	c.moved.Broadcast()
 }
 
-// begin has a member begin its next attempt.
+// begin records that a member has begun its next attempt.
 func (c *Company) begin(rank int) {
 	c.move(rank, func(p *pace) { *p = pace{attempt: p.attempt + 1} })
 }
 
-// leave has nobody wait for a member any more.
+// leave stops the others from waiting for a member.
 func (c *Company) leave(rank int) { c.move(rank, func(p *pace) { p.gone = true }) }
 
-// reach has a member come to a waypoint once more. wait blocks until the others have done so as often, or are further.
+// reach records that a member has reached a waypoint. wait blocks until the others have come at least as far.
 func (c *Company) reach(ctx context.Context, rank int, w waypoint) (wait func() error) {
 	var at pace
 	c.move(rank, func(p *pace) {
@@ -82,7 +82,7 @@ func (c *Company) reach(ctx context.Context, rank int, w waypoint) (wait func() 
 	}
 }
 
-// has says that a member has come to a waypoint as often as at says, or is further.
+// has reports whether p has reached waypoint w as often as at has, or is further along.
 func (p *pace) has(w waypoint, at *pace) bool {
 	return p.gone || p.attempt > at.attempt || p.attempt == at.attempt && (p.done[w] >= at.done[w] || p.done[readies] > 0)
 }

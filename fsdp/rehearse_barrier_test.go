@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// waits begins to wait and says whether it still does, and what came of it.
+// waits calls wait in the background. still reports whether it is still blocked, and err returns its result.
 func waits(wait func() error) (still func() bool, err func() error) {
 	var ended atomic.Bool
 	var result error
@@ -29,7 +29,7 @@ func waits(wait func() error) (still func() bool, err func() error) {
 
 func TestCompany(t *testing.T) {
 	for name, goOn := range map[string]func(c *Company){
-		"the other comes to the same":   func(c *Company) { c.reach(t.Context(), 1, gathers) },
+		"the other catches up":          func(c *Company) { c.reach(t.Context(), 1, gathers) },
 		"the other is ready without it": func(c *Company) { c.reach(t.Context(), 1, readies) },
 		"the other is an attempt ahead": func(c *Company) { c.begin(1) },
 		"the other leaves":              func(c *Company) { c.leave(1) },
@@ -41,16 +41,16 @@ func TestCompany(t *testing.T) {
 				c.begin(1)
 				c.reach(t.Context(), 1, gathers)
 				if still, err := waits(c.reach(t.Context(), 0, gathers)); still() || err() != nil {
-					t.Errorf("what the other has done already is waited for: %v", err())
+					t.Errorf("waiting for a waypoint that the other has passed: %v", err())
 				}
 				still, err := waits(c.reach(t.Context(), 0, gathers))
 				c.reach(t.Context(), 1, gives)
 				if !still() {
-					t.Error("another waypoint of the other's is taken for this one")
+					t.Error("a different waypoint ended the wait")
 				}
 				goOn(c)
 				if still() || err() != nil {
-					t.Errorf("it waits on: %v", err())
+					t.Errorf("still waiting: %v", err())
 				}
 			})
 		})
@@ -61,7 +61,7 @@ func TestCompany(t *testing.T) {
 			c, why := NewCompany(2), errors.New("enough")
 			still, err := waits(c.reach(ctx, 0, readies))
 			if !still() {
-				t.Error("nobody is waited for")
+				t.Error("the wait did not block")
 			}
 			if cancel(why); still() || !errors.Is(err(), why) {
 				t.Errorf("it ends with %v", err())
@@ -70,7 +70,7 @@ func TestCompany(t *testing.T) {
 	})
 }
 
-// TestRehearseTogether: of members that rehearse at once none is more than an attempt ahead of another.
+// Members that rehearse together stay within one attempt of each other.
 func TestRehearseTogether(t *testing.T) {
 	s := base(t)
 	s.weights = []int64{1, 1, 1}

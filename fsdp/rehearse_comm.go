@@ -11,17 +11,17 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// rehearsal is the Comm of Rehearse: one member, and others that are made up. In the first step, in which memory is
-// touched for the first time, every member has one microbatch; it isn't measured.
+// rehearsal is the Comm for Rehearse: one real member and simulated others. The first step is not measured, because it
+// touches memory for the first time. In that step every member has one microbatch.
 type rehearsal struct {
 	*placement
 	decider *Decider
 	batch   []int // samples of a whole step
-	size    int   // of a microbatch
+	size    int   // samples per microbatch
 	work    []int64
-	share   int // of the member in a whole step
-	own     int // of the member in a step as it is rehearsed
-	dealt   int // to all members then
+	share   int // this member's microbatches in a full step
+	own     int // this member's microbatches in a rehearsed step
+	dealt   int // all members' microbatches in a rehearsed step
 
 	step    int
 	sink    Sink
@@ -37,10 +37,11 @@ type rehearsal struct {
 var _ Comm = (*rehearsal)(nil)
 
 func newRehearsal(p *placement, batch []int, size int) *rehearsal {
-	r := &rehearsal{placement: p, batch: batch, size: size, work: slices.Repeat([]int64{1 << 30}, p.Size), zeros: make([]byte, 1<<20)}
+	r := &rehearsal{placement: p, batch: batch, size: size, work: slices.Repeat([]int64{1 << 30}, p.Size),
+		zeros: make([]byte, 1<<20)}
 	r.work[p.Rank]-- // the quickest by a hair
 	m := len(microbatches(len(batch), size))
-	if m == 1 { // the member's, not another one's now and then
+	if m == 1 { // keep a trial from giving the only microbatch to another member
 		r.work = slices.Repeat([]int64{NoWork}, p.Size)
 		r.work[p.Rank] = 1
 	}
@@ -49,7 +50,7 @@ func newRehearsal(p *placement, batch []int, size int) *rehearsal {
 	return r
 }
 
-// deal has the next steps consist of m microbatches, and is how many of them the member gets.
+// deal sets the size of the next steps to m microbatches, and returns how many this member gets.
 func (r *rehearsal) deal(m int) int {
 	r.dealt = m
 	s := Deal(0, m, r.work)[r.Rank]
@@ -57,7 +58,7 @@ func (r *rehearsal) deal(m int) int {
 	return r.own
 }
 
-// order is the samples of a step.
+// order returns the samples of a step.
 func (r *rehearsal) order(int) []int { return r.batch[:min(len(r.batch), r.dealt*r.size)] }
 
 // Begin implements Comm.
@@ -71,17 +72,19 @@ func (r *rehearsal) Begin(ctx context.Context, _ uint64, sink Sink) (context.Con
 	return ctx, nil
 }
 
-// carry has the network carry what the member gives now.
+// carry passes outgoing data to the stand-in for the network.
 func (r *rehearsal) carry(g Given) (wait func() error) {
 	if r.network == nil || len(g.Data) == 0 || len(g.To) == 0 {
 		return func() error { return nil }
 	}
-	g.Early = r.step == 0 && (r.last.Kind == EntryRetry || !r.decider.Hyper.Reduce.Exact()) // the first sums of integers are 0
+	// Integer sums are all 0 in the first attempt, so they are only typical after the retry.
+	g.Early = r.step == 0 && (r.last.Kind == EntryRetry || !r.decider.Hyper.Reduce.Exact())
 	return r.network(g)
 }
 
-// AllGather implements Comm. What others give looks like mine.
-func (r *rehearsal) AllGather(ctx context.Context, _ uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+// AllGather implements Comm. The others' parts are filled with copies of mine.
+func (r *rehearsal) AllGather(ctx context.Context, _ uint32, width int, mine []byte, takes []bool,
+	parts [][]byte) (wait, given func() error) {
 	var to []int
 	for rank, part := range parts {
 		if rank == r.Rank {
@@ -98,12 +101,13 @@ func (r *rehearsal) AllGather(ctx context.Context, _ uint32, width int, mine []b
 			at += copy(part[at:], mine)
 		}
 	}
-	carried, others := r.carry(Given{Parameters: true, Width: width, Data: mine, To: to}), r.company.reach(ctx, r.Rank, gathers)
+	carried := r.carry(Given{Parameters: true, Width: width, Data: mine, To: to})
+	others := r.company.reach(ctx, r.Rank, gathers)
 	given = sync.OnceValue(carried)
 	return sync.OnceValue(func() error { return errors.Join(given(), others()) }), given
 }
 
-// Give implements Comm. The others give the same unit's gradient, and its sums where they are held here.
+// Give implements Comm. The simulated members respond with their gradients and backup sums for the same unit.
 func (r *rehearsal) Give(ctx context.Context, kind Kind, tag uint32, parts [][]byte, _ int) (wait func() error) {
 	var carried []func() error
 	for rank, part := range parts {
@@ -126,7 +130,7 @@ func (r *rehearsal) Give(ctx context.Context, kind Kind, tag uint32, parts [][]b
 	return func() error { return <-done }
 }
 
-// arrive gives sink what others have of a unit's gradient. All of it is zero.
+// arrive delivers the other members' gradients and backup sums of a unit to sink. They are all zero.
 func (r *rehearsal) arrive(sink Sink, shares []Share, unit int) (err error) {
 	all := shares[r.Size-1].Last
 	u := &r.layout.Units[unit]
@@ -150,7 +154,7 @@ func (r *rehearsal) arrive(sink Sink, shares []Share, unit int) (err error) {
 	return err
 }
 
-// add gives n elements in pieces.
+// add delivers n zeros to sink, in pieces.
 func (r *rehearsal) add(sink Sink, kind Kind, unit, rank, n, count int) error {
 	for at := 0; at < n; {
 		piece := min(n-at, len(r.zeros)/4)
@@ -210,7 +214,7 @@ func (r *rehearsal) Next(ctx context.Context) (Entry, error) {
 	return next, nil
 }
 
-// settle chooses how much is computed in the steps that are measured.
+// settle chooses the size of the measured steps.
 func (r *rehearsal) settle() {
 	m := len(microbatches(len(r.batch), r.size))
 	if n := max(1, r.clock.fits()); n < r.share {

@@ -9,7 +9,7 @@ import (
 	"shoal/kernel"
 )
 
-// rehearse is Rehearse for one member of the run that s describes, and the memory that it took.
+// rehearse calls Rehearse for one member of s, and also returns that member's meter.
 func (s setup) rehearse(t *testing.T, rank int, about time.Duration) (*Rehearsal, *kernel.Meter) {
 	t.Helper()
 	c := s.rehearsed(t, rank)
@@ -20,7 +20,7 @@ func (s setup) rehearse(t *testing.T, rank int, about time.Duration) (*Rehearsal
 	return r, c.Device.Meter()
 }
 
-// rehearsed is what one member of the run that s describes can rehearse.
+// rehearsed returns the Config with which one member of s rehearses.
 func (s setup) rehearsed(t *testing.T, rank int) Config {
 	t.Helper()
 	mesh := s.mesh(s.sequence())
@@ -33,8 +33,8 @@ func (s setup) rehearsed(t *testing.T, rank int) Config {
 	return c
 }
 
-// TestRehearse compares the memory of a rehearsed step with that of real ones: at rest to the byte, the peaks but for what
-// happens to be on its way at the same moment.
+// A rehearsal uses the same memory as a real run: exactly at rest, and roughly at the peak, which depends on what
+// happens to be in flight.
 func TestRehearse(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -67,7 +67,7 @@ func TestRehearse(t *testing.T) {
 			got, meter := s.rehearse(t, 0, 20*time.Millisecond)
 			m := len(microbatches(s.hyper.Batch, s.hyper.Microbatch))
 			if want := (m + c.members - 1) / c.members; got.Share != want {
-				t.Errorf("the most of %d microbatches that one of %d members computes is %d, want %d", m, c.members, got.Share, want)
+				t.Errorf("%d microbatches, %d members: the largest share is %d, want %d", m, c.members, got.Share, want)
 			}
 			if got.Step <= got.Update || got.Update <= 0 || got.Microbatch <= 0 {
 				t.Errorf("rehearsed %+v", got)
@@ -80,14 +80,14 @@ func TestRehearse(t *testing.T) {
 			}
 			for _, class := range []kernel.Class{kernel.Gathered, kernel.GradientWork} {
 				if a, b := float64(meter.Peak(class)), float64(real.Peak(class)); a < 0.5*b || a > 2*b {
-					t.Errorf("%.0f bytes of %v at most, in a run %.0f", a, class, b)
+					t.Errorf("%.0f bytes of %v at peak, in a run %.0f", a, class, b)
 				}
 			}
 		})
 	}
 }
 
-// TestRehearseWithoutTime: a member that has no time for its share computes one microbatch, and says so.
+// A member with no time for its full share computes one microbatch and reports that.
 func TestRehearseWithoutTime(t *testing.T) {
 	s := base(t)
 	s.weights = []int64{1, 1}
@@ -100,7 +100,7 @@ func TestRehearseWithoutTime(t *testing.T) {
 		t.Errorf("in a second it rehearsed %d microbatches of 3", whole.Microbatches)
 	}
 	if a, b := float64(3*meter.Peak(kernel.Activations)), float64(all.Peak(kernel.Activations)); a < b || a > 1.3*b {
-		t.Errorf("three times the activations of one microbatch are %.0f bytes, those of three %.0f", a, b)
+		t.Errorf("three times the activations of one microbatch are %.0f bytes; three microbatches use %.0f", a, b)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestRehearseEnds(t *testing.T) {
 	c := s.config(mesh, 0, s.sequence())
 	c.Device = fast(t)
 	if _, err := Rehearse(t.Context(), c, time.Second, nil, nil); err == nil {
-		t.Error("a rehearsal without a view went on")
+		t.Error("a rehearsal without a view was accepted")
 	}
 	var err error
 	if c.Start, err = mesh.Enter(t.Context(), 0); err != nil {
@@ -139,9 +139,10 @@ func TestEdges(t *testing.T) {
 	units := NewLayout(s.model, nil).Units
 	root := int64(units[0].Len + units[1].Len)
 	first, last, gathers := edges()
-	own := root - first/2 // of two bytes each
+	own := root - first/2 // parameters have two bytes each
 	if own <= 0 || first <= 0 || last != 4*own || gathers != 1+3+2 {
-		t.Errorf("fsdp: %d bytes first, %d last, %d gathers; the first two units of 4 have %d elements", first, last, gathers, root)
+		t.Errorf("fsdp: %d bytes first, %d last, %d gathers; the first two units of 4 have %d elements",
+			first, last, gathers, root)
 	}
 	s.strategy = Zero2
 	if f, l, g := edges(); f != first || l != last || g != 1+3 {

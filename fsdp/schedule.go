@@ -1,24 +1,26 @@
 package fsdp
 
-// pass is one stage computed for all of a member's microbatches.
+// pass is one stage, forward or backward, over all of a member's microbatches.
 type pass struct {
 	stage    int
 	unit     int
 	backward bool
-	release  bool // the unit is dropped afterwards
-	finish   bool // backward: the unit's gradient is whole afterwards
+	release  bool // the unit is released afterwards
+	finish   bool // backward only: the unit's local gradient is complete afterwards
 }
 
-// schedule is the order of an attempt: which stages are computed, and which units are gathered for them, the next one
-// always ahead of time. It is the same on every member.
+// schedule is the order in which an attempt computes stages and gathers units. It is the same on every member.
 type schedule struct {
 	passes  []pass
 	gathers []int // units in the order in which they are gathered
 }
 
-// newSchedule goes through the stages forward and, for training, backward. units[s] is stage s's unit. The root unit stays
-// gathered from its first use to its last; any other unit is dropped when the walk leaves it, or, if keep is set, when
-// its backward visit is over. So at most the root and two other units are held at once, unless keep is set.
+// newSchedule lists the stages forward and then, for training, backward. units[s] is the unit of stage s. The root unit
+// stays gathered from its first use to its last. Any other unit is released when the schedule moves on, so at most the
+// root and two others are held at once.
+//
+// This is where mesh.reshard takes effect. If it is false, keep is set, and units stay gathered until their backward
+// pass is over.
 func newSchedule(units []int, training, keep bool) schedule {
 	var w schedule
 	for s, u := range units {
@@ -51,7 +53,7 @@ func newSchedule(units []int, training, keep bool) schedule {
 	return w
 }
 
-// leaves says whether the next visit that is not to the root goes to another unit than visit i.
+// leaves reports whether the schedule moves on to another unit after pass i, ignoring passes of the root unit.
 func (w *schedule) leaves(i int) bool {
 	for _, v := range w.passes[i+1:] {
 		if v.unit != 0 {

@@ -5,33 +5,34 @@ import (
 	"slices"
 )
 
-// Every step waits for each holder's parameters, sums and Ready. So the leader finds out who is slow, and the log gives
-// these members no state if the others have room: they stand by. Work is another matter. A slow member still gets the
-// microbatches that it finishes in time.
+// Every step waits for each holder's parameters, sums and Ready. So the leader identifies slow members, and the log
+// gives them no state if the others have room: they are on standby. A slow member still gets the microbatches that it
+// can finish in time.
 
 const (
-	slowTimes = 3 // as long as others take: a member is slow
-	inARow    = 6 // measurements that make a member slow, or quick again; fewer happen on any busy machine
+	slowTimes = 3 // a member is slow if it takes this many times as long as the others
+	inARow    = 6 // measurements in a row that reclassify a member; shorter streaks happen on any busy machine
 
-	// rollCall is the number of steps after which the leader waits for those who stand by, too, so that none of them
-	// falls behind without bound.
+	// rollCall is how often, in steps, the leader also waits for members on standby. It bounds how far they fall
+	// behind.
 	rollCall = 256
 )
 
-// streak counts the last measurements of a member that contradict what it is taken for.
+// streak counts a member's consecutive measurements that contradict its status as slow or fast.
 type streak struct {
 	_  struct{} `cbor:",toarray"`
 	ID uint64
 	N  int
 }
 
-// estimate gives a first cost to members that are slow and have never computed, in steps of m microbatches: a trial
-// would hold everybody up. Whoever needs a good part of a step just to move the model is tried only much later.
+// estimate guesses a first cost for slow members that have never computed, because a trial would hold everybody up. m
+// is the number of microbatches in a step. A member that needs much of a step just to transfer the model gets its first
+// trial much later.
 func (d *Decider) estimate(a *Attempt, m int, work []int64, members []ready) {
 	const (
-		travels = 6        // bytes for each parameter: itself as bf16, and its gradient
+		travels = 6        // bytes per parameter: the bf16 value and its gradient
 		passes  = 3        // frames, checksums and copies take about twice as long as the cipher
-		warmup  = 16 << 20 // as long as so many bytes: new streams, and code that a browser has yet to compile
+		warmup  = 16 << 20 // start-up cost, expressed in bytes: new streams, and code that a browser has yet to compile
 	)
 	cost := make([]int64, len(members))
 	for r := range members {
@@ -48,8 +49,8 @@ func (d *Decider) estimate(a *Attempt, m int, work []int64, members []ready) {
 	}
 }
 
-// findSlow says who is slow after an attempt that had the work old, and keeps count in o's notes. It changes work so
-// that those who seem slow are measured again in the next one.
+// findSlow returns which members are slow, and keeps their streaks in o's notes. old is the work of the attempt that
+// just ended. findSlow adjusts work so that suspects are measured again in the next attempt.
 func (d *Decider) findSlow(a *Attempt, o *Outcome, old, work []int64, members []ready) (slow []bool) {
 	m := d.microbatches(o.Step)
 	usual, held := usualCost(m, costs(work)), d.held(a)
@@ -63,7 +64,7 @@ func (d *Decider) findSlow(a *Attempt, o *Outcome, old, work []int64, members []
 		}
 		cost, lags := members[r].Cost, members[r].sure > slowTimes*usual || member.Lag > 0 || hasSlowLink(r, held, members)
 		switch {
-		case !member.Slow && old[r] < 0: // it was late, which is too dear to repeat often
+		case !member.Slow && old[r] < 0: // it was late, which is too expensive to repeat often
 			n += inARow / 2
 		case !member.Slow && lags, member.Slow && !lags && cost > 0 && 2*cost <= slowTimes*usual:
 			n++
@@ -85,7 +86,7 @@ func (d *Decider) findSlow(a *Attempt, o *Outcome, old, work []int64, members []
 	return slow
 }
 
-// usualCost is that of the median microbatch of a step: members count by how much they compute.
+// usualCost returns the cost of a step's median microbatch, so members are weighted by how much they compute.
 func usualCost(m int, cost []int64) int64 {
 	var all []int64
 	for r, n := range deal(0, m, cost) {
@@ -95,7 +96,7 @@ func usualCost(m int, cost []int64) int64 {
 	return all[(len(all)-1)/2]
 }
 
-// oneEach lowers the costs of some ranks so far that each gets one of m microbatches, if there are enough.
+// oneEach lowers the costs of the given ranks until each gets one of m microbatches, if there are enough.
 func oneEach(m int, work []int64, ranks []int) {
 	others := costs(work)
 	for _, r := range ranks {
@@ -107,7 +108,7 @@ func oneEach(m int, work []int64, ranks []int) {
 	}
 }
 
-// held is how many elements each rank holds.
+// held returns how many elements each rank holds.
 func (d *Decider) held(a *Attempt) []int64 {
 	held := make([]int64, len(a.Members))
 	for k, r := range d.Layout.Ranges {
@@ -119,8 +120,8 @@ func (d *Decider) held(a *Attempt) []int64 {
 	return held
 }
 
-// hasSlowLink says whether most of those who computed were kept waiting by the way to a holder: their gradients were on it
-// for much of the step, and far longer than on the way to most other holders.
+// hasSlowLink reports whether the link to a holder delayed most of the members that computed. A member counts as
+// delayed if its gradients to that holder took much of the step, and far longer than those to most other holders.
 func hasSlowLink(rank int, held []int64, members []ready) bool {
 	yes, asked := 0, 0
 	for from := range members {

@@ -9,8 +9,8 @@ import (
 	"shoal/model"
 )
 
-// start makes the state with which this member begins: the initial one, that of a checkpoint, or none, where it joins a
-// run that is under way.
+// start sets up this member's state from the initial parameters or from a checkpoint. A member that joins a run under
+// way starts with nothing.
 func (e *Engine) start() error {
 	c := &e.cfg
 	if r := c.Resume; r != nil {
@@ -29,7 +29,8 @@ func (e *Engine) start() error {
 	}
 	e.loadHistory(last)
 	first, _, _, _, _ := e.decider.next(nil)
-	if e.step, e.retries, _, _, e.exps = e.decider.next(last); e.step > c.Hyper.Steps || last != nil && last.Kind == EntryDone {
+	e.step, e.retries, _, _, e.exps = e.decider.next(last)
+	if e.step > c.Hyper.Steps || last != nil && last.Kind == EntryDone {
 		return fmt.Errorf("fsdp: the run is over")
 	}
 	e.unreported = last == nil || last.Kind == EntryCommit
@@ -37,13 +38,14 @@ func (e *Engine) start() error {
 	return e.enter(c.Start.View, e.step == first)
 }
 
-// loadHistory takes over what is known of earlier steps.
+// loadHistory puts the losses and hashes of earlier steps into the Result.
 func (e *Engine) loadHistory(last *Outcome) {
 	losses, hashes := e.cfg.Losses, e.cfg.StepHashes
 	if r := e.cfg.Resume; r != nil && losses == nil {
 		losses, hashes = r.Losses, r.StepHashes
 	}
-	e.res.Losses, e.res.StepHashes = slices.Clip(losses), slices.Clip(hashes) // what is appended must not be seen by whoever else has them
+	// Clip, so that appending never writes to the caller's arrays.
+	e.res.Losses, e.res.StepHashes = slices.Clip(losses), slices.Clip(hashes)
 	e.cfg.Losses, e.cfg.StepHashes = nil, nil
 	if last == nil || !e.hashDue(last.Step) {
 		return
@@ -53,7 +55,8 @@ func (e *Engine) loadHistory(last *Outcome) {
 	}
 }
 
-// enter begins the first view. made says that nothing was committed yet, so that what this member holds is made here.
+// enter begins the first view. If made is set, nothing has been committed yet, and this member initializes its ranges
+// itself.
 func (e *Engine) enter(v *View, made bool) error {
 	if v.Rank < 0 {
 		return ErrLeft
@@ -68,7 +71,8 @@ func (e *Engine) enter(v *View, made bool) error {
 		u.backup = e.newHolding(&u.UnitLayout, p.runs(i, func(k int) bool { return p.backs(k, e.rank) }), backupClasses)
 		for _, h := range u.holdings() {
 			if !made && len(h.runs) > 0 {
-				return fmt.Errorf("fsdp: this member joins at step %d, and the log says that it holds a part of unit %s", e.step, u.Name)
+				return fmt.Errorf("fsdp: this member joins at step %d, and the log says that it holds a part of unit %s",
+					e.step, u.Name)
 			}
 			if err := e.initHolding(u, h); err != nil {
 				return err
@@ -88,7 +92,7 @@ func (e *Engine) enter(v *View, made bool) error {
 	return nil
 }
 
-// initHolding makes the initial state of what is held, a piece at a time.
+// initHolding writes the initial state of a holding, one chunk at a time.
 func (e *Engine) initHolding(u *unit, h *holding) (err error) {
 	e.dev.Zero(h.m)
 	e.dev.Zero(h.v)
@@ -113,7 +117,7 @@ func (e *Engine) initHolding(u *unit, h *holding) (err error) {
 	return err
 }
 
-// initialValues writes the initial values of elements first, first+1, ... of a tensor.
+// initialValues fills dst with a tensor's initial values, starting at element first.
 func initialValues(init model.Init, key uint64, first int, dst []float32) {
 	switch init.Kind {
 	case model.Zeros:

@@ -15,8 +15,8 @@ import (
 // work is a member's part of one global batch.
 type work struct {
 	list   []*microbatch
-	first  int           // place of the first one in the global batch's list
-	busy   time.Duration // spent in computing
+	first  int           // index of list[0] among the global batch's microbatches
+	busy   time.Duration // time spent computing
 	report *ready
 }
 
@@ -167,7 +167,7 @@ func (a *attempt) runPass(v pass, w *work, training bool) error {
 	return a.check()
 }
 
-// load reads the own microbatches and puts them on the device.
+// load reads this member's microbatches and uploads them to the device.
 func (e *Engine) load(data Dataset, order []int, list [][2]int) (*work, error) {
 	e.cfg.Comm.SetPhase(phaseData, -1)
 	defer e.endSpan(e.startSpan(TraceLoad, -1))
@@ -180,7 +180,7 @@ func (e *Engine) load(data Dataset, order []int, list [][2]int) (*work, error) {
 		if err := data.Read(order[mb[0]:mb[1]], b); err != nil {
 			return nil, err
 		}
-		if e.step == e.cfg.Hyper.Steps { // of the evaluation
+		if e.step == e.cfg.Hyper.Steps { // evaluating
 			e.cfg.Comm.Untimed()
 		}
 		model.EncodeBatch(e.cfg.Model, b)
@@ -195,7 +195,7 @@ func (w *work) free(dev kernel.Device) {
 	}
 }
 
-// tensors are the whole tensors of a stage, as windows on its gathered unit. They are valid until the next call.
+// tensors returns a stage's parameters as slices of its gathered unit. The result is valid until the next call.
 func (e *Engine) tensors(stage int) []kernel.Buffer {
 	u := e.units[e.stages[stage].Unit]
 	e.params = e.params[:0]
@@ -206,7 +206,8 @@ func (e *Engine) tensors(stage int) []kernel.Buffer {
 	return e.params
 }
 
-// forwardStage computes a stage for each microbatch, as long as the attempt goes on. The last stage yields the losses.
+// forwardStage runs a stage's forward pass on each microbatch, stopping early if the attempt ends. The last stage
+// yields the losses.
 func (a *attempt) forwardStage(stage int, w *work, training bool) {
 	e := a.e
 	p := e.tensors(stage)
@@ -231,7 +232,8 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) {
 	}
 }
 
-// backwardStage computes a stage's gradients for each microbatch, as long as the attempt goes on, and adds them to the unit's.
+// backwardStage computes a stage's gradients for each microbatch and adds them to the unit's local sum. It stops early
+// if the attempt ends.
 func (a *attempt) backwardStage(stage int, w *work) {
 	e := a.e
 	u := e.units[e.stages[stage].Unit]
@@ -261,7 +263,7 @@ func (a *attempt) backwardStage(stage int, w *work) {
 	e.dev.Free(maxima)
 }
 
-// elements is how many elements a stage's tensors have, or those of them that are trained.
+// elements counts the elements of a stage's tensors. If trained is set, it skips frozen tensors.
 func (e *Engine) elements(stage int, trained bool) (n int) {
 	for _, t := range e.layout.stages[stage] {
 		if s := e.units[e.stages[stage].Unit].span(t); !trained || !s.Frozen {
@@ -271,7 +273,7 @@ func (e *Engine) elements(stage int, trained bool) (n int) {
 	return n
 }
 
-// beginSum makes room for the own microbatches' gradient of a unit.
+// beginSum allocates the local sum: a unit's gradient, summed over this member's microbatches.
 func (a *attempt) beginSum(u *unit) {
 	e := a.e
 	if a.shares[e.rank] == (Share{0, a.want}) && u.own.trained == u.Trained { // nobody else adds to it
@@ -323,7 +325,8 @@ func (a *attempt) evaluate(report *ready) error {
 	return nil
 }
 
-// measure fills in what the leader needs for the norm and the counts of what is owned here.
+// measure adds what the leader needs to the report: the squares and microbatch counts of the sums owned here, and how
+// long the gradients took to travel.
 func (a *attempt) measure(report *ready) {
 	e := a.e
 	report.Squares = make([]u128, len(e.layout.Tensors))
@@ -351,7 +354,7 @@ func (a *attempt) measure(report *ready) {
 	}
 }
 
-// update applies AdamW to all that is held here. Whole copies are out of date then.
+// update applies AdamW to every range held here. This makes unsharded copies of the parameters stale.
 func (e *Engine) update(o *Outcome) error {
 	before := e.watch.turn(&e.watch.times.Update, e.now())
 	defer func() { e.watch.turn(before, e.now()) }()
@@ -380,7 +383,8 @@ func (e *Engine) updateHolding(o *Outcome, u *unit, h *holding) {
 		if s.Frozen {
 			return
 		}
-		a := kernel.AdamW{LR: o.LR, Beta1: float32(hyper.Beta1), Beta2: float32(hyper.Beta2), Eps: float32(hyper.Eps), C1: o.C1, C2: o.C2}
+		a := kernel.AdamW{LR: o.LR, Beta1: float32(hyper.Beta1), Beta2: float32(hyper.Beta2), Eps: float32(hyper.Eps),
+			C1: o.C1, C2: o.C2}
 		a.Scale = e.format.factor(o, s.Tensor)
 		if s.Param.Decay {
 			a.Decay = o.Decay

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// Times is how long a member was at what. Its goroutine is always at one thing, so all of them together are the time that
-// passed. Units and gradients that travel meanwhile cost only what is waited for them.
+// Times breaks down how a member spent its time. The engine's goroutine does one thing at a time, so the fields add up
+// to the elapsed time. Background transfers count only while the member waits for them.
 type Times struct {
-	Compute    time.Duration // forward and backward passes of the own microbatches
-	Parameters time.Duration // having units: preparing the own part, waiting for the others' and until they have it, making it whole
-	Reduce     time.Duration // giving gradients away, and waiting for the sums of what is held here
-	Commit     time.Duration // from being ready to the log's entry: the others are not ready, or the log takes its time
+	Compute    time.Duration // forward and backward passes
+	Parameters time.Duration // gathering units: packing, waiting to send and receive, unpacking
+	Reduce     time.Duration // sending gradients and waiting for sums
+	Commit     time.Duration // from Ready to the log entry: waiting for other members or for the log
 	Update     time.Duration // AdamW
 	Idle       time.Duration // the rest: samples, hashes, checkpoints, fills
 }
 
-// of is where the time of an event's kind counts.
+// of returns the field that counts events of this kind.
 func (t *Times) of(kind EventKind) *time.Duration {
 	switch kind {
 	case TraceForward, TraceBackward:
@@ -39,17 +39,17 @@ func (t *Times) of(kind EventKind) *time.Duration {
 // stopwatch adds up Times. It belongs to the engine's goroutine.
 type stopwatch struct {
 	times Times
-	at    *time.Duration // what runs
+	at    *time.Duration // the field being counted
 	since time.Duration
 }
 
-// start begins to count from nothing, as idle.
+// start resets the times and begins counting idle time.
 func (w *stopwatch) start(now time.Duration) {
 	w.times = Times{}
 	w.at, w.since = &w.times.Idle, now
 }
 
-// turn counts the time from now on as that of to. It returns what ran before.
+// turn switches to counting the field to, and returns the previous field.
 func (w *stopwatch) turn(to *time.Duration, now time.Duration) (before *time.Duration) {
 	before = w.at
 	if before != nil { // nil before the first attempt
@@ -59,33 +59,33 @@ func (w *stopwatch) turn(to *time.Duration, now time.Duration) (before *time.Dur
 	return before
 }
 
-// total is what has been counted up to now.
+// total returns the times up to now.
 func (w *stopwatch) total(now time.Duration) Times {
 	w.turn(w.at, now)
 	return w.times
 }
 
-// TimelineStep is the step, from 0, whose events every member of a run of so many steps keeps: the middle one of the last ten.
+// TimelineStep returns the step (from 0) whose events are recorded in a run of this length: the middle of the last ten.
 func TimelineStep(steps int) int { return steps - 1 - min(steps, 10)/2 }
 
-// MaxEvents is how many events a member keeps of one step, at most; the shortest are left out.
+// MaxEvents is the most events that a member keeps for one step. The shortest ones are dropped.
 const MaxEvents = 256
 
-// lane keeps the events of one step, from the commit before it to its own.
+// lane records the events of one step, from the previous commit to the step's own.
 type lane struct {
 	on     atomic.Bool
 	zero   time.Duration // when the step before was committed
 	mu     sync.Mutex
-	events []Event // with times since zero
+	events []Event // times are relative to zero
 }
 
-// begin starts to keep events.
+// begin starts recording.
 func (l *lane) begin(zero time.Duration) {
 	l.zero = zero
 	l.on.Store(true)
 }
 
-// add keeps an event, if it is to be kept.
+// add records an event if recording is on.
 func (l *lane) add(e Event) {
 	if !l.on.Load() {
 		return
@@ -98,7 +98,7 @@ func (l *lane) add(e Event) {
 	}
 }
 
-// end is what was kept, in order of time. Nothing is added any more.
+// end stops recording and returns the events, sorted by start time.
 func (l *lane) end() []Event {
 	l.on.Store(false)
 	l.mu.Lock()
@@ -108,13 +108,13 @@ func (l *lane) end() []Event {
 	return l.events
 }
 
-// shorten leaves out the shortest events, down to MaxEvents. mu is held.
+// shorten keeps only the MaxEvents longest events. The caller holds l.mu.
 func (l *lane) shorten() {
 	slices.SortStableFunc(l.events, func(a, b Event) int { return cmp.Compare(b.End-b.Start, a.End-a.Start) })
 	l.events = l.events[:min(len(l.events), MaxEvents)]
 }
 
-// startTiming starts to take times: the first attempt begins.
+// startTiming starts the clocks before the first attempt.
 func (e *Engine) startTiming(now time.Duration) {
 	e.watch.start(now)
 	if e.step == TimelineStep(e.cfg.Hyper.Steps) {
@@ -122,7 +122,7 @@ func (e *Engine) startTiming(now time.Duration) {
 	}
 }
 
-// timeStep takes the time of a step that was committed. The first one is told apart: it is no example.
+// timeStep records the time of a committed step. The first step is not typical, so it is counted separately.
 func (e *Engine) timeStep(now, start time.Duration) {
 	e.res.Wall = now - start
 	if e.res.First == 0 {
@@ -134,7 +134,7 @@ func (e *Engine) timeStep(now, start time.Duration) {
 	e.res.Times = e.watch.total(now)
 }
 
-// markCommit takes note that a step is final, which was heard of at e.heard.
+// markCommit starts or ends the timeline if the commit of this step is one of its boundaries.
 func (e *Engine) markCommit(step int) {
 	switch kept := TimelineStep(e.cfg.Hyper.Steps); step {
 	case kept - 1:

@@ -13,16 +13,19 @@ func (t Times) sum() time.Duration {
 	return t.Compute + t.Parameters + t.Reduce + t.Commit + t.Update + t.Idle
 }
 
-// TestTimesAddUp: the parts of a member's time are all the time that passed, and each is as long as the events of its
-// kinds, also where members have nothing to compute, or a hash is taken after each step.
+// A member's Times add up to the elapsed time, and each field matches its events. This also holds for idle members and
+// when every step is hashed.
 func TestTimesAddUp(t *testing.T) {
 	for name, change := range map[string]func(*setup){
-		"alone":                func(s *setup) { s.weights = []int64{1} },
-		"3 peers":              func(s *setup) { s.backups = 1 },
-		"one gets no work":     func(s *setup) { s.work = []int64{5, NoWork, 9} },
-		"ddp":                  func(s *setup) { s.strategy = DDP },
-		"zero1 and recompute":  func(s *setup) { s.strategy, s.recompute = Zero1, RecomputeAlways },
-		"a hash of each state": func(s *setup) { s.hyper.HashEvery = 1; s.change = func(_ int, c *Config) { c.AuditEvery = 1 } },
+		"alone":               func(s *setup) { s.weights = []int64{1} },
+		"3 peers":             func(s *setup) { s.backups = 1 },
+		"one gets no work":    func(s *setup) { s.work = []int64{5, NoWork, 9} },
+		"ddp":                 func(s *setup) { s.strategy = DDP },
+		"zero1 and recompute": func(s *setup) { s.strategy, s.recompute = Zero1, RecomputeAlways },
+		"a hash of each state": func(s *setup) {
+			s.hyper.HashEvery = 1
+			s.change = func(_ int, c *Config) { c.AuditEvery = 1 }
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := base(t)
@@ -43,13 +46,14 @@ func TestTimesAddUp(t *testing.T) {
 			for r, res := range results {
 				got := res.Times
 				if res.First+got.sum() != res.Wall || res.First <= 0 || res.Wall <= res.First || res.Wall > took {
-					t.Errorf("rank %d: %+v are %v together, the steps took %v and the first one of them %v, all of it %v", r, got, got.sum(), res.Wall, res.First, took)
+					t.Errorf("rank %d: %+v add up to %v; Wall %v, First %v, elapsed %v",
+						r, got, got.sum(), res.Wall, res.First, took)
 				}
 				if res.Steps != s.hyper.Steps-1 {
 					t.Errorf("rank %d: %d steps, want %d", r, res.Steps, s.hyper.Steps-1)
 				}
-				if got.Compute != told[r].Compute || got.Parameters != told[r].Parameters || got.Reduce != told[r].Reduce || got.Commit != told[r].Commit ||
-					got.Update < told[r].Update {
+				if got.Compute != told[r].Compute || got.Parameters != told[r].Parameters ||
+					got.Reduce != told[r].Reduce || got.Commit != told[r].Commit || got.Update < told[r].Update {
 					t.Errorf("rank %d: %+v, the events have %+v", r, got, told[r])
 				}
 				if got.Update <= 0 || got.Idle <= 0 {
@@ -64,10 +68,10 @@ func TestTimesAddUp(t *testing.T) {
 	}
 }
 
-// TestTimesOfASlowMember: a slow member's time goes to computing, that of the one that waits for it to what it waits for.
+// A slow member's time counts as Compute. The member that waits for it counts its time as Parameters and Reduce.
 func TestTimesOfASlowMember(t *testing.T) {
 	s := base(t)
-	s.weights, s.work = []int64{1, 1}, []int64{1, 1} // as if they were alike
+	s.weights, s.work = []int64{1, 1}, []int64{1, 1} // deal as if they were equally fast
 	s.change = func(rank int, c *Config) {
 		if rank == 0 {
 			c.Device = slow.Device(c.Device, 100)
@@ -83,7 +87,7 @@ func TestTimesOfASlowMember(t *testing.T) {
 	}
 }
 
-// TestTimeline: each member keeps one step's events, with what it did one after the other and what travelled meanwhile.
+// Each member records one step's events: its own work in sequence, and the transfers in the background.
 func TestTimeline(t *testing.T) {
 	s := base(t)
 	s.weights, s.work = []int64{1, 1}, []int64{1, 1}
@@ -92,7 +96,8 @@ func TestTimeline(t *testing.T) {
 		seen, done := map[EventKind]int{}, time.Duration(0)
 		for _, e := range res.Timeline {
 			seen[e.Kind]++
-			if e.Start < 0 || e.End < e.Start || e.Step != step && (e.Step != step-1 || e.Kind != TraceUpdate && e.Kind != TraceHash) {
+			if e.Start < 0 || e.End < e.Start ||
+				e.Step != step && (e.Step != step-1 || e.Kind != TraceUpdate && e.Kind != TraceHash) {
 				t.Errorf("rank %d, step %d: %+v", r, step, e)
 			}
 			if slices.Contains([]EventKind{TraceGather, TraceReduce, TraceBackup}, e.Kind) {
@@ -104,8 +109,8 @@ func TestTimeline(t *testing.T) {
 			done = e.End
 		}
 		stages := len(s.model.Stages())
-		if seen[TraceForward] != stages || seen[TraceBackward] != stages || seen[TraceUpdate] != 4 || seen[TraceGather] != 6 ||
-			seen[TraceReduce] != 4 || seen[TraceSum] != 1 || seen[TraceCommit] != 1 {
+		if seen[TraceForward] != stages || seen[TraceBackward] != stages || seen[TraceUpdate] != 4 ||
+			seen[TraceGather] != 6 || seen[TraceReduce] != 4 || seen[TraceSum] != 1 || seen[TraceCommit] != 1 {
 			t.Errorf("rank %d has %v of %d stages and 4 units", r, seen, stages)
 		}
 		if last := res.Timeline[len(res.Timeline)-1]; last.Kind != TraceCommit || last.End != done {
@@ -122,7 +127,7 @@ func TestTimelineStep(t *testing.T) {
 	}
 }
 
-// TestLaneIsBounded: of many events the longest are kept, in order of time.
+// A lane with too many events keeps the longest ones, sorted by time.
 func TestLaneIsBounded(t *testing.T) {
 	var l lane
 	l.add(Event{End: time.Hour}) // before it begins
@@ -138,8 +143,9 @@ func TestLaneIsBounded(t *testing.T) {
 		t.Fatalf("%d events, want %d", len(events), MaxEvents)
 	}
 	for i, e := range events {
-		if e.End-e.Start < n-MaxEvents || e.Start != time.Duration(e.Unit)*time.Minute || i > 0 && e.Unit <= events[i-1].Unit {
-			t.Fatalf("event %d of those that are kept is %+v", i, e)
+		if e.End-e.Start < n-MaxEvents || e.Start != time.Duration(e.Unit)*time.Minute ||
+			i > 0 && e.Unit <= events[i-1].Unit {
+			t.Fatalf("kept event %d is %+v", i, e)
 		}
 	}
 }

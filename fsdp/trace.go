@@ -2,39 +2,39 @@ package fsdp
 
 import "time"
 
-// Event is a span of time in which a member worked on a unit, or waited. Start and End are times since the engine was made.
+// Event is a span of time in which a member worked or waited. Start and End are relative to the engine's creation.
 type Event struct {
 	Kind       EventKind
 	Step       int
-	Unit       int // -1 where it is about no unit
+	Unit       int // -1 if no unit is involved
 	Start, End time.Duration
 }
 
 // EventKind says what was done.
 type EventKind string
 
-// What a member's goroutine does, one after the other. All else is in Times.Idle.
+// Events of the engine's goroutine, which never overlap. Time outside them counts as Times.Idle.
 const (
-	TraceLoad     EventKind = "load"     // reading the own samples
-	TracePack     EventKind = "pack"     // preparing the own part of a unit for the others
+	TraceLoad     EventKind = "load"     // reading this member's samples
+	TracePack     EventKind = "pack"     // preparing this member's shard of a unit for sending
 	TraceWait     EventKind = "wait"     // the part of a gather in which nothing was computed
-	TraceUnpack   EventKind = "unpack"   // making a unit of what was gathered
+	TraceUnpack   EventKind = "unpack"   // assembling a unit from the gathered shards
 	TraceForward  EventKind = "forward"  // a stage's forward pass over all microbatches
 	TraceBackward EventKind = "backward" // a stage's backward pass over all microbatches
 	TraceGive     EventKind = "give"     // until a unit's gradient is on its way
-	TraceSum      EventKind = "sum"      // after the last gradient, until all sums are whole here
+	TraceSum      EventKind = "sum"      // from the last gradient until all sums are complete here
 	TraceCommit   EventKind = "commit"   // from being ready to the entry that ends the attempt
-	TraceUpdate   EventKind = "update"   // AdamW on all that is held here of a unit
-	TraceHash     EventKind = "hash"     // hashing the own shards, to compare or record them
-	TraceSave     EventKind = "save"     // the own shards for a checkpoint, with unit 0
+	TraceUpdate   EventKind = "update"   // AdamW on the ranges of a unit that are held here
+	TraceHash     EventKind = "hash"     // hashing this member's shards, to compare or record them
+	TraceSave     EventKind = "save"     // saving this member's shards to a checkpoint; Unit is 0
 )
 
-// What travels meanwhile.
+// Transfers in the background.
 const (
 	TraceGather EventKind = "gather" // from asking for a unit to having it
-	TraceReduce EventKind = "reduce" // from giving a unit's gradient away until its owners have it
-	TraceBackup EventKind = "backup" // from forwarding a unit's sum until its backups have it
-	TraceFill   EventKind = "fill"   // from giving a range of the unit to a new holder until that one has it
+	TraceReduce EventKind = "reduce" // from sending a unit's gradient until its owners have it
+	TraceBackup EventKind = "backup" // from sending a unit's sum until its backups have it
+	TraceFill   EventKind = "fill"   // from sending a range until its new holder has it
 )
 
 func (e *Engine) now() time.Duration { return time.Since(e.clock) }
@@ -44,16 +44,16 @@ type span struct {
 	kind   EventKind
 	unit   int
 	start  time.Duration
-	before *time.Duration // what ran before it, and goes on after it
+	before *time.Duration // the stopwatch field to return to afterwards
 }
 
-// startSpan says that this member is at kind from now on, until did.
+// startSpan begins an event, which lasts until endSpan.
 func (e *Engine) startSpan(kind EventKind, unit int) span {
 	now := e.now()
 	return span{kind, unit, now, e.watch.turn(e.watch.times.of(kind), now)}
 }
 
-// endSpan ends a span, and says how long it was.
+// endSpan ends an event and returns its duration.
 func (e *Engine) endSpan(s span) time.Duration {
 	now := e.now()
 	e.watch.turn(s.before, now)
@@ -68,7 +68,7 @@ func (e *Engine) emit(ev Event) {
 	e.lane.add(ev)
 }
 
-// traced is wait, which also records when what it waits for was over, though the caller may look only later.
+// traced wraps wait so that an event is recorded when the transfer really ends, even if the caller waits only later.
 func (e *Engine) traced(kind EventKind, unit int, start time.Duration, wait func() error) func() error {
 	if e.cfg.Trace == nil && !e.lane.on.Load() {
 		return wait

@@ -2,21 +2,22 @@ package fsdp
 
 import "slices"
 
-// Received is how many bytes of tensors this member receives in the run that c describes, before packing and framing, when
-// the steps listed in retried (once per retry) are tried again, c.Start.View lasts to the end and every microbatch costs
-// every member the same:
+// Received returns the bytes of tensors that this member receives in the run described by c, before packing and
+// framing. retried lists the retried steps, once per retry. It assumes that c.Start.View lasts to the end and that all
+// members are equally fast:
 //
-//	fsdp          per gather of unit u:  w * (P_u - own_u), once forward, and once backward for all but the root and last unit
+//	fsdp          per gather of unit u:  w * (P_u - own_u); once forward, and once backward except root and last unit
 //	zero2, zero1  per step and unit u:   w * (P_u - own_u)
-//	all           per step and unit u:   g * own_u of the trained elements from each other member that computed a microbatch
-//	all           per step and unit u:   s * backup_u of the trained elements' sums
+//	all           per step and unit u:   g * own_u (trained elements only) from each other member that computed
+//	all           per step and unit u:   s * backup_u (trained elements only)
 //
-// P_u is the number of elements of unit u, own_u and backup_u how many of them this member owns and holds for others, w 2
-// for bf16 and 4 for fp32; g is 4 for sums in fixed32 and fp32, 2 in fixed16 (while they fit, as nearly all do) and bf16; s
-// is 2 in fixed16, else 4. Both are 2 in the first try of a run, whose sums are all 0 where they are integers. A unit that
-// this member holds whole, as all under ddp, is not gathered, nor is any by a member that computes nothing. A step that
-// is tried again needs no parameters again under zero2 and zero1, if every member computes. Without a view that fits
-// the model it is 0.
+// Unit u has P_u elements, of which this member owns own_u and backs up backup_u. w is 2 for bf16 and 4 for fp32. g is
+// 4 for fixed32 and fp32, and 2 for bf16 and fixed16 (if the sums fit, as nearly all do). s is 2 for fixed16 and 4
+// otherwise. In a run's first attempt, integer sums are all 0, so g and s are 2.
+//
+// A member doesn't gather a unit that it holds completely, as under ddp, and gathers nothing if it computes nothing.
+// Under zero2 and zero1, a retry needs no parameters if every member computes. Received returns 0 if there is no view
+// that fits the model.
 func Received(c *Config, retried []int) int64 {
 	p := c.placement()
 	if p == nil {
@@ -51,7 +52,8 @@ func Received(c *Config, retried []int) int64 {
 	return total + p.evaluated(c, once, kept)
 }
 
-// evaluated is what arrives of parameters in the evaluation, if all of them are once bytes and kept under some strategies.
+// evaluated returns the bytes of parameters received in the evaluation. once is the cost of gathering every unit one
+// time. kept means that the strategy keeps parameters whole.
 func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
 	if c.Eval == nil {
 		return 0
@@ -69,8 +71,8 @@ func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
 	return n
 }
 
-// reduced is what arrives of a step's gradients, if an element of a member's sum takes given bytes and one of all members'
-// sum summed.
+// reduced returns the bytes of gradients received in a step. given and summed are the bytes per element of a local sum
+// and of the total.
 func (p *placement) reduced(shares []Share, given, summed int64) (n int64) {
 	givers := int64(0)
 	for r, s := range shares {
@@ -84,7 +86,7 @@ func (p *placement) reduced(shares []Share, given, summed int64) (n int64) {
 	return n
 }
 
-// reducedOf is what arrives of one unit's gradient from so many members that computed.
+// reducedOf is like reduced for one unit. givers is the number of other members that computed.
 func (p *placement) reducedOf(unit int, givers, given, summed int64) int64 {
 	n := given * int64(p.units[unit].trained[p.Rank]) * givers
 	for k := p.layout.Units[unit].first; k < p.layout.Units[unit].end; k++ {
@@ -95,10 +97,9 @@ func (p *placement) reducedOf(unit int, givers, given, summed int64) int64 {
 	return n
 }
 
-// Edges is what of a step's traffic no computing hides, in bytes of tensors that this member receives if all compute:
-// first, the parameters without which nobody can begin, and last, the gradient that nothing is left to compute beside,
-// with its sums for backups. gathers is how many times a step brings parameters, each time when those before are there.
-// It is for the Config of Received.
+// Edges returns the part of a step's traffic that computation can't hide, in bytes of tensors received when all members
+// compute. first is the parameters needed before computing can begin. last is the final gradients and their backup
+// sums. gathers is the number of consecutive gathers in a step. c is the same as for Received.
 func Edges(c *Config) (first, last int64, gathers int) {
 	p := c.placement()
 	if p == nil {
@@ -118,7 +119,7 @@ func Edges(c *Config) (first, last int64, gathers int) {
 	return p.gathered(c, units), last, gathers
 }
 
-// Reduced is how many bytes of gradients and sums this member receives in a step. It is for the Config of Received.
+// Reduced returns the bytes of gradients and sums that this member receives in a step. c is the same as for Received.
 func Reduced(c *Config) int64 {
 	p := c.placement()
 	if p == nil {
@@ -128,7 +129,7 @@ func Reduced(c *Config) int64 {
 	return p.reduced(Deal(0, len(microbatches(len(c.Order(0)), c.Hyper.Microbatch)), make([]int64, p.Size)), given, summed)
 }
 
-// placement is that of c.Start.View; nil without one that fits the model.
+// placement returns the placement of c.Start.View, or nil if there is no view that fits the model.
 func (c *Config) placement() *placement {
 	if c.Start.View == nil {
 		return nil
@@ -140,7 +141,7 @@ func (c *Config) placement() *placement {
 	return p
 }
 
-// stageUnits are the units of the model's stages.
+// stageUnits returns the unit of each stage.
 func (c *Config) stageUnits() (units []int) {
 	for _, s := range c.Model.Stages() {
 		units = append(units, s.Unit)
@@ -148,7 +149,7 @@ func (c *Config) stageUnits() (units []int) {
 	return units
 }
 
-// gathers are the units that are gathered in a step, in order.
+// gathers returns the units that are gathered in a step, in order.
 func (c *Config) gathers() []int {
 	if strategies[c.Strategy].params {
 		return newSchedule(c.stageUnits(), false, false).gathers
@@ -156,7 +157,7 @@ func (c *Config) gathers() []int {
 	return newSchedule(c.stageUnits(), true, c.KeepGathered).gathers
 }
 
-// gathered is how many bytes of parameters arrive when the listed units are gathered.
+// gathered returns how many bytes of parameters arrive when the listed units are gathered.
 func (p *placement) gathered(c *Config, list []int) (n int64) {
 	for _, u := range list {
 		if !p.units[u].whole[p.Rank] {
@@ -166,6 +167,6 @@ func (p *placement) gathered(c *Config, list []int) (n int64) {
 	return n
 }
 
-// evalPass is how many microbatches one pass of the evaluation takes: eight training batches' worth, so that memory
-// stays small.
+// evalPass returns the number of microbatches in one round of the evaluation. It is limited to eight training batches
+// to keep memory small.
 func evalPass(h Hyper) int { return max(1, 8*h.Batch/h.Microbatch) }

@@ -9,8 +9,8 @@ import (
 	"shoal/kernel"
 )
 
-// counting counts the tensor bytes that a member receives. Elements of 4 bytes that fit in 2 count 2, as they do on
-// streams.
+// counting counts the tensor bytes that a member receives. As on real streams, 4-byte elements count as 2 bytes if they
+// fit.
 type counting struct {
 	Comm
 	rank int
@@ -31,7 +31,8 @@ func (c counting) Begin(ctx context.Context, fence uint64, sink Sink) (context.C
 	return c.Comm.Begin(ctx, fence, countingSink{sink, c})
 }
 
-func (c counting) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+func (c counting) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool,
+	parts [][]byte) (wait, given func() error) {
 	inner, given := c.Comm.AllGather(ctx, tag, width, mine, takes, parts)
 	return func() error {
 		if err := inner(); err != nil {

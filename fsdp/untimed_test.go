@@ -7,7 +7,7 @@ import (
 	"shoal/model"
 )
 
-// patient counts how often the others are told to be patient.
+// patient counts calls to Untimed.
 type patient struct {
 	Comm
 	asked *atomic.Int64
@@ -15,7 +15,7 @@ type patient struct {
 
 func (p patient) Untimed() { p.asked.Add(1) }
 
-// TestUntimed: a member says so when it gets on with work that no step has, and only then.
+// A member calls Untimed during work outside a step, and only then.
 func TestUntimed(t *testing.T) {
 	for _, x := range []struct {
 		name   string

@@ -9,12 +9,12 @@ import (
 	"shoal/model"
 )
 
-// Wrap says how a model's blocks are grouped into units: "block" (one each), "layers:K" (K in a row), or "bytes:N" (as
-// many in a row as have at most N bytes of float32 parameters, at least one). Fewer, larger units cost fewer collectives
-// and more memory. The zero value is "block".
+// Wrap selects how a model's blocks are grouped into units: "block" (one per unit), "layers:K" (K per unit), or
+// "bytes:N" (as many as fit in N bytes of float32 parameters, at least one). Larger units need fewer collectives but
+// more memory. The zero value is "block".
 type Wrap string
 
-// parse gives the limits of a unit, 0 for none.
+// parse returns the limits on a unit; 0 means no limit.
 func (w Wrap) parse() (layers, bytes int, err error) {
 	kind, number, _ := strings.Cut(string(w), ":")
 	n, bad := strconv.Atoi(number)
@@ -26,16 +26,16 @@ func (w Wrap) parse() (layers, bytes int, err error) {
 	case kind == "bytes" && bad == nil && n >= 1:
 		return 0, n, nil
 	}
-	return 0, 0, fmt.Errorf("wrap is %q, allowed are block, layers:K and bytes:N with whole numbers from 1", string(w))
+	return 0, 0, fmt.Errorf("wrap is %q: want block, layers:K or bytes:N, with a positive integer", string(w))
 }
 
-// Valid says whether w is one of the allowed forms.
+// Valid reports whether w is one of the allowed forms.
 func (w Wrap) Valid() bool {
 	_, _, err := w.parse()
 	return err == nil
 }
 
-// Apply is m with its units grouped. The root unit stays alone.
+// Apply returns m with its units grouped. The root unit is never grouped.
 func (w Wrap) Apply(m model.Model) (model.Model, error) {
 	layers, bytes, err := w.parse()
 	if err != nil {
@@ -76,7 +76,7 @@ func unitBytes(u model.Unit) int {
 	return n
 }
 
-// grouped is a model with other units.
+// grouped is a model whose units have been grouped by Apply.
 type grouped struct {
 	model.Model
 	units []model.Unit
@@ -84,7 +84,7 @@ type grouped struct {
 	sizes [][]int // per group: the number of parameters of each unit of Model in it
 }
 
-// ownUnits divides the parameters of unit i of m by the model's own units, as they were before Apply.
+// ownUnits splits the parameters of unit i into the model's original units, as they were before Apply.
 func ownUnits(m model.Model, i int, params []model.Param) [][]model.Param {
 	g, ok := m.(*grouped)
 	if !ok {
@@ -108,7 +108,7 @@ func (g *grouped) Stages() []model.Stage {
 	return stages
 }
 
-// Encode passes on what the model does to a sample.
+// Encode calls the wrapped model's Encode, if it has one.
 func (g *grouped) Encode(dst, src []float32) {
 	if e, ok := g.Model.(model.Encoder); ok {
 		e.Encode(dst, src)
@@ -117,8 +117,8 @@ func (g *grouped) Encode(dst, src []float32) {
 	copy(dst, src)
 }
 
-// FrozenBy is the test for a list of patterns, separated by spaces, in which * stands for any text without a slash, as in
-// "wte.weight h.0.*". An empty list freezes nothing, and then the result is nil.
+// FrozenBy returns a function that matches parameter names against space-separated patterns, such as "wte.weight
+// h.0.*". A * matches any text without a slash. The function is nil if there are no patterns.
 func FrozenBy(patterns string) (func(name string) bool, error) {
 	list := strings.Fields(patterns)
 	for _, p := range list {
@@ -139,7 +139,7 @@ func FrozenBy(patterns string) (func(name string) bool, error) {
 	}, nil
 }
 
-// CheckFrozen reports a pattern that matches no parameter of m, and freezing everything.
+// CheckFrozen returns an error if a pattern matches no parameter of m, or if the patterns freeze everything.
 func CheckFrozen(m model.Model, patterns string) error {
 	frozen, err := FrozenBy(patterns)
 	if frozen == nil {

@@ -51,7 +51,7 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-// TestWrapTrainsTheSame: grouping moves neither a loss nor the hash, with any members, strategy and frozen parameters.
+// Wrapping changes neither the losses nor the hash, whatever the members, strategy and frozen parameters.
 func TestWrapTrainsTheSame(t *testing.T) {
 	for _, frozen := range []func(string) bool{nil, freezeBlocks} {
 		s := base(t)
