@@ -2,9 +2,9 @@ package model
 
 import "shoal/kernel"
 
-// Ctx is what a Layer sees of the world while it computes one stage for one microbatch: the device's ops, the batch,
-// and memory with the right lifetime. Layers only read its fields and call Temp, Keep, Kept, Out and Predict; the other
-// methods are for whoever runs the model.
+// Ctx gives a Layer what it needs to compute one stage for one microbatch: the device's ops, the batch, and memory with
+// the right lifetime. Layers only read its fields and call Temp, Keep, Kept, Out and Predict. The other methods are for
+// the code that runs the model.
 type Ctx struct {
 	kernel.Ops
 
@@ -13,7 +13,8 @@ type Ctx struct {
 	Tokens kernel.Buffer // (N, Spec.Tokens) I32, or zero
 	Labels kernel.Buffer // (N, Spec.Labels) I32
 
-	// KeepAll asks Forward to keep also what is cheap to compute again, for the sake of time. Backward sees the same value.
+	// KeepAll asks Forward to save time by also keeping activations that are cheap to recompute. Backward sees the same
+	// value.
 	KeepAll bool
 
 	dev   kernel.Device
@@ -24,56 +25,57 @@ type Ctx struct {
 	frozen frozenOps
 }
 
-// NewCtx makes the context for one stage and one microbatch that lies on dev.
+// NewCtx returns a context for one stage and one microbatch. The batch must be on dev.
 func NewCtx(dev kernel.Device, in DeviceBatch) *Ctx {
 	c := &Ctx{dev: dev}
 	c.Reset(in)
 	return c
 }
 
-// Reset makes c, which was dropped, the context for another stage or microbatch.
+// Reset prepares c for another stage or microbatch. Call Drop first.
 func (c *Ctx) Reset(in DeviceBatch) {
-	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels, dev: c.dev, temps: c.temps, kept: c.kept}
+	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels,
+		dev: c.dev, temps: c.temps, kept: c.kept}
 }
 
-// On has c compute on dev from now on, a device with the same memory.
+// On switches c to dev, which must share its memory with the previous device.
 func (c *Ctx) On(dev kernel.Device) { c.dev, c.Ops = dev, dev }
 
-// AllowFrozen lets Backward be called with zero Buffers among dp, for parameters whose gradients nobody wants.
+// AllowFrozen allows zero Buffers in Backward's dp, for parameters that need no gradient.
 func (c *Ctx) AllowFrozen() {
 	c.frozen = frozenOps{c.dev, c}
 	c.Ops = &c.frozen
 }
 
-// Temp is memory of n float32 that ends with this call of Forward or Backward.
+// Temp returns n float32 that are freed when this call of Forward or Backward returns.
 func (c *Ctx) Temp(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
 	c.temps = append(c.temps, b)
 	return b
 }
 
-// Keep is memory of n float32 that Forward fills for Backward. Backward gets the i-th kept buffer from Kept(i).
+// Keep returns n float32 that Forward fills for Backward. Backward gets the i-th such buffer from Kept(i).
 func (c *Ctx) Keep(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
 	c.kept = append(c.kept, b)
 	return b
 }
 
-// Kept is the i-th buffer (from 0) that Forward got from Keep.
+// Kept returns the i-th buffer (from 0) that Forward got from Keep.
 func (c *Ctx) Kept(i int) kernel.Buffer { return c.kept[i] }
 
-// Out is memory of n float32 for the result, which then belongs to the caller.
+// Out returns n float32 for the layer's result. The layer's caller frees them.
 func (c *Ctx) Out(n int) kernel.Buffer { return c.dev.Alloc(kernel.Activations, kernel.F32, n) }
 
-// Predict records the model's answer for each label, from logits (rows, cols): the last stage of a classifier or a
-// language model calls it in Forward so that accuracy can be told.
+// Predict records the model's answer for each label, from logits (rows, cols). The last stage of a classifier or
+// language model calls it in Forward, so that accuracy can be measured.
 func (c *Ctx) Predict(logits kernel.Buffer, rows, cols int) {
 	c.dev.Free(c.pred)
 	c.pred = c.dev.Alloc(kernel.Activations, kernel.I32, rows)
 	c.dev.Argmax(c.pred, logits, rows, cols)
 }
 
-// Predictions is what Predict recorded (I32), or the zero Buffer.
+// Predictions returns what Predict recorded (I32), or the zero Buffer.
 func (c *Ctx) Predictions() kernel.Buffer { return c.pred }
 
 // EndCall frees the temporary memory. The runner calls it after each Forward and Backward.
@@ -118,7 +120,7 @@ func UploadBatch(dev kernel.Device, b *Batch) DeviceBatch {
 	return d
 }
 
-// Free gives the batch's memory back.
+// Free releases the batch's memory.
 func (d DeviceBatch) Free(dev kernel.Device) {
 	dev.Free(d.Input)
 	dev.Free(d.Tokens)

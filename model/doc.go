@@ -1,6 +1,6 @@
-// Package model is the contract of a trainable network: named parameters grouped into units, and stages with Forward
-// and Backward on a kernel.Device. A model does not know that it is sharded: whoever runs it hands each stage whole
-// tensors for the moment of the call.
+// Package model defines a trainable network: named parameters grouped into units, and stages with Forward and Backward
+// on a kernel.Device. A model does not know that it is sharded. Each stage gets whole tensors for the duration of a
+// call.
 //
 // model/vit is a vision transformer, model/gpt a language model; model/modeltest checks any Model's gradients against
 // finite differences.

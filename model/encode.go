@@ -2,16 +2,16 @@ package model
 
 import "slices"
 
-// Encoder is an optional interface of a Model that wants a sample's floats in another order or scale than the data set
-// has them. Whoever runs the model applies it to each sample on the host, before upload (see EncodeBatch).
+// Encoder is an optional interface for a Model that needs to reorder or rescale a sample's floats. It is applied to
+// each sample on the host, before upload (see EncodeBatch).
 type Encoder interface {
-	// Encode writes to dst what the model wants to see of src. Both are one sample's Spec.Floats values and don't
-	// overlap. It must be a pure function of src, the same bits on every machine.
+	// Encode writes the encoded form of src to dst. Each holds one sample's Spec.Floats values, and they don't overlap.
+	// Encode must be a pure function of src and give the same bits on every machine.
 	Encode(dst, src []float32)
 }
 
-// EncodeBatch replaces the floats of b by what m's Encoder makes of them; the old slice is left unchanged until the next
-// EncodeBatch of b, which may write to it. Without an Encoder it does nothing.
+// EncodeBatch replaces b.Floats with their encoded form if m is an Encoder. The old slice stays unchanged until the
+// next EncodeBatch of b, which may reuse it.
 func EncodeBatch(m Model, b *Batch) {
 	e, ok := m.(Encoder)
 	n := m.Sample().Floats

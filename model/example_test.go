@@ -7,7 +7,7 @@ import (
 	"shoal/model"
 )
 
-// scale is a layer that only shows what a model says about itself.
+// scale is a placeholder layer for the examples.
 type scale struct{}
 
 func (scale) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer { return x }
@@ -19,7 +19,9 @@ func (scale) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) 
 type tiny struct{ uses string }
 
 func (tiny) Units() []model.Unit {
-	return []model.Unit{{Name: "root", Params: []model.Param{{Name: "weight", Shape: []int{2, 3}, Init: model.Init{Kind: model.Normal, A: 0.02}, Decay: true}}}}
+	return []model.Unit{{Name: "root", Params: []model.Param{
+		{Name: "weight", Shape: []int{2, 3}, Init: model.Init{Kind: model.Normal, A: 0.02}, Decay: true},
+	}}}
 }
 func (m tiny) Stages() []model.Stage {
 	return []model.Stage{{Unit: 0, Params: []string{m.uses}, Layer: scale{}}}

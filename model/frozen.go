@@ -2,8 +2,8 @@ package model
 
 import "shoal/kernel"
 
-// frozenOps are a device's ops for a stage with frozen parameters, whose gradients nobody wants: Backward gets the zero
-// Buffer for them, and an op that would write nothing else is left out. So layers need not know what is frozen.
+// frozenOps wraps a device's ops for a stage with frozen parameters. Their gradients are zero Buffers, and an op whose
+// only output is a zero Buffer is skipped. So layers need not know what is frozen.
 type frozenOps struct {
 	kernel.Ops
 	c *Ctx

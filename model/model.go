@@ -11,13 +11,13 @@ import (
 // Model describes a network as parameters grouped into units and stages that run in order. It holds no parameter
 // values and does not know how they are sharded. All methods must give the same answer on every call.
 type Model interface {
-	// Units are the FSDP units. Unit 0 is the root unit (embeddings, final norm, head): it stays gathered through a
-	// step. Names of parameters are unique in the model.
+	// Units returns the FSDP units. Unit 0 is the root unit (embeddings, final norm, head), which stays gathered for
+	// the whole step. Parameter names are unique in the model.
 	Units() []Unit
 	// Stages run in this order in the forward pass and in reverse in the backward pass. The last one returns the
 	// losses.
 	Stages() []Stage
-	// Sample says what one sample of the data looks like.
+	// Sample describes one sample of the data.
 	Sample() Spec
 }
 
@@ -35,7 +35,7 @@ type Param struct {
 	Decay bool // weight decay applies; false for norms and biases
 }
 
-// Len is the number of elements.
+// Len returns the number of elements.
 func (p Param) Len() int {
 	n := 1
 	for _, d := range p.Shape {
@@ -44,7 +44,7 @@ func (p Param) Len() int {
 	return n
 }
 
-// Init says how a tensor starts. Every value is a function of (seed, tensor name, index) alone.
+// Init describes a tensor's initial values. Each value depends only on the seed, the tensor's name and its index.
 type Init struct {
 	Kind InitKind
 	A    float32 // Uniform: values in [-A, A); Normal: standard deviation
@@ -63,24 +63,24 @@ const (
 // Stage is a piece of the model that needs the parameters of one unit.
 type Stage struct {
 	Unit   int      // index into Units
-	Params []string // the parameters used, all of that unit; two stages may share one (a tied head)
+	Params []string // the parameters used, all from that unit; two stages may share one (a tied head)
 	Layer  Layer
 }
 
 // Layer computes a stage for one microbatch.
 //
-// p[i] is the parameter Stage.Params[i]. x is what the stage before returned, the zero Buffer in the first stage (which
-// reads c.Input or c.Tokens). Forward must be a pure function of p, x and the batch: it may run twice, when activations
-// are recomputed. It returns a buffer from c.Out. The last stage returns one loss per label, 0 where the label is
-// ignored.
+// p[i] is the parameter Stage.Params[i]. x is the previous stage's output. The first stage gets the zero Buffer and
+// reads c.Input or c.Tokens instead. Forward must be a pure function of p, x and the batch, because it runs twice when
+// activations are recomputed. It returns a buffer from c.Out. The last stage returns one loss per label, and 0 for
+// ignored labels.
 //
-// Backward gets the same p and x, and dy, the gradient of the sum of the losses with respect to what Forward returned
-// (the zero Buffer in the last stage). It must write every element of each dp[i] (they start undefined) and returns
-// dx from c.Out (the zero Buffer in the first stage). Where a parameter is frozen its dp is the zero Buffer; ops of c
-// that would write nothing but that do nothing then.
+// Backward gets the same p and x. dy is the gradient of the summed loss with respect to Forward's output, or the zero
+// Buffer in the last stage. Backward must write every element of each dp[i], since they start undefined. It returns dx
+// from c.Out, or the zero Buffer in the first stage. For a frozen parameter, dp[i] is the zero Buffer, and c skips ops
+// that have no other output.
 //
-// Neither changes p, x or the batch. Several microbatches are computed at the same time, each with its own Ctx: a Layer keeps
-// nothing but there.
+// Neither method may change p, x or the batch. Several microbatches are computed concurrently, each with its own Ctx,
+// so a Layer must keep all its state in the Ctx.
 type Layer interface {
 	Forward(c *Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer
 	Backward(c *Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) kernel.Buffer
@@ -93,7 +93,7 @@ type Spec struct {
 	Labels int // int32 labels; a label < 0 is ignored
 }
 
-// Batch is a microbatch on the host: N samples, each slice N times what Spec says.
+// Batch is a microbatch of N samples on the host. Each slice has N times the length given in Spec.
 type Batch struct {
 	N      int
 	Floats []float32
@@ -103,7 +103,7 @@ type Batch struct {
 	spare []float32 // for EncodeBatch
 }
 
-// Count is the number of labels that are not ignored: the weight of the batch in the mean loss.
+// Count returns the number of labels that are not ignored: the weight of the batch in the mean loss.
 func (b *Batch) Count() int {
 	n := 0
 	for _, l := range b.Labels {
@@ -114,8 +114,9 @@ func (b *Batch) Count() int {
 	return n
 }
 
-// Describe is a canonical text of the model's structure: what peers compare to know that they train the same model. A
-// Layer with settings that no shape shows (such as the number of heads) should be a fmt.Stringer that tells them.
+// Describe returns a canonical description of the model's structure. Peers compare it to confirm that they train the
+// same model. A Layer with settings that affect no tensor's shape, such as the number of heads, should implement
+// fmt.Stringer and list them.
 func Describe(m Model) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "sample %+v\n", m.Sample())
@@ -135,7 +136,7 @@ func Describe(m Model) string {
 	return s.String()
 }
 
-// MaxElements is the most elements that a unit's parameters may have together, and the most values of a sample.
+// MaxElements limits the number of elements in a unit and the number of values in a sample.
 const MaxElements = math.MaxInt32
 
 // Validate reports the first fault of m's structure: a name used twice, a dimension below 1, a unit of more than

@@ -21,7 +21,7 @@ func (p plan) Units() []model.Unit   { return p.units }
 func (p plan) Stages() []model.Stage { return p.stages }
 func (p plan) Sample() model.Spec    { return p.spec }
 
-// idle is a layer that only counts its way through.
+// idle is a layer that does nothing.
 type idle struct{}
 
 func (idle) Forward(*model.Ctx, []kernel.Buffer, kernel.Buffer) kernel.Buffer { return kernel.Buffer{} }
@@ -29,13 +29,13 @@ func (idle) Backward(*model.Ctx, []kernel.Buffer, []kernel.Buffer, kernel.Buffer
 	return kernel.Buffer{}
 }
 
-// told is a layer with a setting.
-type told struct {
+// withSetting is a layer with a setting.
+type withSetting struct {
 	idle
 	s string
 }
 
-func (t told) String() string { return t.s }
+func (t withSetting) String() string { return t.s }
 
 func good() plan {
 	return plan{
@@ -67,7 +67,8 @@ func TestValidate(t *testing.T) {
 		{"too large", func(p *plan) { p.units[0].Params[1].Shape = []int{1 << 20, 1 << 20} }, "more than"},
 		{"no such unit", func(p *plan) { p.stages[1].Unit = 2 }, "names unit 2 of 2"},
 		{"no layer", func(p *plan) { p.stages[1].Layer = nil }, "has no layer"},
-		{"parameter of another unit", func(p *plan) { p.stages[0].Params = []string{"m"} }, `uses parameter "m", which is not in its unit "root"`},
+		{"parameter of another unit", func(p *plan) { p.stages[0].Params = []string{"m"} },
+			`uses parameter "m", which is not in its unit "root"`},
 		{"unused parameter", func(p *plan) { p.stages[2].Params = []string{"w"} }, `parameter "b" is used by no stage`},
 		{"negative sample", func(p *plan) { p.spec.Tokens = -1 }, "sample"},
 		{"no labels", func(p *plan) { p.spec.Labels = 0 }, "at least one label"},
@@ -83,7 +84,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// Whatever makes peers compute something else must show in the description.
+// Any difference that changes the computation must show in the description.
 func TestDescribeShowsEveryDifference(t *testing.T) {
 	base := model.Describe(good())
 	if model.Describe(good()) != base {
@@ -95,7 +96,7 @@ func TestDescribeShowsEveryDifference(t *testing.T) {
 		"init":   func(p *plan) { p.units[0].Params[0].Init = model.Init{Kind: model.Normal, A: 0.5} },
 		"decay":  func(p *plan) { p.units[0].Params[0].Decay = false },
 		"order":  func(p *plan) { p.stages[2].Params = []string{"w", "b"} },
-		"layer":  func(p *plan) { p.stages[1].Layer = told{} },
+		"layer":  func(p *plan) { p.stages[1].Layer = withSetting{} },
 		"unit":   func(p *plan) { p.units[1].Name = "other" },
 	} {
 		p := good()
@@ -105,13 +106,13 @@ func TestDescribeShowsEveryDifference(t *testing.T) {
 		}
 	}
 	a, b := good(), good()
-	a.stages[1].Layer, b.stages[1].Layer = told{s: "heads 2"}, told{s: "heads 4"}
+	a.stages[1].Layer, b.stages[1].Layer = withSetting{s: "heads 2"}, withSetting{s: "heads 4"}
 	if model.Describe(a) == model.Describe(b) {
-		t.Error("what a layer tells of itself does not show")
+		t.Error("a layer's String does not show")
 	}
 }
 
-// reversed is a plan whose Encode turns each sample around.
+// reversed is a plan whose Encode reverses each sample.
 type reversed struct{ plan }
 
 func (reversed) Encode(dst, src []float32) {
@@ -129,7 +130,7 @@ func TestEncodeBatchWorksSampleBySample(t *testing.T) {
 	}
 	b = &model.Batch{N: 2, Floats: src}
 	if model.EncodeBatch(good(), b); &b.Floats[0] != &src[0] {
-		t.Error("a model without Encode got other floats")
+		t.Error("the floats were replaced although the model has no Encode")
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"shoal/model/modeltest"
 )
 
-// File is what every golden has.
+// File holds the fields common to all golden files.
 type File struct {
 	Steps, Batch int
 	Beta1, Beta2 float64
@@ -32,14 +32,14 @@ type File struct {
 	Values map[string][]float32 `json:"-"` // by tensor name
 }
 
-// Course is how a training run went.
+// Course records a training run, step by step.
 type Course struct {
 	StepLosses []float64 `json:"step_losses"` // mean loss before each step
-	Norms      []float64 // of the mean gradient, before clipping
+	Norms      []float64 // norms of the mean gradient, before clipping
 	LR         []float32
 }
 
-// Load reads path.json and path.f32. The fields of the JSON that only one model's goldens have go to own.
+// Load reads path.json and path.f32. It also decodes the JSON into own, for model-specific fields.
 func Load(t testing.TB, path string, own any) *File {
 	t.Helper()
 	text, err := os.ReadFile(path + ".json")
@@ -64,7 +64,7 @@ func Load(t testing.TB, path string, own any) *File {
 	return f
 }
 
-// Param is the golden's initial value of p.
+// Param returns the golden's initial value of p.
 func (f *File) Param(t testing.TB, p model.Param) []float32 {
 	t.Helper()
 	v, ok := f.Values["param/"+p.Name]
@@ -74,7 +74,7 @@ func (f *File) Param(t testing.TB, p model.Param) []float32 {
 	return v
 }
 
-// Start puts m with the golden's initial parameters on dev.
+// Start returns a Runner for m on dev, loaded with the golden's initial parameters.
 func (f *File) Start(t testing.TB, dev kernel.Device, m model.Model) *modeltest.Runner {
 	t.Helper()
 	r := modeltest.NewRunner(dev, m)
@@ -119,7 +119,7 @@ func Floats(t testing.TB, dev kernel.Device, b kernel.Buffer) []float32 {
 	return v
 }
 
-// Near wants got within tol of want, relative to want's norm.
+// Near checks that got is within tol of want, relative to want's norm.
 func Near(t testing.TB, what string, got, want []float32, tol float64) {
 	t.Helper()
 	if len(got) != len(want) {
@@ -132,11 +132,11 @@ func Near(t testing.TB, what string, got, want []float32, tol float64) {
 		norm += float64(want[i]) * float64(want[i])
 	}
 	if rel := math.Sqrt(diff / norm); !(rel <= tol) {
-		t.Errorf("%s: %.2g away from what it should be, relative to its norm; %.2g is allowed", what, rel, tol)
+		t.Errorf("%s: relative error %.2g, want at most %.2g", what, rel, tol)
 	}
 }
 
-// Like wants one step's loss within 1e-4 of the golden's and its gradient norm within 1e-3.
+// Like checks one step against the golden: the loss to a relative 1e-4, and the gradient norm to 1e-3.
 func (c *Course) Like(t testing.TB, step int, loss, norm float64) {
 	t.Helper()
 	if rel := math.Abs(loss-c.StepLosses[step]) / c.StepLosses[step]; !(rel <= 1e-4) {

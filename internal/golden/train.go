@@ -10,8 +10,8 @@ import (
 	"shoal/model/modeltest"
 )
 
-// Train takes the golden's AdamW steps with gradients summed as integers, tensor by tensor, as the ops are meant to be
-// used, and wants the golden's losses and norms. batch gives the batch of a step.
+// Train repeats the golden's AdamW steps and checks the losses and norms. Like the engine, it quantizes gradients
+// tensor by tensor. batch returns the batch of a step.
 func (f *File) Train(t testing.TB, dev kernel.Device, m model.Model, batch func(step int) *model.Batch) {
 	t.Helper()
 	o := newOptimizer(dev, f.Start(t, dev, m), m)
@@ -24,7 +24,7 @@ func (f *File) Train(t testing.TB, dev kernel.Device, m model.Model, batch func(
 	}
 }
 
-// optimizer is AdamW on integer gradients with exponents from the gradients at hand.
+// optimizer is AdamW on integer gradients. It takes the exponents from the current gradients.
 type optimizer struct {
 	dev    kernel.Device
 	r      *modeltest.Runner

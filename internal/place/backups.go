@@ -1,12 +1,11 @@
 package place
 
-// chooseBackups gives every range the backups that it is to have: those who hold it already, as far as they are not too
-// many, then others.
+// chooseBackups gives every range the right number of backups, preferring ranks that already hold it.
 func (d *dealer) chooseBackups(have Map) {
 	c := d.newChooser(have)
 	for i := range d.m.Owner {
 		for len(d.m.Backups[i]) > d.backups {
-			c.less(i)
+			c.dropBackup(i)
 		}
 	}
 	for i, owner := range d.m.Owner {
@@ -14,26 +13,26 @@ func (d *dealer) chooseBackups(have Map) {
 			continue
 		}
 		for len(d.m.Backups[i]) < d.backups {
-			c.more(i, len(d.m.Backups[i]) == d.backups-1 && !d.safe(i))
+			c.addBackup(i, len(d.m.Backups[i]) == d.backups-1 && !d.safe(i))
 		}
 		if d.backups > 0 && !d.safe(i) {
-			c.less(i)
-			c.more(i, true)
+			c.dropBackup(i)
+			c.addBackup(i, true)
 		}
 	}
 }
 
-// safe says whether range i is not left to browsers alone, or there are no others.
-func (d *dealer) safe(i int) bool { return !d.daemons || d.daemonsBut(i, -1) > 0 }
+// safe reports whether a daemon holds range i. It is also true if there are no daemons.
+func (d *dealer) safe(i int) bool { return !d.daemons || d.daemonsExcept(i, -1) > 0 }
 
-// daemonsBut counts the holders of range i, beside rank but, that are no browsers.
-func (d *dealer) daemonsBut(i, but int) int {
+// daemonsExcept counts the daemons that hold range i, ignoring one rank.
+func (d *dealer) daemonsExcept(i, except int) int {
 	n := 0
-	if o := d.m.Owner[i]; o != but && !d.peers[o].Browser {
+	if o := d.m.Owner[i]; o != except && !d.peers[o].Browser {
 		n++
 	}
 	for _, b := range d.m.Backups[i] {
-		if b != but && !d.peers[b].Browser {
+		if b != except && !d.peers[b].Browser {
 			n++
 		}
 	}
@@ -45,13 +44,14 @@ type chooser struct {
 	*dealer
 	weight []int64
 	held   []int64   // by rank: elements, as owner or backup
-	share  []int64   // by rank: what is due to it of that
+	share  []int64   // by rank: its fair share of elements to hold
 	pair   [][]int64 // [a][b]: elements that a owns and b backs up
 }
 
-// newChooser begins with all that stay and hold something as backups, old owners included.
+// newChooser starts with every remaining holder as a backup, including former owners.
 func (d *dealer) newChooser(have Map) *chooser {
-	c := &chooser{dealer: d, weight: d.weights(d.stays), held: d.loads(), share: d.shares(d.total*int64(d.backups+1), d.stays)}
+	c := &chooser{dealer: d, weight: d.weights(d.stays), held: d.loads(),
+		share: d.shares(d.total*int64(d.backups+1), d.stays)}
 	c.pair = make([][]int64, len(d.peers))
 	for r := range c.pair {
 		c.pair[r] = make([]int64, len(d.peers))
@@ -75,11 +75,11 @@ func (c *chooser) add(i, rank int) {
 	c.pair[c.m.Owner[i]][rank] += c.ranges[i].size()
 }
 
-// less drops the backup of range i that holds most beyond its share, but not the last one that is no browser.
-func (c *chooser) less(i int) {
+// dropBackup removes the backup of range i that is furthest above its share. It keeps the last daemon.
+func (c *chooser) dropBackup(i int) {
 	worst := -1
 	for _, b := range c.m.Backups[i] {
-		if c.daemons && !c.peers[b].Browser && c.daemonsBut(i, b) == 0 && len(c.m.Backups[i]) > 1 {
+		if c.daemons && !c.peers[b].Browser && c.daemonsExcept(i, b) == 0 && len(c.m.Backups[i]) > 1 {
 			continue
 		}
 		if worst < 0 || c.held[b]-c.share[b] >= c.held[worst]-c.share[worst] {
@@ -91,9 +91,9 @@ func (c *chooser) less(i int) {
 	c.pair[c.m.Owner[i]][worst] -= c.ranges[i].size()
 }
 
-// more gives range i one more backup: the rank that backs up least of this owner for its weight, so that the load of one
-// that dies falls on all others; of these, the one that holds least.
-func (c *chooser) more(i int, daemon bool) {
+// addBackup gives range i one more backup. It picks the rank that backs up the least for this owner, relative to its
+// weight, so that a dead peer's load is spread over all others. Ties go to the rank that holds the least.
+func (c *chooser) addBackup(i int, daemon bool) {
 	best, owner := -1, c.m.Owner[i]
 	for n := range c.peers {
 		r := (owner + 1 + n) % len(c.peers)
@@ -132,9 +132,10 @@ func (d *dealer) evenBackups(have Map) {
 			held[b] += d.ranges[i].size()
 		}
 	}
-	e := evener{ranges: d.ranges, may: d.stays, load: held, share: d.shares(d.total*int64(d.backups+1), d.stays), items: items,
+	e := evener{ranges: d.ranges, may: d.stays, load: held,
+		share: d.shares(d.total*int64(d.backups+1), d.stays), items: items,
 		fits: func(i, from, to int) bool {
-			return !d.m.Holds(i, to) && (!d.peers[to].Browser || !d.daemons || d.daemonsBut(i, from) > 0)
+			return !d.m.Holds(i, to) && (!d.peers[to].Browser || !d.daemons || d.daemonsExcept(i, from) > 0)
 		},
 		free: func(i, from, to int) bool {
 			return len(have.Owner) > 0 && (have.Holds(i, to) || !have.Holds(i, from))

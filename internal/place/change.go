@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Survive is the map after some peers are gone. rank gives each old rank its new one, or -1 for those that are gone;
-// peers are in the new order. What a gone owner had falls to that holder of it that has the least for its weight. lost
-// lists the ranges that have no holder any more.
+// Survive returns the map after some peers are gone. rank maps each old rank to its new one, or to -1 if the peer is
+// gone. peers is in the new order. Each orphaned range goes to the backup that owns the least for its weight. lost
+// lists the ranges with no holder left.
 func (m Map) Survive(rank []int, peers []Peer, ranges []Range) (after Map, lost []int) {
 	after = Map{Owner: make([]int, len(m.Owner)), Backups: make([][]int, len(m.Owner))}
 	load := make([]int64, len(peers))
@@ -45,7 +45,7 @@ func moved(rank []int, old int) int {
 	return rank[old]
 }
 
-// heirs orders ranks by how fit they are to own more: those that stay first, then those with the least for their weight.
+// heirs compares two candidates for owner. Peers that stay come first, then those that own less for their weight.
 func heirs(peers []Peer, load []int64, a, b int) int {
 	if peers[a].Keep != peers[b].Keep {
 		if peers[a].Keep {
@@ -56,7 +56,7 @@ func heirs(peers []Peer, load []int64, a, b int) int {
 	return perWeight(load[a], peers[a].weight(), load[b], peers[b].weight())
 }
 
-// perWeight compares x/wx with y/wy; anything divided by weight 0 is more than all else.
+// perWeight compares x/wx with y/wy. A weight of 0 makes the quotient infinite.
 func perWeight(x, wx, y, wy int64) int {
 	switch {
 	case wx == 0 && wy == 0:
@@ -77,9 +77,9 @@ func perWeight(x, wx, y, wy int64) int {
 	return 1
 }
 
-// Missing lists the fills that lead from have to want. Donors, who are the owners in have, take turns, so that all of
-// them send at the same time; each begins with its ranges that have the fewest holders. A range that nobody holds
-// can't be filled.
+// Missing lists the fills that lead from have to want. The senders, which are the owners in have, take turns so that
+// all of them send at once. Each starts with the ranges that have the fewest holders. A range that nobody holds can't
+// be filled.
 func Missing(have, want Map) []Fill {
 	var donors [][]Fill // by rank
 	total := 0
@@ -111,7 +111,7 @@ func Missing(have, want Map) []Fill {
 	return fills
 }
 
-// Apply is the map once some fills are done: each receiver is a backup of what it was sent.
+// Apply returns the map after the given fills: each receiver has become a backup.
 func (m Map) Apply(fills []Fill) Map {
 	after := m.Clone()
 	for _, f := range fills {
@@ -120,7 +120,7 @@ func (m Map) Apply(fills []Fill) Map {
 	return after
 }
 
-// Settle is want where all its holders hold what they are to hold, and have elsewhere.
+// Settle returns have, with each range switched to want if all its wanted holders already hold it.
 func Settle(have, want Map) Map {
 	after := have.Clone()
 	for i := range have.Owner {

@@ -14,11 +14,11 @@ type evener struct {
 }
 
 const (
-	leave = 5  // nothing is moved when all loads are within a fifth of their share ...
-	reach = 32 // ... otherwise until they are within this part of it
+	tolerance = 5  // nothing moves while all loads are within 1/tolerance of their share
+	target    = 32 // otherwise ranges move until all loads are within 1/target of their share
 )
 
-// off says whether some load is further from its share than a part of it.
+// off reports whether any load differs from its share by more than 1/part.
 func (e *evener) off(part int64) bool {
 	for r, may := range e.may {
 		if x := e.load[r] - e.share[r]; may && max(x, -x) > e.share[r]/part {
@@ -28,13 +28,13 @@ func (e *evener) off(part int64) bool {
 	return false
 }
 
-// run moves ranges while loads are off and a move brings the two loads that it changes nearer to their shares (the sum
-// of squared distances falls). When it ends there is no such move, or the loads are good: to run again changes nothing.
+// run moves ranges while the loads are uneven and some move reduces the sum of squared differences from the shares.
+// Running it a second time changes nothing.
 func (e *evener) run() {
-	if !e.off(leave) {
+	if !e.off(tolerance) {
 		return
 	}
-	left := 0 // moves, a bound that no sensible case comes near
+	left := 0 // a bound on the number of moves, far above what any real case needs
 	for _, list := range e.items {
 		left += 4 * len(list)
 	}
@@ -42,10 +42,10 @@ func (e *evener) run() {
 	}
 }
 
-// pass moves ranges to one receiver after another until none can take more, and says whether anything was moved.
+// pass moves ranges to one receiver after another until none can take more, and reports whether anything moved.
 func (e *evener) pass(left *int) bool {
 	full, moved := make([]bool, len(e.may)), false
-	for *left > 0 && e.off(reach) {
+	for *left > 0 && e.off(target) {
 		to := e.neediest(full)
 		if to < 0 {
 			break
@@ -72,7 +72,7 @@ func (e *evener) neediest(full []bool) int {
 	return best
 }
 
-// feed moves one range to rank to, from the rank with most that has a suitable one.
+// feed moves one range to rank to, from the most overloaded rank that has a suitable one.
 func (e *evener) feed(to int) bool {
 	var donors []int
 	for r, may := range e.may {
@@ -95,8 +95,8 @@ func (e *evener) feed(to int) bool {
 	return false
 }
 
-// pick chooses which of the donor's ranges goes: the largest that doesn't overshoot, one that costs nothing before others;
-// if all overshoot, the smallest that still helps.
+// pick chooses the range that the donor gives up. It prefers ranges that don't overshoot, then those that need no
+// transfer, then the largest. If all overshoot, it picks the smallest that still helps.
 func (e *evener) pick(from, to int) int {
 	gap := e.over(from) - e.over(to)
 	limit := min(e.over(from), -e.over(to))
@@ -106,7 +106,7 @@ func (e *evener) pick(from, to int) int {
 		if size == 0 || size >= gap || !e.fits(i, from, to) {
 			continue
 		}
-		key := [3]int64{0, 0, -size} // smallest first
+		key := [3]int64{0, 0, -size} // the smallest key wins
 		if size > limit {
 			key[0], key[2] = 1, size
 		}

@@ -10,14 +10,14 @@ const (
 	// All, as a number of backups, means that every peer holds everything.
 	All = -1
 
-	// MaxPeers is the most peers that a map can speak of: a rank fits in a byte.
+	// MaxPeers is the most peers in a map. It lets a rank fit in a byte.
 	MaxPeers = 256
 
-	maxSize   = 1 << 40 // elements of a range that are reckoned with; 2^14 of them, 256 times, fit in an int64
-	maxWeight = 1 << 54 // of a peer; sums of MaxPeers of them fit in an int64
+	maxSize   = 1 << 40 // cap on a range's size, so that 256 copies of 2^14 ranges fit in an int64
+	maxWeight = 1 << 54 // cap on a peer's weight, so that the sum over MaxPeers fits in an int64
 )
 
-// Range is a piece of a unit's flat vector. Ranges are listed in the order of units and, inside one, of offsets.
+// Range is a piece of a unit's flat vector. Ranges are ordered by unit, then by offset.
 type Range struct {
 	Group int   // the unit
 	Size  int64 // elements
@@ -25,12 +25,12 @@ type Range struct {
 
 func (r Range) size() int64 { return min(max(r.Size, 0), maxSize) }
 
-// Peer is what matters of a peer here; its place in a list is its rank.
+// Peer describes a peer for placement. Its index in a list is its rank.
 type Peer struct {
-	Weight  int64 // what it owns is in proportion to this; 0: it owns only what nobody else can
+	Weight  int64 // it owns ranges in proportion to this; with 0, only if nobody else can
 	Browser bool  // may vanish at any moment: no range is left to browsers alone
-	Keep    bool  // false: it is leaving, and is to hold nothing in the end
-	Standby bool  // it stays, but is to hold nothing either
+	Keep    bool  // false if it is leaving and should end up holding nothing
+	Standby bool  // it stays, but should hold nothing
 }
 
 func (p Peer) weight() int64 { return min(max(p.Weight, 0), maxWeight) }
@@ -41,14 +41,14 @@ type Map struct {
 	Backups [][]int // ranks of the other holders, ascending
 }
 
-// Fill is a transfer of a range from its owner to rank To, which becomes a holder by it.
+// Fill is a transfer of a range from its owner to rank To, which then becomes a holder.
 type Fill struct{ Range, To int }
 
-// Check is for maps from the network: it says what is wrong with m as a map of so many ranges among so many peers.
+// Check validates a map from the network against the given numbers of ranges and peers.
 func (m Map) Check(ranges, peers int) error {
 	switch {
 	case peers < 0 || peers > MaxPeers:
-		return fmt.Errorf("placement: %d peers, at most %d", peers, MaxPeers)
+		return fmt.Errorf("placement: %d peers, want at most %d", peers, MaxPeers)
 	case len(m.Owner) != ranges || len(m.Backups) != ranges:
 		return fmt.Errorf("placement: %d owners and %d lists of backups for %d ranges", len(m.Owner), len(m.Backups), ranges)
 	}
@@ -62,7 +62,8 @@ func (m Map) Check(ranges, peers int) error {
 		last := -1
 		for _, b := range m.Backups[i] {
 			if b <= last || b >= peers || b == owner {
-				return fmt.Errorf("placement: range %d: backups %v beside owner %d of %d peers, want ascending ranks", i, m.Backups[i], owner, peers)
+				return fmt.Errorf("placement: range %d: backups %v with owner %d of %d peers, want ascending ranks",
+					i, m.Backups[i], owner, peers)
 			}
 			last = b
 		}
@@ -70,7 +71,7 @@ func (m Map) Check(ranges, peers int) error {
 	return nil
 }
 
-// Clone is a copy that shares no memory with m.
+// Clone returns a copy that shares no memory with m.
 func (m Map) Clone() Map {
 	c := Map{Owner: slices.Clone(m.Owner), Backups: make([][]int, len(m.Backups))}
 	for i, b := range m.Backups {
@@ -79,12 +80,12 @@ func (m Map) Clone() Map {
 	return c
 }
 
-// Equal says whether both maps say the same.
+// Equal reports whether two maps have the same owners and backups.
 func (m Map) Equal(o Map) bool {
 	return slices.Equal(m.Owner, o.Owner) && slices.EqualFunc(m.Backups, o.Backups, slices.Equal[[]int])
 }
 
-// Holds says whether rank is a holder of range i.
+// Holds reports whether rank is a holder of range i.
 func (m Map) Holds(i, rank int) bool {
 	if m.Owner[i] == rank {
 		return rank >= 0
@@ -93,7 +94,7 @@ func (m Map) Holds(i, rank int) bool {
 	return ok
 }
 
-// Holders are the owner of range i, then its backups; none when nobody holds the range.
+// Holders yields the owner of range i, then its backups. It yields nothing if the range is lost.
 func (m Map) Holders(i int) iter.Seq[int] {
 	return func(yield func(rank int) bool) {
 		if m.Owner[i] < 0 || !yield(m.Owner[i]) {
@@ -107,8 +108,8 @@ func (m Map) Holders(i int) iter.Seq[int] {
 	}
 }
 
-// Redundancy is the number of deaths that every range survives: the fewest further holders of any range beside one, not
-// counting peers that are leaving.
+// Redundancy returns the number of deaths that every range survives: the fewest holders of any range, minus one. Peers
+// that are leaving don't count.
 func (m Map) Redundancy(peers []Peer) int {
 	stay := func(rank int) bool { return rank < len(peers) && peers[rank].Keep }
 	fewest := 0
@@ -136,14 +137,14 @@ func (m *Map) add(i, rank int) {
 	}
 }
 
-// drop takes range i from a backup.
+// drop removes rank from the backups of range i.
 func (m *Map) drop(i, rank int) {
 	if at, ok := slices.BinarySearch(m.Backups[i], rank); ok {
 		m.Backups[i] = slices.Delete(m.Backups[i], at, at+1)
 	}
 }
 
-// give makes rank the owner of range i; the old owner is no holder after that.
+// give makes rank the owner of range i. The old owner no longer holds it.
 func (m *Map) give(i, rank int) {
 	m.drop(i, rank)
 	m.Owner[i] = rank

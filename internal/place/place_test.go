@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// model makes ranges as a transformer's layout has them: so many groups of up to 64 ranges, all but the last of a group alike.
+// model returns ranges like a transformer's: groups of up to 64 ranges, equal in size except for the last.
 func model(rng *rand.Rand, groups int) (ranges []Range) {
 	for g := range groups {
 		n := 1 + rng.IntN(64)
@@ -52,7 +52,7 @@ type scene struct {
 	ranges  []Range
 	peers   []Peer
 	backups int
-	have    Map // anything that passes Check, each range with a holder
+	have    Map // a random valid map in which every range has a holder
 }
 
 func scenes(t *testing.T, n int, f func(t *testing.T, rng *rand.Rand, s scene)) {
@@ -79,7 +79,7 @@ func scenes(t *testing.T, n int, f func(t *testing.T, rng *rand.Rand, s scene)) 
 	}
 }
 
-// staying counts peers, or daemons, that stay; all count when nobody stays.
+// staying counts the peers and the daemons that stay. If nobody stays, everybody counts.
 func staying(peers []Peer) (all, daemons int) {
 	none := !slices.ContainsFunc(peers, func(p Peer) bool { return p.Keep })
 	for _, p := range peers {
@@ -142,8 +142,8 @@ func TestWantIsStable(t *testing.T) {
 	})
 }
 
-// Fills in any order, a few at a time with settling in between, lead to what is wanted, and no range ever loses a holder
-// before it has its new ones.
+// Fills reach the wanted map in any order, even with Settle in between. No range loses a holder before it has its new
+// ones.
 func TestFillsConverge(t *testing.T) {
 	scenes(t, 200, func(t *testing.T, rng *rand.Rand, s scene) {
 		have, want := s.have, Want(s.ranges, s.peers, s.backups, s.have)
@@ -156,7 +156,7 @@ func TestFillsConverge(t *testing.T) {
 			n := 1 + rng.IntN(len(missing))
 			for _, f := range missing {
 				if have.Holds(f.Range, f.To) {
-					t.Fatalf("fill %v to one who has it", f)
+					t.Fatalf("fill %v goes to an existing holder", f)
 				}
 			}
 			rng.Shuffle(len(missing), func(a, b int) { missing[a], missing[b] = missing[b], missing[a] })
@@ -169,7 +169,7 @@ func TestFillsConverge(t *testing.T) {
 			}
 		}
 		if have = Settle(have, want); !have.Equal(want) {
-			t.Fatal("all is filled and settled, and not as wanted")
+			t.Fatal("the map differs from the wanted one after all fills")
 		}
 	})
 }
@@ -186,7 +186,7 @@ func TestSettleWaitsForAllHolders(t *testing.T) {
 func TestMissingTakesTurns(t *testing.T) {
 	have := Map{Owner: []int{0, 0, 0, 1, 1, -1}, Backups: [][]int{{1}, {}, {}, {}, {}, {}}}
 	want := Map{Owner: []int{0, 0, 2, 1, 1, 0}, Backups: [][]int{{2}, {2}, {0}, {0, 2}, {2}, {1}}}
-	got := Missing(have, want) // rank 0's best held range comes last
+	got := Missing(have, want) // rank 0 sends its best-replicated range last
 	if w := []Fill{{1, 2}, {3, 0}, {2, 2}, {3, 2}, {0, 2}, {4, 2}}; !slices.Equal(got, w) {
 		t.Errorf("%v, want %v", got, w)
 	}
@@ -270,15 +270,16 @@ func TestStartFollowsWeights(t *testing.T) {
 		m := Start(ranges, peers, 1)
 		total := float64(len(ranges)) * 100_000
 		for r, n := range owned(m, ranges, len(peers)) {
-			near(t, fmt.Sprintf("weights %v: rank %d owns", weights[:min(len(weights), 5)], r), float64(n), total*float64(weights[r])/float64(sum), 1.0/15)
+			due := total * float64(weights[r]) / float64(sum)
+			near(t, fmt.Sprintf("weights %v: rank %d owns", weights[:min(len(weights), 5)], r), float64(n), due, 1.0/15)
 			if len(weights) < 10 {
-				near(t, fmt.Sprintf("weights %v: rank %d owns", weights, r), float64(n), total*float64(weights[r])/float64(sum), 0.005)
+				near(t, fmt.Sprintf("weights %v: rank %d owns", weights, r), float64(n), due, 0.005)
 			}
 		}
 	}
 }
 
-// In each group a peer has one stretch, which is right to within a range beside what earlier groups have left to make up for.
+// In each group, a peer owns one contiguous stretch that is within two ranges of its share.
 func TestStartIsContiguous(t *testing.T) {
 	ranges := big()
 	for n := 1; n <= 9; n++ {
@@ -315,7 +316,8 @@ func TestDeadPeersLoadFallsOnAll(t *testing.T) {
 				t.Fatal("one death lost ranges")
 			}
 			for r, o := range owned(after, ranges, n-1) {
-				near(t, fmt.Sprintf("%d peers without %d: rank %d owns", n, dead, r), float64(o), float64(len(ranges))*100_000/float64(n-1), 0.05)
+				near(t, fmt.Sprintf("%d peers without %d: rank %d owns", n, dead, r),
+					float64(o), float64(len(ranges))*100_000/float64(n-1), 0.05)
 			}
 			if moved := diff(after, Want(ranges, equals(n-1), 1, after), 0); moved > 0 {
 				t.Errorf("%d peers without %d: %d owners move after that", n, dead, moved)
@@ -353,7 +355,7 @@ func size(fills []Fill, ranges []Range) (n int64) {
 	return n
 }
 
-// A newcomer is sent its share and little else; a death costs one copy of what the dead one held.
+// A newcomer receives its share and little else moves. A death costs one copy of the dead peer's ranges.
 func TestFewMoves(t *testing.T) {
 	ranges := big()
 	total := float64(len(ranges)) * 100_000
@@ -385,7 +387,7 @@ func TestFewMoves(t *testing.T) {
 	}
 }
 
-// Who leaves is relieved of everything; what the others have stays where it is.
+// A leaving peer hands over everything. The other owners keep their ranges.
 func TestLeaver(t *testing.T) {
 	ranges, peers := big(), equals(4)
 	m := Start(ranges, peers, 1)
@@ -406,20 +408,23 @@ func TestLeaver(t *testing.T) {
 
 func TestBackups(t *testing.T) {
 	ranges := big()
-	for _, c := range []struct{ peers, backups, want int }{{1, 1, 0}, {1, All, 0}, {4, 0, 0}, {4, 2, 2}, {4, 9, 3}, {4, All, 3}} {
+	for _, c := range []struct{ peers, backups, want int }{
+		{1, 1, 0}, {1, All, 0}, {4, 0, 0}, {4, 2, 2}, {4, 9, 3}, {4, All, 3},
+	} {
 		if got := Start(ranges, equals(c.peers), c.backups).Redundancy(equals(c.peers)); got != c.want {
 			t.Errorf("%+v: redundancy %d", c, got)
 		}
 	}
-	// 5:1:1: the big one's ranges are backed up by both others alike
+	// With weights 5:1:1, the two small peers back up equal parts of the large one.
 	peers := []Peer{{Weight: 5, Keep: true}, {Weight: 1, Keep: true}, {Weight: 1, Keep: true}}
 	h := held(Start(ranges, peers, 1), ranges, 3)
-	near(t, "rank 1 beside rank 2", float64(h[1]), float64(h[2]), 0.02)
+	near(t, "rank 1 compared with rank 2", float64(h[1]), float64(h[2]), 0.02)
 }
 
 func TestBrowsers(t *testing.T) {
 	ranges := big()
-	peers := []Peer{{Weight: 1, Browser: true, Keep: true}, {Weight: 1, Keep: true}, {Weight: 1, Browser: true, Keep: true}}
+	tab := Peer{Weight: 1, Browser: true, Keep: true}
+	peers := []Peer{tab, {Weight: 1, Keep: true}, tab}
 	m := Start(ranges, peers, 1)
 	wanted(t, scene{ranges: ranges, peers: peers, backups: 1}, m)
 	for r, n := range owned(m, ranges, 3) {

@@ -2,14 +2,15 @@ package place
 
 import "slices"
 
-// Room says whether a peer of this weight has the memory to hold so many elements.
+// Room reports whether a peer of this weight has the memory to hold this many elements.
 type Room func(weight, elements int64) bool
 
-// StandBy returns peers with Standby set for as many of the slow ranks as the others can do without. Those that are
-// needed are taken from the front of slow.
+// StandBy returns peers with Standby set for as many of the slow ranks as the others can do without. If some are
+// needed, they are taken from the front of slow.
 //
-// Daemons are needed until each range can have all its holders among daemons. A browser is never needed for that: a
-// run without daemons is over, whatever its browsers hold. Then anybody is needed until the others have room.
+// Slow daemons are needed until there are enough daemons to hold all copies of a range. Browsers don't count here,
+// because a run without daemons is over whatever its browsers hold. After that, slow peers of either kind are added
+// until everybody has enough room.
 func StandBy(ranges []Range, peers []Peer, backups int, slow []int, room Room) []Peer {
 	if len(slow) == 0 {
 		return peers
@@ -38,17 +39,17 @@ func StandBy(ranges []Range, peers []Peer, backups int, slow []int, room Room) [
 	return peers
 }
 
-// Fits says whether each peer has room for its share, or holds as much anyway: usual has that, by rank.
+// Fits reports whether every peer has room for its share. A share of at most usual[rank] always fits.
 func Fits(ranges []Range, peers []Peer, backups int, usual []int64, room Room) bool {
 	for r, n := range Start(ranges, peers, backups).Held(ranges, len(peers)) {
-		if n > usual[r] && !room(peers[r].Weight, n+n/leave) { // loads may be off by so much
+		if n > usual[r] && !room(peers[r].Weight, n+n/tolerance) { // a load may exceed its share by this much
 			return false
 		}
 	}
 	return true
 }
 
-// Held is how many elements each of so many ranks holds, as owner or backup.
+// Held returns the number of elements that each rank holds, as owner or backup.
 func (m Map) Held(ranges []Range, peers int) []int64 {
 	held := make([]int64, peers)
 	for i := range m.Owner {
@@ -59,7 +60,7 @@ func (m Map) Held(ranges []Range, peers int) []int64 {
 	return held
 }
 
-// HoldsAny says whether rank is a holder of some range.
+// HoldsAny reports whether rank is a holder of some range.
 func (m Map) HoldsAny(rank int) bool {
 	for i := range m.Owner {
 		if m.Holds(i, rank) {

@@ -19,7 +19,7 @@ func TestStandBy(t *testing.T) {
 		{"two hold all", []Peer{large, large, large}, 1, []int{0}, []int{0}},
 		{"one is needed as a backup", []Peer{large, large, large}, 1, []int{2, 1}, []int{1}},
 		{"without backups", []Peer{large, large}, 0, []int{1}, []int{1}},
-		{"a tab is no backup of the only daemon", []Peer{large, tab}, 1, []int{1}, []int{1}},
+		{"a tab need not back up the only daemon", []Peer{large, tab}, 1, []int{1}, []int{1}},
 		{"the only daemon", []Peer{large, tab}, 0, []int{0}, nil},
 		{"ddp", []Peer{large, large, tab}, All, []int{1, 2}, []int{2}},
 		{"no room", []Peer{small, small, tab, tab}, 1, []int{2, 3}, []int{3}},

@@ -11,15 +11,15 @@ type dealer struct {
 	peers   []Peer
 	stays   []bool // by rank: may hold something
 	owns    []bool // by rank: may own something
-	daemons bool   // one that stays is no browser
-	backups int    // of each range
+	daemons bool   // at least one daemon stays
+	backups int    // per range
 	total   int64  // elements
 	m       Map
 }
 
-// Start is the first map: in each group every peer has one stretch of ranges, and what rounding to whole ranges gives it
-// too much or too little is made up for in the groups that follow. The backups of what one peer owns are spread over all
-// others, by weight.
+// Start returns a run's first map. Every peer owns one contiguous stretch of each group. Errors from rounding to whole
+// ranges are made up in the following groups. The backups of each peer's ranges are spread over all other peers, by
+// weight.
 func Start(ranges []Range, peers []Peer, backups int) Map {
 	d := newDealer(ranges, peers, backups)
 	if len(peers) > 0 {
@@ -29,15 +29,15 @@ func Start(ranges []Range, peers []Peer, backups int) Map {
 	return d.m
 }
 
-// Want is where things should be, given where they are. Owners stay when each has what is due to it by weight to within
-// a fifth; otherwise as few ranges as possible change hands, those that the new owner holds already first. Holders stay
-// as backups; what lacks backups gets those that have least. It is stable: what is wanted once everything is as wanted
-// is the same, and Start is as wanted.
+// Want returns the target map, given the current one. Owners stay if each is within a fifth of its share by weight.
+// Otherwise as few ranges as possible change hands, starting with those that the new owner already holds. Existing
+// holders stay as backups, and missing backups go to the least loaded peers. Want is stable: given a result of Want or
+// Start, it returns the same map.
 func Want(ranges []Range, peers []Peer, backups int, have Map) Map {
 	d := newDealer(ranges, peers, backups)
 	d.m = have.Clone()
 	for i, owner := range have.Owner {
-		if owner < 0 { // nobody has it, nobody can be given it
+		if owner < 0 { // a lost range can't be placed
 			d.total -= ranges[i].size()
 		}
 	}
@@ -60,7 +60,7 @@ func newDealer(ranges []Range, peers []Peer, backups int) *dealer {
 			d.daemons = d.daemons || !p.Browser
 		}
 	}
-	if staying == 0 { // somebody has to hold it
+	if staying == 0 { // somebody has to hold the ranges
 		staying = len(peers)
 		for r, p := range peers {
 			d.stays[r] = true
@@ -77,7 +77,7 @@ func newDealer(ranges []Range, peers []Peer, backups int) *dealer {
 	return d
 }
 
-// shares divides n among the peers in may, by weight; equally when none of them has one.
+// shares divides n among the peers in may by weight, or equally if all their weights are 0.
 func (d *dealer) shares(n int64, may []bool) []int64 {
 	weight := d.weights(may)
 	var total, before, given int64
@@ -93,7 +93,7 @@ func (d *dealer) shares(n int64, may []bool) []int64 {
 	return share
 }
 
-// weights are the weights of the peers in may and 0 for others; 1 for all of them when none has one.
+// weights returns the weights of the peers in may, and 0 for the rest. If all are 0, the peers in may get 1.
 func (d *dealer) weights(may []bool) []int64 {
 	weight := make([]int64, len(d.peers))
 	some := false
@@ -111,7 +111,7 @@ func (d *dealer) weights(may []bool) []int64 {
 	return weight
 }
 
-// scale is n*a/b, rounded down, without overflow for a <= b.
+// scale returns n*a/b, rounded down, without overflow for a <= b.
 func scale(n, a, b int64) int64 {
 	if b == 0 {
 		return 0
@@ -121,7 +121,7 @@ func scale(n, a, b int64) int64 {
 	return int64(q)
 }
 
-// cut gives every range of one group after another its first owner.
+// cut assigns the first owners, group by group.
 func (d *dealer) cut() {
 	weight := d.weights(d.owns)
 	var total, sum int64
@@ -154,7 +154,7 @@ func (d *dealer) cutGroup(lo, hi int, weight []int64, total, sum int64, given []
 	}
 }
 
-// improve makes d.m as it should be. have tells where data are already.
+// improve turns d.m into the target map. have shows where the data already is.
 func (d *dealer) improve(have Map) {
 	d.evict()
 	d.evenOwners(have)
@@ -162,7 +162,7 @@ func (d *dealer) improve(have Map) {
 	d.evenBackups(have)
 }
 
-// loads is what each rank owns.
+// loads returns the number of elements that each rank owns.
 func (d *dealer) loads() []int64 {
 	load := make([]int64, len(d.peers))
 	for i, owner := range d.m.Owner {
@@ -173,7 +173,8 @@ func (d *dealer) loads() []int64 {
 	return load
 }
 
-// evict takes what those own that may not, and gives it to the holder that lacks most, or whoever does.
+// evict reassigns the ranges of ranks that may not own any. It prefers existing holders, then the rank that is furthest
+// below its share.
 func (d *dealer) evict() {
 	load, share := d.loads(), d.shares(d.total, d.owns)
 	for i, owner := range d.m.Owner {
@@ -192,7 +193,7 @@ func (d *dealer) evict() {
 	}
 }
 
-// prefer says whether rank a should rather become the owner of range i than b.
+// prefer reports whether rank a is a better owner for range i than rank b.
 func (d *dealer) prefer(i, a, b int, load, share []int64) bool {
 	if x, y := d.m.Holds(i, a), d.m.Holds(i, b); x != y {
 		return x

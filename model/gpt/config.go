@@ -9,11 +9,11 @@ import (
 
 // Config is the shape of a language model. Every field must be given.
 type Config struct {
-	Vocab   int // tokens that there are: 256 for bytes; at most 2^24
-	Context int // tokens of a sample, and how far a token looks back; at most 65536
+	Vocab   int // size of the vocabulary: 256 for bytes; at most 2^24
+	Context int // tokens per sample, and how far a token looks back; at most 65536
 	Dim     int // width of a token's vector, a multiple of Heads; at most 65536
 	Depth   int // blocks; at most 1024
-	Heads   int // attention heads of a block
+	Heads   int // attention heads per block
 }
 
 func (c Config) block() nn.Block {
@@ -22,7 +22,7 @@ func (c Config) block() nn.Block {
 
 func (c Config) hidden() int { return nn.HiddenRatio * c.Dim }
 
-// validate names the first key whose value does not work and says what is allowed.
+// validate returns an error that names the first invalid setting and its allowed values.
 func (c Config) validate() error {
 	for _, k := range []struct {
 		name     string
@@ -48,13 +48,15 @@ func (c Config) validate() error {
 func (c Config) checkSize() error {
 	dim, ctx, vocab := int64(c.Dim), int64(c.Context), int64(c.Vocab)
 	if n := dim * (vocab + ctx + 2); n > model.MaxElements {
-		return fmt.Errorf("gpt: dim, vocab and context give a root unit of %d parameters: must be at most %d", n, model.MaxElements)
+		return fmt.Errorf("gpt: dim, vocab and context give a root unit of %d parameters: must be at most %d",
+			n, model.MaxElements)
 	}
 	if n := dim * (12*dim + 13); n > model.MaxElements {
 		return fmt.Errorf("gpt: dim is %d: a block would have %d parameters, must be at most %d", c.Dim, n, model.MaxElements)
 	}
 	if n := ctx * dim * nn.HiddenRatio; n > model.MaxElements {
-		return fmt.Errorf("gpt: dim and context give %d activations in a block for one sample: must be at most %d", n, model.MaxElements)
+		return fmt.Errorf("gpt: dim and context give %d activations in a block for one sample: must be at most %d",
+			n, model.MaxElements)
 	}
 	if n := ctx * vocab; n > model.MaxElements {
 		return fmt.Errorf("gpt: context and vocab give %d logits for one sample: must be at most %d", n, model.MaxElements)
@@ -62,7 +64,7 @@ func (c Config) checkSize() error {
 	return nil
 }
 
-// String tells the whole shape.
+// String lists all settings.
 func (c Config) String() string {
 	return fmt.Sprintf("vocab %d context %d dim %d depth %d heads %d", c.Vocab, c.Context, c.Dim, c.Depth, c.Heads)
 }

@@ -1,9 +1,10 @@
-// Package gpt is a causal language model of GPT-2's form (Radford et al. 2019): token and position embeddings, pre-norm
-// blocks, a final norm, and a head that shares its matrix with the token embedding. Parameters have the names and
-// shapes that Hugging Face's GPT-2 gives them, so a run's output opens there.
+// Package gpt is a causal language model with GPT-2's architecture (Radford et al. 2019): token and position
+// embeddings, pre-norm blocks, a final norm, and a head that shares its matrix with the token embedding. Parameters
+// have the same names and shapes as in Hugging Face's GPT-2, so transformers can load a run's output.
 //
 // It is a model.Model: unit 0 holds embeddings and final norm, each further unit one block. Its goldens come from
 // PyTorch, see scripts/goldens.
 //
-// In shape comments B is the batch, T the tokens of a sample (Context), C the width (Dim), H the heads, V the vocabulary.
+// In shape comments, B is the batch, T the tokens per sample (Context), C the width (Dim), H the heads and V the
+// vocabulary.
 package gpt

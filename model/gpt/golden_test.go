@@ -9,7 +9,7 @@ import (
 	"shoal/model/gpt"
 )
 
-// own are the fields that only a gpt's golden has, see scripts/goldens/gpt.py.
+// own holds the gpt-specific fields of a golden file. See scripts/goldens/gpt.py.
 type own struct {
 	Config         gpt.Config
 	Tokens, Labels []int32
@@ -34,7 +34,7 @@ func eachGolden(t *testing.T, f func(t *testing.T, g *golden.File, o *own, m *gp
 	}
 }
 
-// samples are those from lo to hi of all batches one after another.
+// samples returns samples [lo, hi), counted across all batches.
 func (o *own) samples(lo, hi int) *model.Batch {
 	t := o.Config.Context
 	return &model.Batch{N: hi - lo, Tokens: o.Tokens[lo*t : hi*t], Labels: o.Labels[lo*t : hi*t]}
@@ -111,7 +111,7 @@ func TestMicrobatchesAddUp(t *testing.T) {
 			}
 		}
 		if len(counts) < 2 {
-			t.Errorf("all microbatches have %v labels: this shows nothing", counts)
+			t.Errorf("all microbatches have %v labels: the test needs different counts", counts)
 		}
 		for name := range sum {
 			golden.Near(t, "gradient of "+name, sum[name], whole[name], 1e-6)

@@ -18,7 +18,7 @@ type Model struct {
 
 var _ model.Model = (*Model)(nil)
 
-// New describes the language model that c asks for. The error names the setting that does not work.
+// New returns a language model of shape c. An error names the invalid setting.
 func New(c Config) (*Model, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -31,11 +31,12 @@ func New(c Config) (*Model, error) {
 		m.units = append(m.units, u)
 		m.stages = append(m.stages, model.Stage{Unit: 1 + i, Params: nn.Names(u), Layer: c.block()})
 	}
-	m.stages = append(m.stages, model.Stage{Unit: 0, Params: []string{wte, lnF + ".weight", lnF + ".bias"}, Layer: head{c}})
+	m.stages = append(m.stages,
+		model.Stage{Unit: 0, Params: []string{wte, lnF + ".weight", lnF + ".bias"}, Layer: head{c}})
 	return m, nil
 }
 
-// Config is what New was given.
+// Config returns the Config passed to New.
 func (m *Model) Config() Config { return m.cfg }
 
 // Units implements model.Model.
@@ -49,8 +50,8 @@ func (m *Model) Sample() model.Spec {
 	return model.Spec{Tokens: m.cfg.Context, Labels: m.cfg.Context}
 }
 
-// Logits are the scores (B, T, V) of the tokens that may follow each position, for whoever samples from the model: from
-// the last stage's parameters p and its input x. The caller frees them.
+// Logits returns the next-token scores (B, T, V) at each position, for sampling. p and x are the last stage's
+// parameters and input. The caller frees the result.
 func (m *Model) Logits(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
 	rows := c.N * m.cfg.Context
 	y := c.Out(rows * m.cfg.Vocab)
@@ -94,18 +95,18 @@ func blockUnit(c Config, i int) model.Unit {
 	}}
 }
 
-// embedding is the standard deviation of the initial embeddings: it gives the tied head's first scores unit variance.
-// Small models learn faster from there than from GPT-2's 0.02: at width 128 a run of 250 steps of 1,024 bytes came to
-// 2.36 nats per byte with 0.05, to 2.56 with 0.02, and one of 150 steps to 2.48 with 0.05, to 2.43 with 0.088.
+// embedding returns the standard deviation of the initial embeddings, which gives the tied head's first scores unit
+// variance. Small models learn faster with it than with GPT-2's 0.02. At width 128, 250 steps of 1,024 bytes reach 2.56
+// nats per byte with 0.02 and 2.36 with 0.05; 150 steps reach 2.48 with 0.05 and 2.43 with 0.088.
 func (c Config) embedding() float32 { return float32(1 / math.Sqrt(float64(c.Dim))) }
 
-// inner is a matrix inside a block, with Xavier's variance.
+// inner returns a matrix inside a block, with Xavier's variance.
 func inner(name string, in, out int) model.Param {
 	return nn.Matrix(name, in, out, nn.Xavier(in, out))
 }
 
-// residual is a matrix whose product is added to the residual stream. Two in each block are; as in GPT-2 they are
-// scaled down so that the stream does not grow with the depth.
+// residual returns a matrix whose product is added to the residual stream. Each block has two. As in GPT-2, they are
+// scaled down so that the stream does not grow with depth.
 func residual(name string, in, out, depth int) model.Param {
 	return nn.Matrix(name, in, out, float32(math.Sqrt(2/float64(in+out)/float64(2*depth))))
 }

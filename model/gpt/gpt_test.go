@@ -87,7 +87,7 @@ func TestGPT2(t *testing.T) {
 	}
 }
 
-// Peers that differ in a setting which no shape shows must notice.
+// Peers must notice if they differ in a setting that affects no tensor's shape.
 func TestDescribeTellsHeads(t *testing.T) {
 	a, _ := gpt.New(small)
 	b, err := gpt.New(with(func(c *gpt.Config) { c.Heads = 1 }))
@@ -95,6 +95,6 @@ func TestDescribeTellsHeads(t *testing.T) {
 		t.Fatal(err)
 	}
 	if model.Describe(a) == model.Describe(b) {
-		t.Error("models with 1 and 2 heads have one description")
+		t.Error("models with 1 and 2 heads have the same description")
 	}
 }

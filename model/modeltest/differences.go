@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxElements = 48   // elements of a parameter that are tried one by one; all of them when there are no more
+	maxElements = 48   // the most elements of a parameter that are checked individually
 	tolerance   = 1e-5 // relative
 )
 
-// steps are tried in turn until one agrees: where a kink (ReLU at 0) lies inside the larger step, the smaller one
-// passes it by. A wrong gradient agrees with none.
+// steps are the step sizes, tried in turn until one agrees. If a kink (ReLU at 0) lies within the larger step, the
+// smaller one avoids it. A wrong gradient agrees with neither.
 var steps = []float64{1e-5, 1e-6}
 
 // differ takes finite differences of the summed loss.
@@ -60,7 +60,8 @@ func (d *differ) param(p model.Param, grad []float64) error {
 			return err
 		}
 		if step != 0 {
-			return fmt.Errorf("modeltest: parameter %q %v, element %d: Backward says %.9g, finite differences say %.9g (step %g)",
+			return fmt.Errorf("modeltest: parameter %q %v, element %d: "+
+				"Backward says %.9g, finite differences say %.9g (step %g)",
 				p.Name, p.Shape, i, grad[i], want, step)
 		}
 	}
@@ -71,7 +72,8 @@ func (d *differ) param(p model.Param, grad []float64) error {
 	}
 	want, step, err := d.agree(p.Name, dir, got)
 	if err == nil && step != 0 {
-		err = fmt.Errorf("modeltest: parameter %q %v, a direction through all %d elements: Backward says %.9g, finite differences say %.9g (step %g)",
+		err = fmt.Errorf("modeltest: parameter %q %v, a direction through all %d elements: "+
+			"Backward says %.9g, finite differences say %.9g (step %g)",
 			p.Name, p.Shape, p.Len(), got, want, step)
 	}
 	return err
@@ -83,7 +85,8 @@ type component struct {
 	size  float64
 }
 
-// agree compares got with differences along dir. step is 0 if they agree, else the the step of the nearest one.
+// agree compares got with finite differences along dir. step is 0 if they agree, and otherwise the step size that came
+// closest.
 func (d *differ) agree(name string, dir []component, got float64) (want, step float64, err error) {
 	var miss float64
 	for _, h := range steps {
@@ -91,7 +94,7 @@ func (d *differ) agree(name string, dir []component, got float64) (want, step fl
 		if err != nil {
 			return 0, 0, err
 		}
-		noise := 1e-13 * max(1, math.Abs(d.loss)) / h // of the float64 losses
+		noise := 1e-13 * max(1, math.Abs(d.loss)) / h // rounding error of the float64 losses
 		off := math.Abs(fd - got)
 		if off <= tolerance*max(math.Abs(fd), math.Abs(got))+noise {
 			return fd, 0, nil
@@ -103,7 +106,7 @@ func (d *differ) agree(name string, dir []component, got float64) (want, step fl
 	return want, step, nil
 }
 
-// difference is the central difference of the summed loss along dir with step h.
+// difference returns the central difference of the summed loss along dir with step h.
 func (d *differ) difference(name string, dir []component, h float64) (float64, error) {
 	v := d.dev.Values(d.r.Param(name))
 	old := make([]float64, len(dir))

@@ -1,6 +1,6 @@
-// Package modeltest checks that a model keeps the contract of package model, above all that its Backward is the
-// gradient of its Forward: every layer computes through kernel.Ops only, so the same layers run on a float64 device
-// (modeltest/f64), where central differences are exact to about 1e-9.
+// Package modeltest checks that a model follows the contract of package model, above all that Backward computes the
+// gradient of Forward. Layers compute only through kernel.Ops, so they also run on a float64 device (modeltest/f64),
+// where central differences are accurate to about 1e-9.
 package modeltest
 
 import (
@@ -17,25 +17,25 @@ import (
 	"shoal/model/modeltest/f64"
 )
 
-// Config says on what Check tries a model. Zero fields mean the default.
+// Config describes the input that Check uses. Zero fields mean the default.
 type Config struct {
 	Samples int          // samples in the drawn batch; default 3
 	Classes int          // labels are drawn from 0..Classes-1, one is -1 (ignored); default 2
 	Vocab   int          // tokens are drawn from 0..Vocab-1; default 2
-	Batch   *model.Batch // used instead of a drawn batch; as the data set has it, before Encode
-	Seed    uint64       // of parameters and batch
+	Batch   *model.Batch // replaces the random batch; not yet encoded
+	Seed    uint64       // seed for the parameters and the batch
 }
 
-// Check fails the test unless m keeps the contract:
+// Check fails the test unless m follows the contract:
 //
 //   - model.Validate and a second call of Units, Stages and Sample find nothing wrong;
 //   - Forward gives the same bits twice, one loss per label, the same loss for a sample whatever batch it is in, 0 for
 //     an ignored label;
 //   - Backward writes every gradient, leaves its inputs alone, and agrees with central differences in float64 to 1e-5,
 //     for sampled elements of each parameter and for one random direction through all of its elements;
-//   - no memory is lost, and float32 (kernel/ref) agrees with float64 to 1e-3.
+//   - no memory leaks, and float32 (kernel/ref) agrees with float64 to 1e-3.
 //
-// Parameters are drawn at random, not by their Init: zeros and ones would hide faults.
+// Parameters are random and ignore their Init, because zeros and ones would hide bugs.
 func Check(t testing.TB, m model.Model, cfg Config) {
 	t.Helper()
 	if err := check(m, cfg); err != nil {
@@ -73,7 +73,7 @@ func check(m model.Model, cfg Config) error {
 	return compare(m, single, exact)
 }
 
-// batch is the batch to test with, after Encode.
+// batch returns the batch to test with, after Encode.
 func (cfg Config) batch(m model.Model, rng *rand.Rand) (*model.Batch, error) {
 	s := m.Sample()
 	b := cfg.Batch
@@ -89,7 +89,7 @@ func (cfg Config) batch(m model.Model, rng *rand.Rand) (*model.Batch, error) {
 	model.EncodeBatch(m, b)
 	again := &model.Batch{N: b.N, Floats: raw}
 	if model.EncodeBatch(m, again); !bytes.Equal(kernel.Bytes(b.Floats), kernel.Bytes(again.Floats)) {
-		return nil, errors.New("modeltest: Encode gives other values the second time: it must be a pure function of src")
+		return nil, errors.New("modeltest: Encode gives different values the second time: it must be a pure function")
 	}
 	return b, nil
 }
@@ -105,7 +105,8 @@ func (cfg Config) draw(s model.Spec, rng *rand.Rand) *model.Batch {
 	if vocab == 0 {
 		vocab = 2
 	}
-	b := &model.Batch{N: n, Floats: make([]float32, n*s.Floats), Tokens: make([]int32, n*s.Tokens), Labels: make([]int32, n*s.Labels)}
+	b := &model.Batch{N: n, Floats: make([]float32, n*s.Floats),
+		Tokens: make([]int32, n*s.Tokens), Labels: make([]int32, n*s.Labels)}
 	for i := range b.Floats {
 		b.Floats[i] = float32(rng.NormFloat64())
 	}
@@ -121,8 +122,8 @@ func (cfg Config) draw(s model.Spec, rng *rand.Rand) *model.Batch {
 	return b
 }
 
-// drawParams draws matrices with standard deviation 1/sqrt(last dimension) and vectors around 0 or, if they start as
-// ones, 1.
+// drawParams draws random parameters. Matrices have standard deviation 1/sqrt(last dimension). The mean is 1 for
+// parameters that are initialized to ones, and 0 otherwise.
 func drawParams(m model.Model, rng *rand.Rand) map[string][]float32 {
 	params := map[string][]float32{}
 	for _, u := range m.Units() {
@@ -150,7 +151,7 @@ type result struct {
 	grads  map[string][]float64
 }
 
-// evaluate runs m strictly: once as it is, once with recomputing, which must give the same bits and lose no memory.
+// evaluate runs m in strict mode, with and without recomputation. Both runs must give the same bits and leak no memory.
 func evaluate(dev kernel.Device, m model.Model, params map[string][]float32, b *model.Batch) (*result, error) {
 	defer dev.Close()
 	r := NewRunner(dev, m)
@@ -169,10 +170,11 @@ func evaluate(dev kernel.Device, m model.Model, params map[string][]float32, b *
 		return nil, err
 	}
 	if n := dev.Meter().Live(kernel.Activations) - held; n != 0 {
-		return nil, fmt.Errorf("two runs leave %d bytes behind: a buffer from c.Out that is not returned is nobody's, use c.Temp", n)
+		return nil, fmt.Errorf("two runs leave %d bytes behind: use c.Temp, not c.Out, for scratch buffers", n)
 	}
 	if !sameBits(first.losses, second.losses) {
-		return nil, errors.New("two runs give different losses: Forward must be a pure function of parameters, input and batch")
+		return nil, errors.New("two runs give different losses: " +
+			"Forward must be a pure function of parameters, input and batch")
 	}
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
@@ -202,7 +204,7 @@ func (r *Runner) runOnce(in model.DeviceBatch, recompute bool) (*result, error) 
 	return res, nil
 }
 
-// float64s copies b to the host without rounding where the device is f64's.
+// float64s copies b to the host. Values from an f64 device are not rounded.
 func (r *Runner) float64s(b kernel.Buffer) ([]float64, error) {
 	if d, ok := r.dev.(*f64.Device); ok {
 		return append([]float64(nil), d.Values(b)...), d.Sync()
@@ -227,11 +229,13 @@ func sameBits(a, b []float64) bool {
 	return true
 }
 
-// checkLosses checks that ignored labels cost nothing and that each sample's losses are its own.
+// checkLosses checks that ignored labels have no loss, and that a sample's losses don't depend on the rest of the
+// batch.
 func checkLosses(m model.Model, params map[string][]float32, b *model.Batch, whole *result) error {
 	for i, l := range b.Labels {
 		if l < 0 && whole.losses[i] != 0 {
-			return fmt.Errorf("modeltest: the loss of label %d is %g: want 0, since the label is %d (ignored)", i, whole.losses[i], l)
+			return fmt.Errorf("modeltest: the loss of label %d is %g: want 0, since the label is %d (ignored)",
+				i, whole.losses[i], l)
 		}
 	}
 	s := m.Sample()
@@ -247,7 +251,7 @@ func checkLosses(m model.Model, params map[string][]float32, b *model.Batch, who
 		for i, l := range got.losses {
 			want := whole.losses[k*s.Labels+i]
 			if math.Abs(l-want) > 1e-9*max(1, math.Abs(want)) {
-				return fmt.Errorf("modeltest: sample %d has loss %g in a batch of its own, %g among %d: layers must not mix samples",
+				return fmt.Errorf("modeltest: sample %d has loss %g alone but %g in a batch of %d: layers must not mix samples",
 					k, l, want, b.N)
 			}
 		}
@@ -255,7 +259,7 @@ func checkLosses(m model.Model, params map[string][]float32, b *model.Batch, who
 	return nil
 }
 
-// compare tells where float32 results are further than 1e-3 of the tensor's norm from float64 ones.
+// compare returns an error if a float32 result differs from float64 by more than 1e-3 of the tensor's norm.
 func compare(m model.Model, single, exact *result) error {
 	const tol = 1e-3
 	var biggest float64
@@ -287,7 +291,7 @@ func near(what string, got, want []float64, tol float64) error {
 		}
 	}
 	if d := norm(diff); !(d <= tol) {
-		return fmt.Errorf("modeltest: %s: kernel/ref is %.3g away from float64 (allowed %.3g), most at element %d: %g, want %g",
+		return fmt.Errorf("modeltest: %s: kernel/ref and float64 differ by %.3g (limit %.3g); element %d: %g, want %g",
 			what, d, tol, worst, got[worst], want[worst])
 	}
 	return nil

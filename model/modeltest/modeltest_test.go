@@ -8,10 +8,10 @@ import (
 	"shoal/model"
 )
 
-// toy is a little MLP on floats with an embedding of one token, whose faults can be switched on.
+// toy is a small MLP on floats plus one embedded token. fault switches on a deliberate bug.
 type toy struct {
 	fault string
-	calls *int // counts Forwards, for the impure ones
+	calls *int // counts calls, for the impure faults
 }
 
 const (
@@ -168,15 +168,16 @@ func TestCheckAcceptsAGoodModel(t *testing.T) {
 	for seed := range uint64(5) {
 		Check(t, toy{calls: new(int)}, Config{Classes: toyClasses, Vocab: toyVocab, Seed: seed})
 	}
-	Check(t, toy{calls: new(int)}, Config{Batch: &model.Batch{N: 1, Floats: make([]float32, toyIn), Tokens: []int32{2}, Labels: []int32{1}}})
+	batch := &model.Batch{N: 1, Floats: make([]float32, toyIn), Tokens: []int32{2}, Labels: []int32{1}}
+	Check(t, toy{calls: new(int)}, Config{Batch: batch})
 }
 
 func TestCheckNamesTheFault(t *testing.T) {
 	for _, e := range []struct{ fault, want string }{
 		{"units differ", "Units, Stages or Sample differ"},
-		{"impure encode", "Encode gives other values the second time"},
+		{"impure encode", "Encode gives different values the second time"},
 		{"impure forward", "two runs give different losses"},
-		{"impure recompute", "second Forward: gave other values than the first"},
+		{"impure recompute", "second Forward: differs from the first"},
 		{"reads fresh memory", "stage 0 (modeltest.toyFirst): Forward: element 0 of 15 of its output is NaN"},
 		{"changes a parameter", "stage 0 (modeltest.toyFirst): Forward: changed a parameter"},
 		{"changes its input", "stage 1 (modeltest.toyMiddle): Backward: changed a parameter, its input"},

@@ -9,8 +9,8 @@ import (
 	"shoal/model"
 )
 
-// Runner runs a whole model on one device, with every parameter there. It is the plain way that fsdp's schedule has to
-// agree with: for tests and examples, not for training.
+// Runner runs a whole, unsharded model on one device. It is the simple reference that fsdp must agree with, meant for
+// tests and examples rather than training.
 type Runner struct {
 	dev    kernel.Device
 	m      model.Model
@@ -31,13 +31,13 @@ func NewRunner(dev kernel.Device, m model.Model) *Runner {
 	return r
 }
 
-// Param is the parameter called name, Grad the gradient of the sum of the losses for it, filled by Run.
+// Param returns the named parameter.
 func (r *Runner) Param(name string) kernel.Buffer { return r.params[name] }
 
-// Grad is Param's gradient.
+// Grad returns the gradient of the summed loss with respect to the named parameter. Run fills it.
 func (r *Runner) Grad(name string) kernel.Buffer { return r.grads[name] }
 
-// Free gives all of the runner's memory back.
+// Free releases all the runner's memory.
 func (r *Runner) Free() {
 	for name := range r.params {
 		r.dev.Free(r.params[name])
@@ -127,7 +127,7 @@ func (r *Runner) checkForward(i int, c *model.Ctx, in model.DeviceBatch, y kerne
 		return fmt.Errorf("predicted %d labels of %d", c.Predictions().Len, labels)
 	}
 	if k := r.firstNaN(y); k >= 0 {
-		return fmt.Errorf("element %d of %d of its output is NaN: not written, or made from memory that was not", k, y.Len)
+		return fmt.Errorf("element %d of %d of its output is NaN: not written, or computed from unset memory", k, y.Len)
 	}
 	return nil
 }
@@ -157,14 +157,14 @@ func (r *Runner) backward(p *pass, recompute bool) error {
 	return nil
 }
 
-// again replaces what stage i kept by a second Forward, which must give the same bits.
+// again recomputes the activations of stage i with a second Forward, which must give the same bits.
 func (r *Runner) again(i int, p *pass) error {
 	p.ctxs[i].Drop()
 	c, y, err := r.stageForward(i, p.in, p.x[i])
 	p.ctxs[i] = c
 	defer r.dev.Free(y)
 	if err == nil && !bytes.Equal(r.bytes(y), r.bytes(p.x[i+1])) {
-		err = fmt.Errorf("gave other values than the first: it must be a pure function of parameters, input and batch")
+		err = fmt.Errorf("differs from the first: it must be a pure function of parameters, input and batch")
 	}
 	return err
 }
@@ -200,14 +200,15 @@ func (r *Runner) stageBackward(i int, p *pass, dy kernel.Buffer) (kernel.Buffer,
 func (r *Runner) checkGradients(st model.Stage, dps []kernel.Buffer, x, dx kernel.Buffer) error {
 	for k, name := range st.Params {
 		if e := r.firstNaN(dps[k]); e >= 0 {
-			return fmt.Errorf("element %d of %d of the gradient of %q is NaN: not written, or added to what was there", e, dps[k].Len, name)
+			return fmt.Errorf("element %d of %d of the gradient of %q is NaN: not written, or added to what was there",
+				e, dps[k].Len, name)
 		}
 	}
 	if x.Len != dx.Len {
 		return fmt.Errorf("returned %d elements of dx: want %d, as many as x has", dx.Len, x.Len)
 	}
 	if e := r.firstNaN(dx); e >= 0 {
-		return fmt.Errorf("element %d of %d of dx is NaN: not written, or made from memory that was not", e, dx.Len)
+		return fmt.Errorf("element %d of %d of dx is NaN: not written, or computed from unset memory", e, dx.Len)
 	}
 	return nil
 }
@@ -220,7 +221,7 @@ func (r *Runner) pick(st model.Stage) []kernel.Buffer {
 	return ps
 }
 
-// poisoned is memory full of NaN, so that what Backward does not write shows.
+// poisoned returns a buffer that is full of NaN in strict mode, to reveal elements that Backward does not write.
 func (r *Runner) poisoned(n int) kernel.Buffer {
 	b := r.dev.Alloc(kernel.GradientWork, kernel.F32, n)
 	if r.strict {
@@ -233,7 +234,7 @@ func (r *Runner) poisoned(n int) kernel.Buffer {
 	return b
 }
 
-// snapshot is the contents of everything that a call must not change.
+// snapshot returns the contents of everything that a call must not change.
 func (r *Runner) snapshot(in model.DeviceBatch, x kernel.Buffer, ps []kernel.Buffer) []byte {
 	if !r.strict {
 		return nil
@@ -245,7 +246,7 @@ func (r *Runner) snapshot(in model.DeviceBatch, x kernel.Buffer, ps []kernel.Buf
 	return all
 }
 
-// bytes is the contents of b; a failed device has none, and its error is reported by Sync.
+// bytes returns the contents of b, or nil if the device has failed. Sync reports the error.
 func (r *Runner) bytes(b kernel.Buffer) []byte {
 	if b.None() || b.Len < 0 {
 		return nil
@@ -266,7 +267,7 @@ func (r *Runner) Floats(b kernel.Buffer) ([]float32, error) {
 	return f, nil
 }
 
-// firstNaN is the index of the first NaN in b, or -1.
+// firstNaN returns the index of the first NaN in b, or -1.
 func (r *Runner) firstNaN(b kernel.Buffer) int {
 	if b.Len <= 0 {
 		return -1

@@ -11,15 +11,15 @@ import (
 type Config struct {
 	Image    int // height and width of an image in pixels, a multiple of Patch; at most 65536
 	Patch    int // height and width of a patch in pixels
-	Channels int // values of a pixel; at most 1024
+	Channels int // values per pixel; at most 1024
 	Dim      int // width of a token, a multiple of Heads; at most 65536
 	Depth    int // blocks; at most 1024
-	Heads    int // attention heads of a block
+	Heads    int // attention heads per block
 	Classes  int // outputs; at most 2^24
 }
 
-// maxElements caps the parameters of a unit and the floats that one sample needs at any place, so that no count
-// overflows an index and a unit fits into a frame's offsets.
+// maxElements caps a unit's parameters and one sample's activations, so that no index overflows and a unit fits within
+// a frame's offsets.
 const maxElements = math.MaxInt32
 
 func (c Config) grid() int   { return c.Image / c.Patch }
@@ -27,7 +27,7 @@ func (c Config) tokens() int { return c.grid() * c.grid() }            // T
 func (c Config) patch() int  { return c.Channels * c.Patch * c.Patch } // P
 func (c Config) hidden() int { return nn.HiddenRatio * c.Dim }
 
-// validate names the first key whose value does not work and says what is allowed.
+// validate returns an error that names the first invalid setting and its allowed values.
 func (c Config) validate() error {
 	for _, k := range []struct {
 		name     string
@@ -62,18 +62,20 @@ func (c Config) checkSize() error {
 		return fmt.Errorf("vit: channels x image x image is %d: must be at most %d", n, maxElements)
 	}
 	if n := dim * (ch*pat*pat + tok + int64(c.Classes) + 4); n > maxElements {
-		return fmt.Errorf("vit: dim, patch, image and classes give a root unit of %d parameters: must be at most %d", n, maxElements)
+		return fmt.Errorf("vit: dim, patch, image and classes give a root unit of %d parameters: must be at most %d",
+			n, maxElements)
 	}
 	if n := dim * (12*dim + 13); n > maxElements {
 		return fmt.Errorf("vit: dim is %d: a block would have %d parameters, must be at most %d", c.Dim, n, maxElements)
 	}
 	if n := tok * dim * nn.HiddenRatio; n > maxElements {
-		return fmt.Errorf("vit: dim and image/patch give %d activations in a block for one sample: must be at most %d", n, maxElements)
+		return fmt.Errorf("vit: dim and image/patch give %d activations in a block for one sample: must be at most %d",
+			n, maxElements)
 	}
 	return nil
 }
 
-// String tells the whole shape, for model.Describe.
+// String lists all settings, for model.Describe.
 func (c Config) String() string {
 	return fmt.Sprintf("image %d patch %d channels %d dim %d depth %d heads %d classes %d",
 		c.Image, c.Patch, c.Channels, c.Dim, c.Depth, c.Heads, c.Classes)

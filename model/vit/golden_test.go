@@ -10,7 +10,7 @@ import (
 	"shoal/model/vit"
 )
 
-// own are the fields that only a vit's golden has, see scripts/goldens/vit.py.
+// own holds the vit-specific fields of a golden file. See scripts/goldens/vit.py.
 type own struct {
 	Config vit.Config
 	Labels []int32
@@ -20,8 +20,11 @@ type own struct {
 // tolerance of logits, losses and gradients against PyTorch, relative to the tensor's norm.
 const tolerance = 1e-5
 
-// eachGolden runs f on every golden and device, with a function that gives the encoded batch of a step.
-func eachGolden(t *testing.T, f func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch func(step int) *model.Batch)) {
+// batches returns the encoded batch of a step.
+type batches func(step int) *model.Batch
+
+// eachGolden runs f on every golden and device.
+func eachGolden(t *testing.T, f func(*testing.T, *golden.File, *own, *vit.Model, kernel.Device, batches)) {
 	for _, name := range []string{"small", "odd"} {
 		t.Run(name, func(t *testing.T) {
 			o := &own{}
@@ -44,7 +47,7 @@ func eachGolden(t *testing.T, f func(t *testing.T, g *golden.File, o *own, m *vi
 }
 
 func TestGoldenLossAndGradients(t *testing.T) {
-	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch func(int) *model.Batch) {
+	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch batches) {
 		r := g.Start(t, dev, m)
 		losses, err := r.Run(model.UploadBatch(dev, batch(0)), false)
 		if err != nil {
@@ -58,13 +61,13 @@ func TestGoldenLossAndGradients(t *testing.T) {
 }
 
 func TestGoldenLogits(t *testing.T) {
-	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch func(int) *model.Batch) {
+	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch batches) {
 		got := logits(m, g.Start(t, dev, m), dev, model.UploadBatch(dev, batch(0)))
 		golden.Near(t, "logits", golden.Floats(t, dev, got), g.Values["logits"], tolerance)
 	})
 }
 
-// logits runs all stages and takes what the head gave to Predict.
+// logits runs all stages and returns the logits that the head passed to Predict.
 func logits(m *vit.Model, r *modeltest.Runner, dev kernel.Device, in model.DeviceBatch) kernel.Buffer {
 	spy := &predictSpy{Device: dev}
 	var x kernel.Buffer
@@ -91,7 +94,7 @@ func (s *predictSpy) Argmax(idx, x kernel.Buffer, rows, cols int) {
 }
 
 func TestGoldenAdamW(t *testing.T) {
-	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch func(int) *model.Batch) {
+	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch batches) {
 		g.Train(t, dev, m, batch)
 	})
 }

@@ -19,7 +19,7 @@ var (
 	_ model.Encoder = (*Model)(nil)
 )
 
-// New describes the transformer that c asks for. The error names the setting that does not work.
+// New returns a vision transformer of shape c. An error names the invalid setting.
 func New(c Config) (*Model, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func New(c Config) (*Model, error) {
 	return m, nil
 }
 
-// Config is what New was given.
+// Config returns the Config passed to New.
 func (m *Model) Config() Config { return m.cfg }
 
 // Units implements model.Model.
@@ -106,8 +106,8 @@ func blockUnit(c Config, i int) model.Unit {
 // posStd is the standard deviation of the initial position embeddings.
 const posStd = 0.02
 
-// weight is a matrix (out, in) that starts with Xavier's variance. Narrow models need it: the default run on digits
-// comes to 99.6% with it, to 86% with a standard deviation of 0.02.
+// weight returns a matrix (out, in) with Xavier initialization. Narrow models need it: the default run on digits
+// reaches 99.6% accuracy with it, but only 86% with a standard deviation of 0.02.
 func weight(name string, out, in int) model.Param {
 	return nn.Matrix(name, out, in, nn.Xavier(in, out))
 }

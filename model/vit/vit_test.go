@@ -47,7 +47,8 @@ func TestConfigErrors(t *testing.T) {
 		{"patch", with(func(c *vit.Config) { c.Patch = 4 }), "patch is 4: must divide image, which is 6"},
 		{"heads", with(func(c *vit.Config) { c.Heads = 3 }), "heads is 3: must divide dim, which is 4"},
 		{"classes", with(func(c *vit.Config) { c.Classes = 1 << 30 }), "classes is 1073741824"},
-		{"sample", with(func(c *vit.Config) { c.Image, c.Channels = 1<<16, 1<<10; c.Patch = 1 << 16 }), "channels x image x image"},
+		{"sample", with(func(c *vit.Config) { c.Image, c.Channels = 1<<16, 1<<10; c.Patch = 1 << 16 }),
+			"channels x image x image"},
 		{"root", with(func(c *vit.Config) { c.Dim, c.Classes = 1<<12, 1<<24 }), "a root unit of"},
 		{"block", with(func(c *vit.Config) { c.Dim = 1 << 14 }), "dim is 16384: a block would have"},
 		{"activations", with(func(c *vit.Config) { c.Image, c.Patch, c.Dim = 1<<10, 1, 1<<10 }), "activations in a block"},
@@ -107,7 +108,7 @@ func TestUnitsAndDecay(t *testing.T) {
 	}
 }
 
-// Peers that differ in a setting which no shape shows must notice.
+// Peers must notice if they differ in a setting that affects no tensor's shape.
 func TestDescribeTellsHeads(t *testing.T) {
 	a, _ := vit.New(small)
 	b, err := vit.New(with(func(c *vit.Config) { c.Heads = 1 }))
@@ -115,6 +116,6 @@ func TestDescribeTellsHeads(t *testing.T) {
 		t.Fatal(err)
 	}
 	if model.Describe(a) == model.Describe(b) {
-		t.Error("models with 1 and 2 heads have one description")
+		t.Error("models with 1 and 2 heads have the same description")
 	}
 }

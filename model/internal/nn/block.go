@@ -12,8 +12,8 @@ import (
 //	x += proj(attention(qkv(norm1(x))))
 //	x += fc2(gelu(fc1(norm2(x))))
 //
-// It keeps what is dear to compute (products, attention) and computes norms and GELU again in the backward pass, unless all
-// is to be kept.
+// It keeps the expensive activations (matrix products, attention). Unless Ctx.KeepAll is set, the backward pass
+// recomputes the norms and GELU.
 type Block struct {
 	Tokens int  // T
 	Dim    int  // C
@@ -24,10 +24,10 @@ type Block struct {
 
 var _ model.Layer = Block{}
 
-// HiddenRatio is the width of a block's hidden layer over Dim.
+// HiddenRatio is the width of a block's hidden layer divided by Dim.
 const HiddenRatio = 4
 
-// Places of a block's parameters, in p and dp. Matrices are stored as (out, in) here.
+// Indices of a block's parameters in p and dp. The shapes shown are (out, in).
 const (
 	norm1Weight = iota // (C)
 	norm1Bias          // (C)
@@ -54,12 +54,12 @@ const (
 	keptMean2        // (B*T)
 	keptRstd2        // (B*T)
 	keptFC1          // (B, T, 4C) GELU's input
-	keptNorm1        // (B, T, C) these only with Ctx.KeepAll
+	keptNorm1        // (B, T, C) this and the next two only with Ctx.KeepAll
 	keptNorm2        // (B, T, C)
 	keptGELU         // (B, T, 4C)
 )
 
-// String tells what no shape shows, for model.Describe.
+// String lists the block's settings for model.Describe, since tensor shapes don't show them all.
 func (l Block) String() string {
 	return fmt.Sprintf("tokens %d dim %d heads %d causal %v conv1d %v", l.Tokens, l.Dim, l.Heads, l.Causal, l.Conv1D)
 }
@@ -115,8 +115,8 @@ func (l Block) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer
 	return dx
 }
 
-// mlpBackward writes into dmid the gradient of the block's second line with respect to mid. work is (B, T, 4C), normed
-// (B, T, C).
+// mlpBackward is the backward pass of the block's MLP half. It writes the gradient with respect to mid into dmid. work
+// (B, T, 4C) and normed (B, T, C) are scratch space.
 func (l Block) mlpBackward(c *model.Ctx, p, dp []kernel.Buffer, dmid, dy, work, normed kernel.Buffer) {
 	rows, dim := c.N*l.Tokens, l.Dim
 	mid, mean, rstd, fc1 := c.Kept(keptX), c.Kept(keptMean2), c.Kept(keptRstd2), c.Kept(keptFC1)

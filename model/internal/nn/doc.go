@@ -1,5 +1,5 @@
-// Package nn is what the transformers of package model share: a linear layer, the pre-norm block, and how parameters
-// are listed. It fixes the order in which ops run, and so the bits of every model that uses it.
+// Package nn holds the parts that the transformers share: a linear layer, the pre-norm block, and parameter
+// constructors. It fixes the order of ops, and therefore the exact results of every model that uses it.
 //
 // In shape comments B is the batch, T the tokens of a sample, C the width (Dim), H the heads.
 package nn

@@ -5,8 +5,8 @@ import (
 	"shoal/model"
 )
 
-// Linear is y = x W + b from rows of In values to rows of Out. Its weight is stored as (Out, In), the way of PyTorch's
-// nn.Linear, or, if Conv1D is set, as (In, Out), the way of GPT-2.
+// Linear computes y = x W + b, from In to Out values per row. Its weight is stored as (Out, In), like PyTorch's
+// nn.Linear, or as (In, Out), like GPT-2, if Conv1D is set.
 type Linear struct {
 	In, Out int
 	Conv1D  bool
@@ -22,7 +22,7 @@ func (l Linear) Forward(c *model.Ctx, y, x, w, b kernel.Buffer, rows int) {
 	c.AddRows(y, y, b, rows, l.Out, 1)
 }
 
-// Backward writes dw, db (Out), and dx (rows, In) unless it is the zero Buffer. dx may be x, since x is read before.
+// Backward writes dw, db (Out), and dx (rows, In) unless it is the zero Buffer. dx may alias x, which is read first.
 func (l Linear) Backward(c *model.Ctx, dx, dw, db, dy, x, w kernel.Buffer, rows int) {
 	back := kernel.NN // dy (rows, Out) * W (Out, In)
 	if l.Conv1D {

@@ -6,7 +6,7 @@ import (
 	"shoal/kernel"
 )
 
-// Attention: stats holds each row's maximum and sum, as on any device.
+// Attention stores each row's maximum and sum in stats, as every device does.
 func (ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 	c := s.H * s.D
 	yy, st, x := floats(y), floats(stats), floats(qkv)
@@ -24,7 +24,7 @@ func (ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 	})
 }
 
-// AttentionBackward computes the softmax again and does not look at y and stats.
+// AttentionBackward recomputes the softmax and ignores y and stats.
 func (ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
 	c := s.H * s.D
 	dx, dyy, x := floats(dqkv), floats(dy), floats(qkv)
@@ -66,7 +66,7 @@ func eachRow(s kernel.AttentionShape, f func(b, h, t, seen int)) {
 	}
 }
 
-// attentionRow is the softmax of one row, with its scores' maximum and its exponentials' sum.
+// attentionRow returns the softmax of one row, its highest score and the sum of its exponentials.
 func attentionRow(x []float64, s kernel.AttentionShape, b, h, t, seen int) (p []float64, hi, sum float64) {
 	p, hi = make([]float64, seen), math.Inf(-1)
 	q := part(x, s, b, h, t, 0)
@@ -83,7 +83,7 @@ func attentionRow(x []float64, s kernel.AttentionShape, b, h, t, seen int) (p []
 	return p, hi, sum
 }
 
-// part is q (0), k (1) or v (2) of one head and position in qkv, as D elements.
+// part returns q (0), k (1) or v (2) of one head and position in qkv, as D elements.
 func part(qkv []float64, s kernel.AttentionShape, b, h, t, which int) []float64 {
 	c := s.H * s.D
 	return qkv[((b*s.T+t)*3+which)*c+h*s.D:][:s.D]

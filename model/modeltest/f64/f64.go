@@ -1,8 +1,8 @@
-// Package f64 is a kernel.Device that computes in float64, plainly and slowly. Where kernel/ref says which bits an op
-// gives, this package says which number it means: modeltest takes finite differences on it, and tests compare float32
-// devices with it to a tolerance.
+// Package f64 is a simple, slow kernel.Device that computes in float64. kernel/ref defines an op's exact bits; this
+// package gives the mathematical value that they approximate. modeltest takes finite differences on it, and tests
+// compare float32 devices with it within a tolerance.
 //
-// It is strict: fresh memory holds NaN (or junk integers), and a label beyond the classes is an error.
+// It is strict: fresh memory holds NaN (or junk integers), and a label out of range is an error.
 package f64
 
 import (
@@ -86,7 +86,7 @@ func (d *Device) Free(b kernel.Buffer) {
 	m.f, m.i, m.n = nil, nil, -1
 }
 
-// Share implements kernel.Device: the host has no float64.
+// Share implements kernel.Device. It never shares, because host data is not float64.
 func (d *Device) Share(kernel.DType, []byte) kernel.Buffer { return kernel.Buffer{} }
 
 // Upload implements kernel.Device.
@@ -135,11 +135,11 @@ func bf16(x float32) uint16 {
 	return uint16((u + 0x7fff + u>>16&1) >> 16)
 }
 
-// transfer says whether b is alive, lies inside its memory and has size bytes.
+// transfer reports whether b is alive, lies inside its memory and has size bytes.
 func (d *Device) transfer(op string, b kernel.Buffer, size int) bool {
 	switch {
 	case b.None() || !d.Owns(b):
-		d.Fail(fmt.Errorf("f64: %s: no buffer, or one that is freed or of another device", op))
+		d.Fail(fmt.Errorf("f64: %s: the buffer is missing, freed or from another device", op))
 	case b.Off < 0 || b.Len < 0 || b.Off+b.Len > b.Mem.Len() || size != b.Len*b.Mem.DType().Size():
 		d.Fail(fmt.Errorf("f64: %s of %d bytes: the buffer has %d elements of %v", op, size, b.Len, b.Mem.DType()))
 	default:
@@ -148,7 +148,7 @@ func (d *Device) transfer(op string, b kernel.Buffer, size int) bool {
 	return false
 }
 
-// Values is the memory of an F32 or BF16 buffer itself, not a copy; nil for another buffer.
+// Values returns the memory of an F32 or BF16 buffer without copying it, or nil for any other buffer.
 func (d *Device) Values(b kernel.Buffer) []float64 {
 	m, ok := b.Mem.(*memory)
 	if !ok || b.Len < 0 || b.Off+b.Len > len(m.f) {
@@ -187,7 +187,7 @@ func (d *Device) Fail(err error) {
 	}
 }
 
-// ops computes what kernel.Checked has let through.
+// ops implements the ops. kernel.Checked has already validated their arguments.
 type ops struct{ d *Device }
 
 func floats(b kernel.Buffer) []float64 { return b.Mem.(*memory).f[b.Off:][:b.Len] }

@@ -9,10 +9,10 @@ import (
 	"shoal/kernel/ref"
 )
 
-// buffer is one argument of an op: n elements, integers from -1 to below ints if that is not 0.
+// buffer is an op's argument of n elements. They are floats if ints is 0, and otherwise integers in [-1, ints).
 type buffer struct{ n, ints int }
 
-// Two independent implementations of every op, ref in float32 and this one in float64, must agree to float32's accuracy.
+// The two independent implementations of every op, ref and f64, must agree to float32 accuracy.
 func TestAgreesWithRef(t *testing.T) {
 	const r, c, k, g = 6, 5, 7, 3 // rows, columns, inner size, period or group
 	attn := kernel.AttentionShape{B: 2, T: 4, H: 2, D: 3}
@@ -33,19 +33,29 @@ func TestAgreesWithRef(t *testing.T) {
 		{"MatMul TN", []buffer{f(r * c), f(r * k), f(k * c)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.MatMul(kernel.TN, b[0], b[1], b[2], r, c, k, true)
 		}},
-		{"AddRows", []buffer{f(r * c), f(r * c), f(g * c)}, func(o kernel.Ops, b []kernel.Buffer) { o.AddRows(b[0], b[1], b[2], r, c, g) }},
+		{"AddRows", []buffer{f(r * c), f(r * c), f(g * c)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.AddRows(b[0], b[1], b[2], r, c, g)
+		}},
 		{"SumRows", []buffer{f(g * c), f(r * c)}, func(o kernel.Ops, b []kernel.Buffer) { o.SumRows(b[0], b[1], r, c, g) }},
 		{"Add", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.Add(b[0], b[1], b[2]) }},
 		{"Zero", []buffer{f(r), {r, 9}}, func(o kernel.Ops, b []kernel.Buffer) { o.Zero(b[0]); o.Zero(b[1]) }},
-		{"Copy", []buffer{f(r), f(r), {r, 9}, {r, 9}}, func(o kernel.Ops, b []kernel.Buffer) { o.Copy(b[0], b[1]); o.Copy(b[2], b[3]) }},
-		{"GELU", []buffer{f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.GELU(b[0], b[1]) }},
-		{"GELUBackward", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.GELUBackward(b[0], b[1], b[2]) }},
-		{"ReLU", []buffer{f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.ReLU(b[0], b[1]) }},
-		{"ReLUBackward", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.ReLUBackward(b[0], b[1], b[2]) }},
-		{"LayerNorm and backward", []buffer{f(r * c), f(r), f(r), f(r * c), f(c), f(c), f(r * c), f(c), f(c)}, func(o kernel.Ops, b []kernel.Buffer) {
-			o.LayerNorm(b[0], b[1], b[2], b[3], b[4], b[5], r, c)
-			o.LayerNormBackward(b[6], b[7], b[8], b[0], b[3], b[1], b[2], b[4], r, c)
+		{"Copy", []buffer{f(r), f(r), {r, 9}, {r, 9}}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.Copy(b[0], b[1])
+			o.Copy(b[2], b[3])
 		}},
+		{"GELU", []buffer{f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.GELU(b[0], b[1]) }},
+		{"GELUBackward", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.GELUBackward(b[0], b[1], b[2])
+		}},
+		{"ReLU", []buffer{f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) { o.ReLU(b[0], b[1]) }},
+		{"ReLUBackward", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.ReLUBackward(b[0], b[1], b[2])
+		}},
+		{"LayerNorm and backward", []buffer{f(r * c), f(r), f(r), f(r * c), f(c), f(c), f(r * c), f(c), f(c)},
+			func(o kernel.Ops, b []kernel.Buffer) {
+				o.LayerNorm(b[0], b[1], b[2], b[3], b[4], b[5], r, c)
+				o.LayerNormBackward(b[6], b[7], b[8], b[0], b[3], b[1], b[2], b[4], r, c)
+			}},
 		{"Attention", []buffer{f(48), f(32), f(144), f(144), f(48)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.Attention(b[0], b[1], b[2], attn)
 			o.AttentionBackward(b[3], b[4], b[0], b[2], b[1], attn)
@@ -66,7 +76,10 @@ func TestAgreesWithRef(t *testing.T) {
 			o.CrossEntropy(b[0], b[1], b[2], b[3], r, c)
 			o.Argmax(b[4], b[2], r, c)
 		}},
-		{"Sum and MaxAbs", []buffer{f(1), f(1), f(r * c)}, func(o kernel.Ops, b []kernel.Buffer) { o.Sum(b[0], b[2]); o.MaxAbs(b[1], b[2]) }},
+		{"Sum and MaxAbs", []buffer{f(1), f(1), f(r * c)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.Sum(b[0], b[2])
+			o.MaxAbs(b[1], b[2])
+		}},
 		{"integers", []buffer{{r, 9}, f(r), {r, 9}, {4, 9}}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.Quantize(b[0], b[1], 29) // some are clamped
 			o.QuantizeStochastic(b[0], b[1], 3, 7)
@@ -81,7 +94,8 @@ func TestAgreesWithRef(t *testing.T) {
 		}},
 		{"AdamW from floats", []buffer{f(r), f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.Zero(b[2])
-			o.AdamW(b[0], b[1], b[2], b[3], kernel.AdamW{Scale: 0.5, LR: 0.1, Decay: 0.01, Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, C1: 10, C2: 20})
+			o.AdamW(b[0], b[1], b[2], b[3],
+				kernel.AdamW{Scale: 0.5, LR: 0.1, Decay: 0.01, Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, C1: 10, C2: 20})
 		}},
 	} {
 		t.Run(e.name, func(t *testing.T) {
@@ -153,7 +167,7 @@ func TestBF16(t *testing.T) {
 	}
 }
 
-// A device reports the first misuse, however late, and memory is undefined until it is written.
+// A device remembers the first misuse until it is asked. Memory is undefined until it is written.
 func TestMisuse(t *testing.T) {
 	for name, misuse := range map[string]func(*Device){
 		"negative length": func(d *Device) { d.Alloc(kernel.Other, kernel.F32, -1) },
