@@ -86,49 +86,6 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 	return false, nil
 }
 
-// commit updates every range held here. That includes ranges filled during the attempt, which this member holds from
-// now on.
-func (e *Engine) commit(o *Outcome) error {
-	e.at(PhaseCommit, -1)
-	if err := e.attempt.checkSums(); err != nil {
-		return err
-	}
-	for _, u := range e.units {
-		for _, f := range u.fills {
-			e.loadFill(f)
-		}
-	}
-	if o.Skipped {
-		e.res.Skipped++
-	} else if err := e.update(o); err != nil {
-		return err
-	}
-	e.res.Samples += e.computed
-	if e.computed > 0 {
-		e.res.Computed++
-	}
-	if e.cfg.Computed != nil {
-		e.cfg.Computed(e.computed)
-	}
-	e.res.RunSamples = o.Total
-	e.res.Losses = append(e.res.Losses, o.Loss)
-	e.place.fill(e.attempt.fills)
-	filled := false
-	for i, u := range e.units {
-		if len(u.fills) > 0 {
-			if err := e.rearrange(i); err != nil {
-				return err
-			}
-			filled = true
-		}
-	}
-	if filled {
-		e.dev.Trim()
-	}
-	e.measureAtRest()
-	return nil
-}
-
 // prepareNext prepares for the attempt that entry begins. stepped means that the last attempt was committed.
 func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 	if entry.View != nil {

@@ -5,152 +5,12 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"shoal/kernel/ref"
 )
-
-// Hyper holds the training settings that every member must agree on.
-type Hyper struct {
-	Steps       int     // optimizer steps of the run
-	Microbatch  int     // samples per microbatch
-	Batch       int     // samples per global batch
-	LR          float64 // peak learning rate
-	MinLR       float64 // where a cosine schedule ends
-	Schedule    string  // "cosine" or "constant", after the warmup
-	Warmup      int     // steps of linear warmup
-	WeightDecay float64 // decoupled, per unit of learning rate
-	Clip        float64 // largest norm of the mean gradient; 0 means no clipping
-	Beta1       float64
-	Beta2       float64
-	Eps         float64
-	Seed        uint64
-	HashEvery   int    // steps between recorded state hashes; 0 means only the last
-	Reduce      Format // how gradients are summed; empty means Fixed32
-}
-
-// maxBadSteps is how many steps in a row may have a gradient that is not finite before the run ends with an error.
-const maxBadSteps = 10
-
-// ready is a member's report to the leader at the end of an attempt.
-type ready struct {
-	_       struct{} `cbor:",toarray"`
-	Step    int
-	Samples int64
-	Count   int64   // labels that are not ignored
-	Loss    int64   // sum of losses, fixed point
-	Finite  bool    // the loss was finite
-	Max     []int16 // per tensor: exponent of the largest |g| in this member's microbatches
-	Squares []u128  // per tensor: sum of squares of the reduced gradient it owns (fixed formats)
-	Square  float64 // the same, summed over all tensors (float formats)
-	Counts  []int   // per unit: microbatches in the sum it owns; -1 if it owns nothing
-	Cost    int64   // microseconds of computing per microbatch; 0 if it computed none
-	Arrived []int64 // by rank: when that rank's last gradient arrived, in microseconds into the attempt; 0 if none did
-	Sent    []int64 // by rank: microseconds that gradients to that rank were in flight; nil if unknown
-	Cover   [][]Node
-	Audit   []byte     // see makeAudit
-	Saved   *savedPart // if a checkpoint was due before this attempt
-
-	Correct int64  // after the last step: held-out labels predicted correctly
-	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
-
-	NaNFrom  []int // ranks that sent it non-finite parameters
-	Diverged bool  // while claims are checked: it owns a non-finite parameter
-
-	// The leader's own notes.
-	absent bool  // the member is on standby and was not waited for
-	sure   int64 // the part of Cost that was certainly not spent waiting for others
-}
-
-// Outcome is the payload of a log entry that ends an attempt. It has everything the update needs, so that no member
-// computes a scalar on its own.
-type Outcome struct {
-	_       struct{} `cbor:",toarray"`
-	Step    int      // the step that was attempted, from 0
-	Attempt int      // how many earlier attempts at this step ended in a Retry
-	Kind    EntryKind
-
-	Loss    float64 // mean over the labels; NaN if it was not finite
-	Samples int64
-	Count   int64
-	Total   int64   // samples in all committed steps since the run began or resumed, this one included
-	Norm    float64 // norm of the mean gradient before clipping
-	Skipped bool    // the gradient was not finite: parameters stay as they are
-
-	Used []int16 // exponents of the sums to apply
-	Next []int16 // exponents of the next attempt
-	Bad  int     // steps in a row that were skipped
-
-	Scale      float32 // clip factor / Count; times 2^(Used-F) per tensor
-	LR, Decay  float32
-	C1, C2     float32
-	Updates    int    // updates applied so far, this one included
-	StateHash  string // hash of the parameters before this step, or of the final ones; empty if none was due
-	Saved      *Saved // the checkpoint before this step, if one was due
-	EvalLoss   float64
-	EvalCount  int64
-	Correct    int64
-	MemberRows [][]byte // in rank order, at the end; before it, see [Note: pausing]
-
-	Notes notes // for the next decision; members don't read them
-}
-
-// notes carry state from one decision to the next. They name members by id, since ranks change.
-type notes struct {
-	_       struct{} `cbor:",toarray"`
-	Base    []int16  // the exponents with which the step began, once a retry has raised them
-	Claims  []claim  // the claims for the next attempt to check
-	Size    int      // size of the view in which the claims were made
-	Streaks []streak
-}
-
-var decoding = func() cbor.DecMode {
-	m, err := cbor.DecOptions{MaxArrayElements: 1 << 20, MaxNestedLevels: 8}.DecMode()
-	if err != nil {
-		panic(err) // constant options
-	}
-	return m
-}()
-
-// DecodeOutcome reads the payload of a Commit, Retry or Done.
-func DecodeOutcome(b []byte) (*Outcome, error) {
-	var o Outcome
-	if err := decoding.Unmarshal(b, &o); err != nil {
-		return nil, fmt.Errorf("fsdp: outcome in the log: %w", err)
-	}
-	return &o, nil
-}
-
-// check returns an error unless o fits a model of n tensors.
-func (o *Outcome) check(n int) error {
-	if _, ok := o.Hash(); !ok && o.StateHash != "" {
-		return fmt.Errorf("fsdp: outcome in the log has the invalid state hash %.80q", o.StateHash)
-	}
-	switch {
-	case o.Kind < EntryCommit || o.Kind > EntryDone:
-		return fmt.Errorf("fsdp: outcome in the log has unknown kind %d", o.Kind)
-	case o.Saved != nil && o.Saved.Position.Step != o.Step:
-		return fmt.Errorf("fsdp: logged outcome of step %d has a checkpoint of step %d", o.Step, o.Saved.Position.Step)
-	case o.Kind == EntryDone:
-		return nil
-	case o.Notes.Base != nil && len(o.Notes.Base) != n,
-		slices.ContainsFunc(o.Notes.Claims, func(c claim) bool { return c.Tensor < 0 || c.Tensor >= n }):
-		return errors.New("fsdp: outcome in the log has notes about another model")
-	case len(o.Next) != n || o.Kind == EntryCommit && len(o.Used) != n:
-		return fmt.Errorf("fsdp: outcome in the log has %d and %d exponents, but the model has %d tensors",
-			len(o.Used), len(o.Next), n)
-	}
-	return nil
-}
-
-// Hash parses StateHash. ok is false if there is none.
-func (o *Outcome) Hash() (h Hash, ok bool) {
-	err := h.UnmarshalText([]byte(o.StateHash))
-	return h, err == nil
-}
 
 // Decider decides attempts. It holds only what every member knows, so any member can lead.
 type Decider struct {
@@ -373,6 +233,9 @@ func (d *Decider) done(o *Outcome, sum *ready, members []ready) *Outcome {
 	}
 	return o
 }
+
+// maxBadSteps is how many steps in a row may have a gradient that is not finite before the run ends with an error.
+const maxBadSteps = 10
 
 // ErrNotFinite ends a run whose gradients were NaN or infinite for too many steps in a row.
 var ErrNotFinite = errors.New("gradients are not finite: lower the learning rate or look for bad samples")

@@ -2,6 +2,7 @@ package fsdp
 
 import (
 	"slices"
+	"time"
 
 	"shoal/kernel"
 	"shoal/model"
@@ -54,102 +55,38 @@ func (m *microbatch) forget(c *model.Ctx) {
 	m.unused = append(m.unused, c)
 }
 
-// forwardOne runs a stage's forward pass on one microbatch, with parameters p.
-func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, training bool) {
-	x, c := m.inputs[stage], m.context(dev)
-	c.KeepAll = training && e.cfg.Recompute == RecomputeNever
-	y := e.stages[stage].Layer.Forward(c, p, x)
-	c.EndCall()
-	if stage < len(e.stages)-1 {
-		m.inputs[stage+1] = y
-	} else {
-		m.addLoss(dev, y)
-	}
-	switch {
-	case !training:
-		m.countCorrect(dev, c.Predictions())
-		m.forget(c)
-		dev.Free(x)
-	case e.cfg.Recompute == RecomputeAlways,
-		e.cfg.Recompute == RecomputeAuto && dev.Meter().Live(kernel.Activations) > e.cfg.ActivationBudget:
-		m.forget(c)
-	default:
-		m.kept[stage] = c
-	}
+// work is a member's part of one global batch.
+type work struct {
+	list   []*microbatch
+	first  int           // index of list[0] among the global batch's microbatches
+	busy   time.Duration // time spent computing
+	report *ready
 }
 
-// addLoss sums losses into m.loss and frees the buffer.
-func (m *microbatch) addLoss(dev kernel.Device, losses kernel.Buffer) {
-	sum := dev.Alloc(kernel.Activations, kernel.F32, 1)
-	dev.Sum(sum, losses)
-	_ = dev.Download(kernel.Bytes(m.loss[:]), sum) // Sync reports the error
-	dev.Free(sum)
-	dev.Free(losses)
-}
-
-// countCorrect counts the labels predicted correctly, if the model makes predictions.
-func (m *microbatch) countCorrect(dev kernel.Device, predicted kernel.Buffer) {
-	if predicted.None() || predicted.Len != m.Labels.Len {
-		return
+// load reads this member's microbatches and uploads them to the device.
+func (e *Engine) load(data Dataset, order []int, list [][2]int) (*work, error) {
+	e.cfg.Comm.SetPhase(phaseData, -1)
+	defer e.endSpan(e.startSpan(TraceLoad, -1))
+	for len(e.microbatches) < len(list) {
+		e.microbatches = append(e.microbatches, &microbatch{})
 	}
-	got, want := make([]int32, predicted.Len), make([]int32, predicted.Len)
-	if dev.Download(kernel.Bytes(got), predicted) != nil || dev.Download(kernel.Bytes(want), m.Labels) != nil {
-		return
-	}
-	for i := range got {
-		if got[i] == want[i] {
-			m.correct++
+	e.loaded = work{list: e.microbatches[:len(list)]}
+	b := &e.batch
+	for i, mb := range list {
+		if err := data.Read(order[mb[0]:mb[1]], b); err != nil {
+			return nil, err
 		}
+		if e.step == e.cfg.Hyper.Steps { // evaluating
+			e.cfg.Comm.Untimed()
+		}
+		model.EncodeBatch(e.cfg.Model, b)
+		e.loaded.list[i].reset(model.UploadBatch(e.dev, b), b.Count(), len(e.stages))
 	}
+	return &e.loaded, nil
 }
 
-// backwardOne runs a stage's backward pass on one microbatch, with parameters p. format.collect then quantizes each
-// gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude. number is the index
-// of m in the global batch.
-func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer,
-	maxima kernel.Buffer, number int) {
-	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
-	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
-	m.grads = zeroed(m.grads, len(ids)) // zero Buffers for frozen tensors
-	at := 0
-	for i, t := range ids {
-		if s := u.span(t); !s.Frozen {
-			m.grads[i] = all.Slice(at, s.N)
-			at += s.N
-		}
+func (w *work) free(dev kernel.Device) {
+	for _, m := range w.list {
+		m.Free(dev)
 	}
-	m.backward(dev, e.stages[stage].Layer, stage, p)
-	for i, t := range ids {
-		g := m.grads[i]
-		if g.None() {
-			continue
-		}
-		dev.MaxAbs(maxima.Slice(i, 1), g)
-		s := u.span(t)
-		e.adding[t].Lock()
-		e.format.collect(dev, u.work.Slice(s.Off, s.N), g, summand{s.Param.Name, e.exps[t], e.step, stage, number})
-		e.adding[t].Unlock()
-	}
-	dev.Free(all)
-}
-
-// backward computes a stage's gradients into m.grads. It first recomputes the activations if they were not kept.
-func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p []kernel.Buffer) {
-	x, c := m.inputs[stage], m.kept[stage]
-	if c == nil {
-		c = m.context(dev)
-		dev.Free(layer.Forward(c, p, x))
-		c.EndCall()
-	}
-	c.On(dev)
-	if slices.ContainsFunc(m.grads, kernel.Buffer.None) {
-		c.AllowFrozen()
-	}
-	dx := layer.Backward(c, p, m.grads, x, m.dy)
-	c.EndCall()
-	m.forget(c)
-	m.kept[stage] = nil
-	dev.Free(m.dy)
-	dev.Free(x)
-	m.dy = dx
 }

@@ -6,6 +6,36 @@ import (
 	"slices"
 )
 
+// ready is a member's report to the leader at the end of an attempt.
+type ready struct {
+	_       struct{} `cbor:",toarray"`
+	Step    int
+	Samples int64
+	Count   int64   // labels that are not ignored
+	Loss    int64   // sum of losses, fixed point
+	Finite  bool    // the loss was finite
+	Max     []int16 // per tensor: exponent of the largest |g| in this member's microbatches
+	Squares []u128  // per tensor: sum of squares of the reduced gradient it owns (fixed formats)
+	Square  float64 // the same, summed over all tensors (float formats)
+	Counts  []int   // per unit: microbatches in the sum it owns; -1 if it owns nothing
+	Cost    int64   // microseconds of computing per microbatch; 0 if it computed none
+	Arrived []int64 // by rank: when that rank's last gradient arrived, in microseconds into the attempt; 0 if none did
+	Sent    []int64 // by rank: microseconds that gradients to that rank were in flight; nil if unknown
+	Cover   [][]Node
+	Audit   []byte     // see makeAudit
+	Saved   *savedPart // if a checkpoint was due before this attempt
+
+	Correct int64  // after the last step: held-out labels predicted correctly
+	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
+
+	NaNFrom  []int // ranks that sent it non-finite parameters
+	Diverged bool  // while claims are checked: it owns a non-finite parameter
+
+	// The leader's own notes.
+	absent bool  // the member is on standby and was not waited for
+	sure   int64 // the part of Cost that was certainly not spent waiting for others
+}
+
 // The leader checks each Ready separately before adding them up, so that it can name the sender of an invalid one.
 
 // ErrNotReady means that an attempt can't be decided until a missing Ready arrives.

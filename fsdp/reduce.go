@@ -3,35 +3,10 @@ package fsdp
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"shoal/kernel"
 )
-
-// expect works out what must arrive before this member is ready: all members' gradients for the ranges it owns, and the
-// owners' sums for the ranges it backs up.
-func (a *attempt) expect() {
-	e := a.e
-	for i, u := range e.units {
-		x := &a.units[i]
-		*x = arrival{from: make([][][]int32, e.place.Size), got: make([]bool, e.place.Size), to: make([][]run, e.place.Size)}
-		x.added, x.copied = make([]int, e.place.Size), make([]int, e.place.Size)
-		if a.want == 0 {
-			continue
-		}
-		if u.own.trained > 0 {
-			a.missing++
-		}
-		a.route(i)
-		for _, pieces := range x.from {
-			if len(pieces) > 0 {
-				a.missing++
-			}
-		}
-	}
-	if a.missing == 0 {
-		close(a.allWhole)
-	}
-}
 
 // reduceScatter sends a unit's gradient, summed over this member's n microbatches, to the owners. It does not wait for
 // the gradient to arrive.
@@ -97,6 +72,32 @@ func (e *Engine) summands(unit int, work kernel.Buffer, added bool) (parts [][]b
 		}
 	}
 	return parts, data, err
+}
+
+// expect works out what must arrive before this member is ready: all members' gradients for the ranges it owns, and the
+// owners' sums for the ranges it backs up.
+func (a *attempt) expect() {
+	e := a.e
+	for i, u := range e.units {
+		x := &a.units[i]
+		*x = arrival{from: make([][][]int32, e.place.Size), got: make([]bool, e.place.Size), to: make([][]run, e.place.Size)}
+		x.added, x.copied = make([]int, e.place.Size), make([]int, e.place.Size)
+		if a.want == 0 {
+			continue
+		}
+		if u.own.trained > 0 {
+			a.missing++
+		}
+		a.route(i)
+		for _, pieces := range x.from {
+			if len(pieces) > 0 {
+				a.missing++
+			}
+		}
+	}
+	if a.missing == 0 {
+		close(a.allWhole)
+	}
 }
 
 // addGradient adds a piece of a member's gradient to the sum that this member owns.
@@ -211,4 +212,33 @@ func (a *attempt) missingRange() int {
 		}
 	}
 	return -1
+}
+
+// measure adds what the leader needs to the report: the squares and microbatch counts of the sums owned here, and how
+// long the gradients took to travel.
+func (a *attempt) measure(report *ready) {
+	e := a.e
+	report.Squares = make([]u128, len(e.layout.Tensors))
+	var parts []part
+	for i, u := range e.units {
+		report.Counts = append(report.Counts, -1)
+		if u.own.trained > 0 {
+			report.Counts[i] = a.units[i].counted
+		}
+		u.own.each(&u.UnitLayout, func(s Span, _, n, at int) {
+			if !s.Frozen {
+				parts = append(parts, part{s.Tensor, u.own.acc[at : at+n]})
+			}
+		})
+	}
+	e.format.measure(e, report, parts)
+	report.NaNFrom, report.Diverged = a.nanFrom, e.checking && e.diverged()
+	a.mu.Lock()
+	report.Arrived = slices.Clone(a.arrived)
+	a.mu.Unlock()
+	if c, ok := e.cfg.Comm.(TimedComm); ok {
+		for _, took := range c.InFlight() {
+			report.Sent = append(report.Sent, took.Microseconds())
+		}
+	}
 }

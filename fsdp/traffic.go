@@ -166,7 +166,3 @@ func (p *placement) gathered(c *Config, list []int) (n int64) {
 	}
 	return n
 }
-
-// evalPass returns the number of microbatches in one round of the evaluation. It is limited to eight training batches
-// to keep memory small.
-func evalPass(h Hyper) int { return max(1, 8*h.Batch/h.Microbatch) }

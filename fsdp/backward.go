@@ -1,0 +1,103 @@
+package fsdp
+
+import (
+	"slices"
+
+	"shoal/kernel"
+	"shoal/model"
+)
+
+// backwardStage computes a stage's gradients for each microbatch and adds them to the unit's local sum. It stops early
+// if the attempt ends.
+func (a *attempt) backwardStage(stage int, w *work) {
+	e := a.e
+	u := e.units[e.stages[stage].Unit]
+	if u.work.None() {
+		a.beginSum(u)
+	}
+	p, ids := e.tensors(stage), e.layout.stages[stage]
+	maxima := e.dev.Alloc(kernel.GradientWork, kernel.F32, len(ids)*len(w.list))
+	e.dev.Zero(maxima)
+	one := func(dev kernel.Device, j int) {
+		if a.ctx.Err() == nil {
+			e.backwardOne(dev, stage, w.list[j], p, maxima.Slice(j*len(ids), len(ids)), w.first+j)
+		}
+	}
+	most := e.concurrency(e.elements(stage, false))
+	if !e.cfg.Hyper.Reduce.Exact() {
+		most = 1 // the sum depends on the order
+	}
+	e.dev.Each(len(w.list), most, one)
+	e.maxima = zeroed(e.maxima, maxima.Len)
+	if e.dev.Download(kernel.Bytes(e.maxima), maxima) == nil {
+		for i, x := range e.maxima {
+			t := ids[i%len(ids)]
+			w.report.Max[t] = max(w.report.Max[t], exponentOf(x))
+		}
+	}
+	e.dev.Free(maxima)
+}
+
+// beginSum allocates the local sum: a unit's gradient, summed over this member's microbatches.
+func (a *attempt) beginSum(u *unit) {
+	e := a.e
+	if a.shares[e.rank] == (Share{0, a.want}) && u.own.trained == u.Trained { // nobody else adds to it
+		u.work = e.format.alone(e, u)
+	}
+	if u.added = !u.work.None(); u.added {
+		return
+	}
+	u.work = e.dev.Alloc(kernel.GradientWork, e.format.dtype(), u.Trained)
+	e.dev.Zero(u.work)
+}
+
+// backwardOne runs a stage's backward pass on one microbatch, with parameters p. format.collect then quantizes each
+// gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude. number is the index
+// of m in the global batch.
+func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer,
+	maxima kernel.Buffer, number int) {
+	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
+	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
+	m.grads = zeroed(m.grads, len(ids)) // zero Buffers for frozen tensors
+	at := 0
+	for i, t := range ids {
+		if s := u.span(t); !s.Frozen {
+			m.grads[i] = all.Slice(at, s.N)
+			at += s.N
+		}
+	}
+	m.backward(dev, e.stages[stage].Layer, stage, p)
+	for i, t := range ids {
+		g := m.grads[i]
+		if g.None() {
+			continue
+		}
+		dev.MaxAbs(maxima.Slice(i, 1), g)
+		s := u.span(t)
+		e.adding[t].Lock()
+		e.format.collect(dev, u.work.Slice(s.Off, s.N), g, summand{s.Param.Name, e.exps[t], e.step, stage, number})
+		e.adding[t].Unlock()
+	}
+	dev.Free(all)
+}
+
+// backward computes a stage's gradients into m.grads. It first recomputes the activations if they were not kept.
+func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p []kernel.Buffer) {
+	x, c := m.inputs[stage], m.kept[stage]
+	if c == nil {
+		c = m.context(dev)
+		dev.Free(layer.Forward(c, p, x))
+		c.EndCall()
+	}
+	c.On(dev)
+	if slices.ContainsFunc(m.grads, kernel.Buffer.None) {
+		c.AllowFrozen()
+	}
+	dx := layer.Backward(c, p, m.grads, x, m.dy)
+	c.EndCall()
+	m.forget(c)
+	m.kept[stage] = nil
+	dev.Free(m.dy)
+	dev.Free(x)
+	m.dy = dx
+}

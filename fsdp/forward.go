@@ -1,0 +1,78 @@
+package fsdp
+
+import "shoal/kernel"
+
+// forwardStage runs a stage's forward pass on each microbatch, stopping early if the attempt ends. The last stage
+// yields the losses.
+func (a *attempt) forwardStage(stage int, w *work, training bool) {
+	e := a.e
+	p := e.tensors(stage)
+	e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
+		if a.ctx.Err() == nil {
+			e.forwardOne(dev, stage, w.list[j], p, training)
+			if !training {
+				e.cfg.Comm.Untimed()
+			}
+		}
+	})
+	if stage < len(e.stages)-1 || a.ctx.Err() != nil {
+		return
+	}
+	for _, m := range w.list {
+		q, ok := fixedLoss(m.loss[0])
+		w.report.Loss += q
+		w.report.Finite = w.report.Finite && ok
+		w.report.Count += int64(m.labels)
+		w.report.Samples += int64(m.N)
+		w.report.Correct += m.correct
+	}
+}
+
+// forwardOne runs a stage's forward pass on one microbatch, with parameters p.
+func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, training bool) {
+	x, c := m.inputs[stage], m.context(dev)
+	c.KeepAll = training && e.cfg.Recompute == RecomputeNever
+	y := e.stages[stage].Layer.Forward(c, p, x)
+	c.EndCall()
+	if stage < len(e.stages)-1 {
+		m.inputs[stage+1] = y
+	} else {
+		m.addLoss(dev, y)
+	}
+	switch {
+	case !training:
+		m.countCorrect(dev, c.Predictions())
+		m.forget(c)
+		dev.Free(x)
+	case e.cfg.Recompute == RecomputeAlways,
+		e.cfg.Recompute == RecomputeAuto && dev.Meter().Live(kernel.Activations) > e.cfg.ActivationBudget:
+		m.forget(c)
+	default:
+		m.kept[stage] = c
+	}
+}
+
+// addLoss sums losses into m.loss and frees the buffer.
+func (m *microbatch) addLoss(dev kernel.Device, losses kernel.Buffer) {
+	sum := dev.Alloc(kernel.Activations, kernel.F32, 1)
+	dev.Sum(sum, losses)
+	_ = dev.Download(kernel.Bytes(m.loss[:]), sum) // Sync reports the error
+	dev.Free(sum)
+	dev.Free(losses)
+}
+
+// countCorrect counts the labels predicted correctly, if the model makes predictions.
+func (m *microbatch) countCorrect(dev kernel.Device, predicted kernel.Buffer) {
+	if predicted.None() || predicted.Len != m.Labels.Len {
+		return
+	}
+	got, want := make([]int32, predicted.Len), make([]int32, predicted.Len)
+	if dev.Download(kernel.Bytes(got), predicted) != nil || dev.Download(kernel.Bytes(want), m.Labels) != nil {
+		return
+	}
+	for i := range got {
+		if got[i] == want[i] {
+			m.correct++
+		}
+	}
+}
