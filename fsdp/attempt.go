@@ -107,7 +107,28 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 		drop := context.AfterFunc(e.cfg.Pause, func() { a.cancel(errPaused) })
 		a.stop = func() bool { drop(); return stop() }
 	}
+	e.attempt = a
 	return a, nil
+}
+
+// runPass calls f to compute one pass, unless this member has no microbatches. It times the pass, and returns an error
+// if the device failed or the attempt ended meanwhile.
+func (a *attempt) runPass(kind EventKind, unit int, w *work, f func()) error {
+	e := a.e
+	if len(w.list) == 0 {
+		return a.check()
+	}
+	s := e.startSpan(kind, unit)
+	f()
+	err := e.dev.Sync()
+	w.busy += e.endSpan(s)
+	if e.checking { // a slow member may have to do all of a fast one's work
+		e.cfg.Comm.Untimed()
+	}
+	if err != nil {
+		return err
+	}
+	return a.check()
 }
 
 // check returns an error once the attempt is over.

@@ -7,6 +7,31 @@ import (
 	"shoal/model"
 )
 
+// backward runs the backward pass, from the last stage to the first. As soon as a unit's gradient is complete, it is
+// sent to the unit's owners, and travels while the next stage is computed.
+func (a *attempt) backward(sched schedule, w *work) error {
+	e := a.e
+	w.report.Max = zeroExponents(len(e.layout.Tensors))
+	for _, p := range sched.backward() {
+		if err := a.gather(sched, p.unit); err != nil {
+			return err
+		}
+		e.at(PhaseBackward, p.unit)
+		if err := a.runPass(TraceBackward, p.unit, w, func() { a.backwardStage(p.stage, w) }); err != nil {
+			return err
+		}
+		if p.finish {
+			if err := a.reduceScatter(p.unit, len(w.list)); err != nil {
+				return err
+			}
+		}
+		if p.release {
+			e.release(p.unit)
+		}
+	}
+	return nil
+}
+
 // backwardStage computes a stage's gradients for each microbatch and adds them to the unit's local sum. It stops early
 // if the attempt ends.
 func (a *attempt) backwardStage(stage int, w *work) {

@@ -34,11 +34,7 @@ func (d *Decider) next(prev *Outcome) (step, retries, updates, bad int, exps []i
 	case prev == nil && d.Start != nil:
 		return d.Start.Step, 0, d.Start.Updates, d.Start.Bad, d.Layout.fromName(d.Start.Exponents)
 	case prev == nil:
-		exps = make([]int16, len(d.Layout.Tensors))
-		for i := range exps {
-			exps[i] = expZero
-		}
-		return 0, 0, 0, 0, exps
+		return 0, 0, 0, 0, zeroExponents(len(d.Layout.Tensors))
 	case prev.Kind == EntryRetry:
 		return prev.Step, prev.Attempt + 1, prev.Updates, prev.Bad, prev.Next
 	default:
@@ -182,10 +178,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 // sum adds up the members' reports and checks that no sample is missing or counted twice.
 func (d *Decider) sum(step int, members []ready) (*ready, error) {
 	n := len(d.Layout.Tensors)
-	s := &ready{Step: step, Finite: true, Max: make([]int16, n), Squares: make([]u128, n)}
-	for i := range s.Max {
-		s.Max[i] = expZero
-	}
+	s := &ready{Step: step, Finite: true, Max: zeroExponents(n), Squares: make([]u128, n)}
 	final := step == d.Hyper.Steps
 	for r := range members {
 		m := &members[r]

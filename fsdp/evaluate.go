@@ -16,12 +16,14 @@ func (a *attempt) evaluate(report *ready) error {
 			part := list[round*per : min(len(list), (round+1)*per)]
 			s := a.share(round, len(part))
 			a.startSchedule(e.eval)
-			w, err := e.load(e.cfg.Eval, order, part[s.First:s.Last])
+			w, err := e.load(e.cfg.Eval, order, part, s, report)
 			if err != nil {
 				return err
 			}
-			w.report = report
-			if err := a.runSchedule(e.eval, w); err != nil {
+			if err := a.forward(e.eval, w); err != nil {
+				return err
+			}
+			if err := a.finishSchedule(); err != nil {
 				return err
 			}
 			w.free(e.dev)
@@ -30,7 +32,7 @@ func (a *attempt) evaluate(report *ready) error {
 	if err := a.export(); err != nil {
 		return err
 	}
-	if err := a.awaitSums(); err != nil { // fills
+	if err := a.awaitSums(); err != nil { // there are no sums, but there may be fills
 		return err
 	}
 	if e.cfg.Stats != nil {

@@ -23,6 +23,15 @@ const (
 	expNotFinite = 1 << 14  // NaN or infinity
 )
 
+// zeroExponents returns the exponents of n tensors that have had no gradient yet.
+func zeroExponents(n int) []int16 {
+	exps := make([]int16, n)
+	for t := range exps {
+		exps[t] = expZero
+	}
+	return exps
+}
+
 // headroom is how far a gradient may exceed its exponent, as a power of two, before the step must be retried.
 const headroom = 4
 

@@ -2,6 +2,27 @@ package fsdp
 
 import "shoal/kernel"
 
+// forward runs the forward pass: it gathers each stage's unit, computes the stage and releases the unit. All
+// microbatches go through a stage before any goes through the next, so they share one gather (layered accumulation:
+// Lamy-Poirier 2021, arXiv 2106.02679).
+func (a *attempt) forward(sched schedule, w *work) error {
+	e := a.e
+	training := len(sched.backward()) > 0
+	for _, p := range sched.forward() {
+		if err := a.gather(sched, p.unit); err != nil {
+			return err
+		}
+		e.at(PhaseForward, p.unit)
+		if err := a.runPass(TraceForward, p.unit, w, func() { a.forwardStage(p.stage, w, training) }); err != nil {
+			return err
+		}
+		if p.release {
+			e.release(p.unit)
+		}
+	}
+	return nil
+}
+
 // forwardStage runs a stage's forward pass on each microbatch, stopping early if the attempt ends. The last stage
 // yields the losses.
 func (a *attempt) forwardStage(stage int, w *work, training bool) {

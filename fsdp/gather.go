@@ -33,6 +33,12 @@ func (a *attempt) startSchedule(sched schedule) {
 	}
 }
 
+// finishSchedule waits until the other members have received all of this member's shards.
+func (a *attempt) finishSchedule() error {
+	defer a.e.endSpan(a.e.startSpan(TraceWait, -1))
+	return a.reclaim(&a.giving, 0)
+}
+
 // gather waits until the whole unit is on the device, and prefetches the next units. A member with no microbatches only
 // sends its shard.
 func (a *attempt) gather(sched schedule, unit int) error {

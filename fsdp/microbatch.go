@@ -63,14 +63,15 @@ type work struct {
 	report *ready
 }
 
-// load reads this member's microbatches and uploads them to the device.
-func (e *Engine) load(data Dataset, order []int, list [][2]int) (*work, error) {
+// load reads this member's share of all microbatches and uploads it to the device. Results will go into report.
+func (e *Engine) load(data Dataset, order []int, all [][2]int, share Share, report *ready) (*work, error) {
+	list := all[share.First:share.Last]
 	e.cfg.Comm.SetPhase(phaseData, -1)
 	defer e.endSpan(e.startSpan(TraceLoad, -1))
 	for len(e.microbatches) < len(list) {
 		e.microbatches = append(e.microbatches, &microbatch{})
 	}
-	e.loaded = work{list: e.microbatches[:len(list)]}
+	e.loaded = work{list: e.microbatches[:len(list)], first: share.First, report: report}
 	b := &e.batch
 	for i, mb := range list {
 		if err := data.Read(order[mb[0]:mb[1]], b); err != nil {
@@ -89,4 +90,12 @@ func (w *work) free(dev kernel.Device) {
 	for _, m := range w.list {
 		m.Free(dev)
 	}
+}
+
+// cost returns the microseconds of computing per microbatch, or 0 if there were no microbatches.
+func (w *work) cost() int64 {
+	if len(w.list) == 0 {
+		return 0
+	}
+	return max(1, w.busy.Microseconds()/int64(len(w.list)))
 }

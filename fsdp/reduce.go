@@ -8,6 +8,9 @@ import (
 	"shoal/kernel"
 )
 
+// Gradients are reduced by their owners. Each member sends every owner its part of the gradient, already quantized
+// (fixed.go). The owner adds the parts as they arrive, and passes the complete sum on to its backups (backup.go).
+
 // reduceScatter sends a unit's gradient, summed over this member's n microbatches, to the owners. It does not wait for
 // the gradient to arrive.
 func (a *attempt) reduceScatter(unit, n int) error {

@@ -11,9 +11,13 @@ type pass struct {
 
 // schedule is the order in which an attempt computes stages and gathers units. It is the same on every member.
 type schedule struct {
-	passes  []pass
-	gathers []int // units in the order in which they are gathered
+	passes  []pass // the forward passes, then any backward passes
+	stages  int    // number of forward passes
+	gathers []int  // units in the order in which they are gathered
 }
+
+func (sched *schedule) forward() []pass  { return sched.passes[:sched.stages] }
+func (sched *schedule) backward() []pass { return sched.passes[sched.stages:] }
 
 // newSchedule lists the stages forward and then, for training, backward. units[s] is the unit of stage s. The root unit
 // stays gathered from its first use to its last. Any other unit is released when the schedule moves on, so at most the
@@ -22,42 +26,42 @@ type schedule struct {
 // This is where mesh.reshard takes effect. If it is false, keep is set, and units stay gathered until their backward
 // pass is over.
 func newSchedule(units []int, training, keep bool) schedule {
-	var w schedule
+	sched := schedule{stages: len(units)}
 	for s, u := range units {
-		w.passes = append(w.passes, pass{stage: s, unit: u})
+		sched.passes = append(sched.passes, pass{stage: s, unit: u})
 	}
 	if training {
 		for s := len(units) - 1; s >= 0; s-- {
-			w.passes = append(w.passes, pass{stage: s, unit: units[s], backward: true})
+			sched.passes = append(sched.passes, pass{stage: s, unit: units[s], backward: true})
 		}
 	}
 	held, last := map[int]bool{}, map[int]int{}
-	for i := range w.passes {
-		v := &w.passes[i]
-		last[v.unit] = i
-		if !held[v.unit] {
-			held[v.unit] = true
-			w.gathers = append(w.gathers, v.unit)
+	for i := range sched.passes {
+		p := &sched.passes[i]
+		last[p.unit] = i
+		if !held[p.unit] {
+			held[p.unit] = true
+			sched.gathers = append(sched.gathers, p.unit)
 		}
-		if v.unit != 0 && w.leaves(i) && (v.backward || !training || !keep) {
-			v.release = true
-			held[v.unit] = false
+		if p.unit != 0 && sched.leaves(i) && (p.backward || !training || !keep) {
+			p.release = true
+			held[p.unit] = false
 		}
 	}
 	for u, i := range last {
-		w.passes[i].finish = training
+		sched.passes[i].finish = training
 		if u == 0 || keep {
-			w.passes[i].release = true
+			sched.passes[i].release = true
 		}
 	}
-	return w
+	return sched
 }
 
 // leaves reports whether the schedule moves on to another unit after pass i, ignoring passes of the root unit.
-func (w *schedule) leaves(i int) bool {
-	for _, v := range w.passes[i+1:] {
-		if v.unit != 0 {
-			return v.unit != w.passes[i].unit
+func (sched *schedule) leaves(i int) bool {
+	for _, p := range sched.passes[i+1:] {
+		if p.unit != 0 {
+			return p.unit != sched.passes[i].unit
 		}
 	}
 	return true

@@ -1,11 +1,18 @@
 package fsdp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"github.com/fxamacker/cbor/v2"
 )
+
+// This file conducts the training step. Read it from top to bottom. Each attempt at a step has three parts:
+//
+//	compute   forward, backward and reduce; changes no parameters and yields a report
+//	decide    the leader turns all members' reports into a log entry (decide.go)
+//	apply     every member applies that entry; a Commit updates the parameters (apply.go, update.go)
 
 // Run trains until the run is done. It returns early if the others continue without this member (ErrLeft), the run
 // rolls back to a checkpoint (ErrRestored), ctx is cancelled, or something fails.
@@ -33,23 +40,22 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	}
 }
 
-// runAttempt tries one step, or evaluates after the last one: from the parameters to the log entry that ends it. The entry
-// may come at any moment: then all that was begun is dropped.
+// runAttempt computes one attempt and returns the log entry that ends it. That entry may arrive at any moment, for
+// example when a member dies. The unfinished work is then dropped.
 func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
-	m := 0
-	if e.step < e.cfg.Hyper.Steps {
-		m = len(microbatches(len(e.cfg.Order(e.step)), e.cfg.Hyper.Microbatch))
-	}
-	a, err := e.begin(ctx, m)
+	a, err := e.begin(ctx, e.decider.microbatches(e.step))
 	if err != nil {
 		return Entry{}, err
 	}
-	e.attempt = a
 	if e.mustPause() {
 		a.end(errPaused)
 		return e.pause(ctx)
 	}
-	if err := a.compute(); err != nil {
+	report, err := a.compute()
+	if err == nil {
+		err = e.sendReady(report)
+	}
+	if err != nil {
 		a.end(err)
 		if !errors.As(err, &interrupted{}) {
 			return Entry{}, err
@@ -58,124 +64,80 @@ func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 			return e.pause(ctx)
 		}
 	}
-	s := e.startSpan(TraceCommit, -1)
-	entry, err := e.cfg.Comm.Next(ctx)
-	e.decidedAt = s.start + e.endSpan(s)
-	a.end(nil)
+	entry, err := e.awaitDecision(ctx)
+	a.end(nil) // only now, because backups may be reading this member's sums until the decision
 	return entry, err
 }
 
-// compute does this member's part of the attempt and says so.
-func (a *attempt) compute() error {
+// compute does this member's part of an attempt and returns its report. After the last step, that is the evaluation.
+func (a *attempt) compute() (*ready, error) {
 	e := a.e
 	report := &ready{Step: e.step, Finite: true, Cover: e.cover, Audit: e.audit, Saved: e.saved}
 	if err := a.giveFills(); err != nil {
-		return err
+		return nil, err
 	}
-	part := a.forwardBackward
+	part := a.train
 	if e.step == e.cfg.Hyper.Steps {
 		part = a.evaluate
 	}
 	if err := part(report); err != nil {
-		if over := a.check(); over != nil { // so that samples were not waited for, perhaps
-			return over
-		}
+		// If the attempt is over, err may be a mere consequence, such as a cancelled read of samples.
+		return nil, cmp.Or(a.check(), err)
+	}
+	if err := e.dev.Sync(); err != nil { // results from a failed device must not be committed
+		return nil, err
+	}
+	e.computed = report.Samples
+	return report, nil
+}
+
+// train computes the gradient of this member's microbatches and reduces it with the other members' gradients.
+func (a *attempt) train(report *ready) error {
+	e := a.e
+	order := e.cfg.Order(e.step)
+	list := microbatches(len(order), e.cfg.Hyper.Microbatch)
+	share := a.share(e.step, len(list))
+	a.startSchedule(e.train)
+	w, err := e.load(e.cfg.Train, order, list, share, report)
+	if err != nil {
 		return err
 	}
-	if err := e.dev.Sync(); err != nil { // what was given or measured by a device that has failed must not be committed
+	if err := a.forward(e.train, w); err != nil { // forward.go
 		return err
 	}
+	if err := a.backward(e.train, w); err != nil { // backward.go
+		return err
+	}
+	if err := a.finishSchedule(); err != nil {
+		return err
+	}
+	if err := a.awaitSums(); err != nil { // reduce.go
+		return err
+	}
+	a.measure(report)
+	report.Cost = w.cost()
+	w.free(e.dev)
+	return nil
+}
+
+// sendReady sends this member's report to the leader.
+func (e *Engine) sendReady(report *ready) error {
 	e.requestPause(report)
 	b, err := cbor.Marshal(report)
 	if err != nil {
 		return err
 	}
 	e.at(PhaseReady, -1)
-	e.computed = report.Samples
 	if err := e.cfg.Comm.Ready(b); err != nil {
 		return interrupted{err}
 	}
 	return nil
 }
 
-// forwardBackward computes the own microbatches' gradient and waits until the sums of what is held here are whole.
-func (a *attempt) forwardBackward(report *ready) error {
-	e := a.e
-	order := e.cfg.Order(e.step)
-	list := microbatches(len(order), e.cfg.Hyper.Microbatch)
-	share := a.share(e.step, len(list))
-	a.startSchedule(e.train)
-	w, err := e.load(e.cfg.Train, order, list[share.First:share.Last])
-	if err != nil {
-		return err
-	}
-	w.first, w.report = share.First, report
-	report.Max = make([]int16, len(e.layout.Tensors))
-	for t := range report.Max {
-		report.Max[t] = expZero
-	}
-	if err := a.runSchedule(e.train, w); err != nil {
-		return err
-	}
-	if err := a.awaitSums(); err != nil {
-		return err
-	}
-	if n := int64(len(w.list)); n > 0 {
-		report.Cost = max(1, w.busy.Microseconds()/n)
-	}
-	a.measure(report)
-	w.free(e.dev)
-	return nil
-}
-
-// runSchedule computes every visit for the own microbatches, stage by stage (layered accumulation: Lamy-Poirier 2021, arXiv
-// 2106.02679), with the next unit on its way while one is computed.
-func (a *attempt) runSchedule(sched schedule, w *work) error {
-	e := a.e
-	for _, v := range sched.passes {
-		if err := a.gather(sched, v.unit); err != nil {
-			return err
-		}
-		if err := a.runPass(v, w, len(sched.passes) > len(e.stages)); err != nil {
-			return err
-		}
-		if v.finish {
-			if err := a.reduceScatter(v.unit, len(w.list)); err != nil {
-				return err
-			}
-		}
-		if v.release {
-			e.release(v.unit)
-		}
-	}
-	defer e.endSpan(e.startSpan(TraceWait, -1))
-	return a.reclaim(&a.giving, 0)
-}
-
-// runPass computes one stage, forward or backward.
-func (a *attempt) runPass(v pass, w *work, training bool) error {
-	e := a.e
-	phase, kind := PhaseForward, TraceForward
-	if v.backward {
-		phase, kind = PhaseBackward, TraceBackward
-	}
-	e.at(phase, v.unit)
-	if len(w.list) == 0 {
-		return a.check()
-	}
-	s := e.startSpan(kind, v.unit)
-	if v.backward {
-		a.backwardStage(v.stage, w)
-	} else {
-		a.forwardStage(v.stage, w, training)
-	}
-	err := e.dev.Sync()
-	w.busy += e.endSpan(s)
-	if e.checking { // a slow member may have to do all of a quick one's work
-		e.cfg.Comm.Untimed()
-	}
-	if err != nil {
-		return err
-	}
-	return a.check()
+// awaitDecision waits for the log entry that ends the attempt.
+func (e *Engine) awaitDecision(ctx context.Context) (Entry, error) {
+	s := e.startSpan(TraceCommit, -1)
+	entry, err := e.cfg.Comm.Next(ctx)
+	e.decidedAt = s.start + e.endSpan(s)
+	return entry, err
 }
