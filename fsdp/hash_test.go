@@ -26,3 +26,10 @@ func TestHashText(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingHashAllocatesNothing(t *testing.T) {
+	var o Outcome
+	if n := testing.AllocsPerRun(10, func() { o.Hash() }); n != 0 {
+		t.Errorf("%v allocations, want 0", n)
+	}
+}

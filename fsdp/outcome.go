@@ -91,6 +91,9 @@ func (o *Outcome) check(n int) error {
 
 // Hash parses StateHash. ok is false if there is none.
 func (o *Outcome) Hash() (h Hash, ok bool) {
+	if o.StateHash == "" { // true of most steps, so don't allocate an error
+		return h, false
+	}
 	err := h.UnmarshalText([]byte(o.StateHash))
 	return h, err == nil
 }
