@@ -30,6 +30,12 @@ func (e *Engine) apply(entry Entry) (done bool, err error) {
 				o.Step, o.Attempt, e.step, e.retries)
 		}
 	}
+	return e.advance(o, entry)
+}
+
+// advance applies an attempt's outcome, which is nil if the attempt was aborted. It then prepares the next attempt with
+// the view, work and fills in entry.
+func (e *Engine) advance(o *Outcome, entry Entry) (done bool, err error) {
 	if o != nil {
 		if done, err := e.applyOutcome(o); done || err != nil {
 			return done, err
@@ -169,7 +175,8 @@ func (e *Engine) describeState() error {
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step
 	save := e.saveDue() && !resumed
 	if save || resumed || e.step == e.cfg.Hyper.Steps || e.step > 0 && e.hashDue(e.step) {
-		if err := e.hash(); err != nil {
+		var err error
+		if e.cover, err = e.hashOwned(); err != nil {
 			return err
 		}
 	}

@@ -80,7 +80,7 @@ func (i interrupted) Unwrap() error { return i.error }
 // begin starts the attempt named by e.fence, for a step of m microbatches. It prepares all buffers before any data can
 // arrive.
 func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
-	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.cfg.Comm.Speed()),
+	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.peers.Speed()),
 		allWhole: make(chan struct{}), news: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
 	a.start, a.shares, a.arrived = e.now(), Deal(e.step, m, e.work), make([]int64, e.place.Size)
@@ -96,7 +96,7 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 		return nil, err
 	}
 	a.expect()
-	until, err := e.cfg.Comm.Begin(a.ctx, e.fence, a)
+	until, err := e.peers.Begin(a.ctx, e.fence, a)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (a *attempt) runPass(kind EventKind, unit int, w *work, f func()) error {
 	err := e.dev.Sync()
 	w.busy += e.endSpan(s)
 	if e.checking { // a slow member may have to do all of a fast one's work
-		e.cfg.Comm.Untimed()
+		e.peers.Untimed()
 	}
 	if err != nil {
 		return err

@@ -82,7 +82,7 @@ func (a *attempt) sendToBackups(unit int) {
 		return
 	}
 	start := e.now()
-	wait := e.traced(TraceBackup, unit, start, e.cfg.Comm.Give(a.ctx, BackupSum, uint32(unit), parts, a.want))
+	wait := e.traced(TraceBackup, unit, start, e.peers.Give(a.ctx, BackupSum, uint32(unit), parts, a.want))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.backups = append(a.backups, lent{data, kernel.GradientWork, wait})

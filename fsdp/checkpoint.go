@@ -177,7 +177,7 @@ func (e *Engine) save() {
 func truncate(s string) string { return s[:min(len(s), 500)] }
 
 func (e *Engine) unitPart(i int, u *unit) UnitPart {
-	part := UnitPart{Unit: i, dev: e.dev, progressed: e.cfg.Comm.Untimed}
+	part := UnitPart{Unit: i, dev: e.dev, progressed: e.peers.Untimed}
 	add := func(h *holding, s Span, off, n, at int) {
 		part.Pieces = append(part.Pieces, Piece{Name: s.Param.Name, First: off - s.Off, N: n, Frozen: s.Frozen})
 		b := [3]kernel.Buffer{h.p.Slice(at, n)}

@@ -6,11 +6,23 @@ import (
 )
 
 // Comm is what the engine needs from the mesh: collectives among the members of the view, and the run's log.
+type Comm interface {
+	Collectives
+
+	// Ready tells the leader that this member is done with the attempt. It is sent again until the attempt ends.
+	Ready(payload []byte) error
+
+	// Next blocks until the log holds the entry that ends the attempt. It returns ErrRestored if that entry rolls the
+	// run back to a checkpoint.
+	Next(ctx context.Context) (Entry, error)
+}
+
+// Collectives is the part of Comm that an attempt computes with. It neither reads nor writes log entries.
 //
 // An attempt at a step is named by its fence, the log index of the entry that began it. Each attempt belongs to one
 // view, and ranks refer to that view. Every member calls the collectives in the same order. Once the attempt has ended,
 // the wait functions they return fail, and their buffers are no longer used.
-type Comm interface {
+type Collectives interface {
 	// Begin enters the attempt named by fence and discards data from older ones. From then on, data for this attempt
 	// goes to sink. The returned context is cancelled as soon as a log entry ends the attempt.
 	Begin(ctx context.Context, fence uint64, sink Sink) (context.Context, error)
@@ -42,13 +54,6 @@ type Comm interface {
 
 	// Speed returns this member's total send rate in bytes per second, or 0 if it is unknown.
 	Speed() float64
-
-	// Ready tells the leader that this member is done with the attempt. It is sent again until the attempt ends.
-	Ready(payload []byte) error
-
-	// Next blocks until the log holds the entry that ends the attempt. It returns ErrRestored if that entry rolls the
-	// run back to a checkpoint.
-	Next(ctx context.Context) (Entry, error)
 }
 
 // TimedComm is a Comm that times its transfers. The leader uses these times to find slow links.

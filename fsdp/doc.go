@@ -1,21 +1,63 @@
 // Package fsdp trains a model.Model by fully sharded data parallelism (Rajbhandari et al. 2020, arXiv 1910.02054,
-// stage 3; Zhao et al. 2023, arXiv 2304.11277): each member of a view keeps one shard of every unit's parameters,
-// gradient and optimizer state, gathers a unit for the moment in which it computes it, and gives gradients back in
-// pieces.
+// stage 3; Zhao et al. 2023, arXiv 2304.11277). Each member keeps one shard of every unit's parameters, gradient and
+// optimizer state. It gathers a whole unit only while computing it, and sends the gradient back to the shards' owners.
 //
-// Run is the caller's whole loop; step.go has the training step. The package knows no network: it declares the Comm
-// that it needs. LocalMesh is a Comm inside one process. Decide is the leader's part, a pure function from what the
-// members say when they are ready to the log entry that ends the attempt.
+// [Engine.Run] is a member's whole training loop. The package has no network code; it declares the [Comm] that it
+// needs, and [LocalMesh] implements Comm within one process. [Decider] is the leader's part. [Solo] takes the same
+// steps on one device, without a log or a network.
 //
-// Nothing here depends on the number of members: gradients are summed as integers (fixed.go; format.go has the other
-// formats, and which of them give this up), samples are dealt by a plan that only says who computes a microbatch
-// (plan.go), and every scalar of the update comes from the log (decide.go).
+// The result does not depend on the number of members: gradients are summed as integers (see [Format] for the
+// exceptions), and every scalar of the update comes from the log.
 //
-// # Members come and go
+// A step takes one or more attempts. An attempt may end at any point, for example when a member dies. Nobody changes
+// any parameters before the log commits the step, and by then everybody has what the update needs. The rules are in
+// docs/protocol.md.
 //
-// Each vector is cut into fixed ranges (layout.go). A View says who owns each of them and who else holds it
-// (placement.go); what this member holds lies in holding.go. Owners forward their sums, and the backups take the same
-// update (forward.go). An attempt may end at any point (attempt.go): until the log has its Commit nobody has changed
-// anything, and then everybody has what it takes to change it (apply.go). A range comes to another member by a fill, while
-// training goes on (fill.go). Audits compare what holders have (audit.go).
+// # Files
+//
+// One step, in reading order:
+//
+//	step.go       conducts the step; start here
+//	forward.go    the forward pass
+//	backward.go   the backward pass
+//	reduce.go     gradients go to their owners, which add them up
+//	decide.go     the leader turns the members' reports (ready.go) into an Outcome (outcome.go)
+//	update.go     AdamW, once the step is committed
+//
+// The parts of a step:
+//
+//	attempt.go         the state and buffers of one attempt
+//	deal.go            who computes which microbatches; microbatch.go loads them
+//	schedule.go        when units are gathered and released; mesh.reshard takes effect here
+//	gather.go          the all-gather, with prefetching
+//	fixed.go           quantizes gradients to integers; float.go is the alternative, format.go the interface
+//	learning_rate.go   warmup and cosine decay
+//	apply.go           follows the log from one attempt to the next
+//	evaluate.go        the held-out loss after the last step; export.go hands over the final model
+//
+// Setup and state:
+//
+//	engine.go       Engine and Result; config.go has the settings, start.go the initial state
+//	solo.go         steps without a log or a network
+//	comm.go         the interface to the mesh; local.go and local_log.go are LocalMesh
+//	layout.go       flat vectors and their ranges; wrap.go groups units and freezes tensors
+//	placement.go    who holds which range; holding.go stores this member's ranges
+//	hash.go         the state hash
+//	checkpoint.go   saving and resuming; pause.go stops a run at a checkpoint
+//	device.go       tracks device buffers; bytes.go pools host buffers
+//
+// Members that come, go, lag or fail:
+//
+//	backup.go   owners send their sums to the backups, which take the same update
+//	fill.go     copies a range to a new holder while training continues
+//	audit.go    compares the copies of each range
+//	claim.go    double-checks reports of NaN or huge gradients, with finite.go
+//	cost.go     estimates each member's speed; standby.go finds members too slow to hold state
+//
+// Predictions and measurements:
+//
+//	memory.go     the memory that a member needs
+//	traffic.go    the bytes that it receives
+//	rehearse.go   times real steps against simulated peers (rehearse_comm.go, rehearse_barrier.go)
+//	trace.go      timed events; timeline.go adds them up
 package fsdp

@@ -65,6 +65,7 @@ var ErrBehind = errors.New("fsdp: this member has missed steps")
 // Engine is one member's state. It belongs to the goroutine that calls Run; only the Sink is called by others.
 type Engine struct {
 	cfg       Config
+	peers     Collectives // cfg.Comm without its log
 	dev       *tracker
 	layout    *Layout
 	decider   *Decider
@@ -111,13 +112,14 @@ type Engine struct {
 }
 
 // NewEngine checks cfg and initializes the ranges that this member holds.
-func NewEngine(cfg Config) (*Engine, error) {
+func NewEngine(cfg Config) (*Engine, error) { return newEngine(cfg, cfg.Comm) }
+
+func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	e := &Engine{cfg: cfg, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen),
-		stages: cfg.Model.Stages(),
-		clock:  time.Now(), res: &Result{}}
+	e := &Engine{cfg: cfg, peers: peers, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen),
+		stages: cfg.Model.Stages(), clock: time.Now(), res: &Result{}}
 	order := cfg.Order
 	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, BatchSize: func(s int) int { return len(order(s)) }}
 	e.adding = make([]sync.Mutex, len(e.layout.Tensors))
@@ -139,7 +141,7 @@ func NewEngine(cfg Config) (*Engine, error) {
 
 // at announces that this member has reached a Point.
 func (e *Engine) at(phase string, unit int) {
-	e.cfg.Comm.SetPhase(phase, unit)
+	e.peers.SetPhase(phase, unit)
 	if e.cfg.At != nil {
 		e.cfg.At(Point{Step: e.step, Phase: phase, Unit: unit})
 	}

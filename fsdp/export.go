@@ -36,7 +36,7 @@ func (a *attempt) exportUnit(unit int) error {
 		}
 		a.tag++
 		var wait func() error
-		wait, given = e.cfg.Comm.AllGather(a.ctx, a.tag, 4, parts[e.rank], nil, parts)
+		wait, given = e.peers.AllGather(a.ctx, a.tag, 4, parts[e.rank], nil, parts)
 		if err := wait(); err != nil {
 			a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
 			return interrupted{fmt.Errorf("fsdp: gather unit %s for the final model: %w", u.Name, err)}
@@ -80,7 +80,7 @@ func (e *Engine) exportTensors(u *unit, data []byte) error {
 		if err := e.cfg.Export(s.Param, kernel.Floats(data[4*s.Off:4*(s.Off+s.N)])); err != nil {
 			return fmt.Errorf("fsdp: export %s: %w", s.Param.Name, err)
 		}
-		e.cfg.Comm.Untimed()
+		e.peers.Untimed()
 	}
 	return nil
 }

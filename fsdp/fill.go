@@ -73,7 +73,7 @@ func (a *attempt) giveFills() error {
 			}
 		}
 		start := e.now()
-		wait := e.traced(TraceFill, r.Unit, start, e.cfg.Comm.Give(a.ctx, FillData, uint32(f.Range), parts, 1))
+		wait := e.traced(TraceFill, r.Unit, start, e.peers.Give(a.ctx, FillData, uint32(f.Range), parts, 1))
 		a.filling = append(a.filling, lent{data, kernel.Gathered, wait})
 		if err != nil {
 			return err

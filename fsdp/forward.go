@@ -32,7 +32,7 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) {
 		if a.ctx.Err() == nil {
 			e.forwardOne(dev, stage, w.list[j], p, training)
 			if !training {
-				e.cfg.Comm.Untimed()
+				e.peers.Untimed()
 			}
 		}
 	})

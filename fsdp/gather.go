@@ -52,7 +52,7 @@ func (a *attempt) gather(sched schedule, unit int) error {
 		return nil
 	}
 	if !idle && a.planned == len(a.inflight) { // the first unit: startSchedule has announced its Point
-		e.cfg.Comm.SetPhase(PhaseGather, unit)
+		e.peers.SetPhase(PhaseGather, unit)
 	} else {
 		e.at(PhaseGather, unit)
 	}
@@ -151,7 +151,7 @@ func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	}
 	start := e.now()
 	a.tag++
-	wait, given := e.cfg.Comm.AllGather(a.ctx, a.tag, width, mine, takes, parts)
+	wait, given := e.peers.AllGather(a.ctx, a.tag, width, mine, takes, parts)
 	g.wait = e.traced(TraceGather, g.unit, start, wait)
 	a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
 }

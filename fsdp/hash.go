@@ -72,18 +72,18 @@ func subtree(at, level, n int, data []byte) [sha256.Size]byte {
 	return hashInner(l, subtree(at+half, level-1, n, data))
 }
 
-// hash hashes the ranges that this member owns, for the next Ready.
-func (e *Engine) hash() error {
+// hashOwned returns, for each vector, the nodes that cover the ranges this member owns.
+func (e *Engine) hashOwned() ([][]Node, error) {
 	defer e.endSpan(e.startSpan(TraceHash, -1))
 	vectors, largest := e.layout.vectors(), 0
 	for _, v := range vectors {
 		largest = max(largest, v.n)
 	}
-	e.cover = make([][]Node, len(vectors))
+	nodes := make([][]Node, len(vectors))
 	e.dev.Each(len(vectors), e.concurrency(largest), func(dev kernel.Device, i int) {
-		e.cover[i] = e.hashVector(dev, vectors[i])
+		nodes[i] = e.hashVector(dev, vectors[i])
 	})
-	return e.dev.Sync()
+	return nodes, e.dev.Sync()
 }
 
 // hashVector returns the nodes that cover this member's part of v.

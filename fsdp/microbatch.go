@@ -66,7 +66,7 @@ type work struct {
 // load reads this member's share of all microbatches and uploads it to the device. Results will go into report.
 func (e *Engine) load(data Dataset, order []int, all [][2]int, share Share, report *ready) (*work, error) {
 	list := all[share.First:share.Last]
-	e.cfg.Comm.SetPhase(phaseData, -1)
+	e.peers.SetPhase(phaseData, -1)
 	defer e.endSpan(e.startSpan(TraceLoad, -1))
 	for len(e.microbatches) < len(list) {
 		e.microbatches = append(e.microbatches, &microbatch{})
@@ -78,7 +78,7 @@ func (e *Engine) load(data Dataset, order []int, all [][2]int, share Share, repo
 			return nil, err
 		}
 		if e.step == e.cfg.Hyper.Steps { // evaluating
-			e.cfg.Comm.Untimed()
+			e.peers.Untimed()
 		}
 		model.EncodeBatch(e.cfg.Model, b)
 		e.loaded.list[i].reset(model.UploadBatch(e.dev, b), b.Count(), len(e.stages))

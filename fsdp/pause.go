@@ -28,7 +28,8 @@ func (e *Engine) mustPause() bool { return e.pausing || e.pauseRequested() && e.
 
 // pause is an attempt that computes nothing. This member saves its ranges and waits for the others to save theirs.
 func (e *Engine) pause(ctx context.Context) (Entry, error) {
-	if err := e.hash(); err != nil {
+	var err error
+	if e.cover, err = e.hashOwned(); err != nil {
 		return Entry{}, err
 	}
 	if e.saved = nil; e.step > 0 {

@@ -33,7 +33,7 @@ func (a *attempt) reduceScatter(unit, n int) error {
 		return err
 	}
 	start := e.now()
-	wait := e.traced(TraceReduce, unit, start, e.cfg.Comm.Give(a.ctx, Gradient, uint32(unit), parts, n))
+	wait := e.traced(TraceReduce, unit, start, e.peers.Give(a.ctx, Gradient, uint32(unit), parts, n))
 	a.sending = append(a.sending, lent{data, kernel.GradientWork, wait})
 	if u.own.trained > 0 {
 		err := errors.Join(a.Add(Gradient, unit, e.rank, 0, parts[e.rank]), a.Done(Gradient, unit, e.rank, n))
@@ -179,7 +179,7 @@ func (a *attempt) awaitSums() error {
 		if k := a.missingRange(); k >= 0 {
 			unit = a.e.layout.Ranges[k].Unit
 		}
-		a.e.cfg.Comm.SetPhase(PhaseReduce, unit) // lets the leader find out who is holding us up
+		a.e.peers.SetPhase(PhaseReduce, unit) // lets the leader find out who is holding us up
 		select {
 		case <-a.allWhole:
 			waits = false
@@ -239,7 +239,7 @@ func (a *attempt) measure(report *ready) {
 	a.mu.Lock()
 	report.Arrived = slices.Clone(a.arrived)
 	a.mu.Unlock()
-	if c, ok := e.cfg.Comm.(TimedComm); ok {
+	if c, ok := e.peers.(TimedComm); ok {
 		for _, took := range c.InFlight() {
 			report.Sent = append(report.Sent, took.Microseconds())
 		}

@@ -13,6 +13,8 @@ import (
 //	compute   forward, backward and reduce; changes no parameters and yields a report
 //	decide    the leader turns all members' reports into a log entry (decide.go)
 //	apply     every member applies that entry; a Commit updates the parameters (apply.go, update.go)
+//
+// Only the decision involves the log. Solo (solo.go) runs the same three parts but decides for itself.
 
 // Run trains until the run is done. It returns early if the others continue without this member (ErrLeft), the run
 // rolls back to a checkpoint (ErrRestored), ctx is cancelled, or something fails.
