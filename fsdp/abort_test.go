@@ -19,6 +19,7 @@ import (
 
 // A thousand aborted attempts leak nothing, on the device or on the host.
 func TestAbortedAttempts(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for name, change := range map[string]func(s *setup){
 		"fsdp": func(s *setup) {},

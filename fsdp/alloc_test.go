@@ -11,6 +11,7 @@ import (
 // After warm-up, ops and microbatches allocate nothing. A step makes about 170 allocations for the attempt, its report
 // and the decision, and about 10 for each unit's transfers.
 func TestStepAllocatesOnlyForTheLog(t *testing.T) {
+	skipIfShort(t)
 	const warm, steps, units = 10, 30, 3
 	for _, c := range []struct {
 		threads, microbatches int

@@ -103,6 +103,7 @@ func (s setup) from(r *Resume) setup {
 
 // A resumed run ends like an uninterrupted one, whatever the mesh and strategy before and after.
 func TestResume(t *testing.T) {
+	skipIfShort(t)
 	for _, frozen := range []bool{false, true} {
 		whole := base(t)
 		if frozen {

@@ -33,6 +33,7 @@ func (v *vanishing) Download(dst []byte, src kernel.Buffer) error {
 // A member whose device fails stops, and none of its garbage gets into the run. This holds in every phase, whether the
 // member computes or only serves its shards.
 func TestDeviceFails(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases {
 		for _, idle := range []bool{false, true} {

@@ -205,6 +205,13 @@ func (s setup) mustRun(t testing.TB) []*Result {
 	return res
 }
 
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}
+
 // same fails unless a member's result equals the reference.
 func same(t *testing.T, want, got *Result) {
 	t.Helper()

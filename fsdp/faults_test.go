@@ -184,6 +184,9 @@ func TestDeaths(t *testing.T) {
 	for _, phase := range phases {
 		for victim := range 3 {
 			for _, step := range []int{0, 2} {
+				if testing.Short() && (victim != 1 || step != 2) {
+					continue
+				}
 				t.Run(fmt.Sprintf("%s, member %d, step %d", phase, victim, step), func(t *testing.T) {
 					t.Parallel()
 					if phase == PhaseCheckpoint && step == 0 {
@@ -211,6 +214,7 @@ func TestDeaths(t *testing.T) {
 
 // Like TestDeaths, with other strategies, frozen parameters, wrapping, formats and odd shapes.
 func TestDeathsUnderEachStrategy(t *testing.T) {
+	skipIfShort(t)
 	for name, change := range map[string]func(s *setup){
 		"zero1":              func(s *setup) { s.strategy = Zero1 },
 		"zero2":              func(s *setup) { s.strategy = Zero2 },
@@ -253,6 +257,7 @@ func odd(s *setup, in, mid int) {
 
 // With two backups, two members may die at once, in any phase.
 func TestTwoDieAtOnce(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, first := range phases[:7] {
 		for _, pair := range [][2]int{{0, 1}, {1, 4}, {2, 3}} {
@@ -281,6 +286,7 @@ func TestTwoDieAtOnce(t *testing.T) {
 
 // Fills restore redundancy, so members may die one after another.
 func TestOneAfterTheOther(t *testing.T) {
+	skipIfShort(t)
 	s := withBackups(t)
 	s.hyper.Steps = 12
 	alone := s
@@ -360,6 +366,7 @@ func TestJoin(t *testing.T) {
 
 // The sender, the receiver or a bystander dies while a newcomer is being filled.
 func TestDeathsWhileFilling(t *testing.T) {
+	skipIfShort(t)
 	s := withBackups(t)
 	s.hyper.Steps = 8
 	alone := s
@@ -448,6 +455,7 @@ func TestExpelled(t *testing.T) {
 
 // An attempt can be ended for lateness in any phase. The next one deals the work differently.
 func TestLate(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, strategy := range []Strategy{FSDP, Zero2, DDP} {
 		for _, phase := range phases[:5] {

@@ -33,6 +33,9 @@ func TestFixed16OneRunOneHash(t *testing.T) {
 		if want.StateHash != m.hash {
 			t.Errorf("%s: state hash %s, want %s: a change moved the numbers", name, want.StateHash, m.hash)
 		}
+		if testing.Short() {
+			continue
+		}
 		for _, c := range []struct {
 			name   string
 			change func(*setup)
@@ -106,6 +109,7 @@ func (s setup) long() setup {
 
 // Every format learns as well as fixed32 does, on one member and on three.
 func TestFormatsLearn(t *testing.T) {
+	skipIfShort(t)
 	for name, make := range map[string]func(testing.TB) setup{"vit": base, "gpt": language} {
 		reference := make(t).long().mustRun(t)[0]
 		first, want := reference.Losses[0], reference.EvalLoss
@@ -132,6 +136,7 @@ func TestFormatsLearn(t *testing.T) {
 // Float sums depend on who adds what. The same mesh gives the same bits under any strategy, and a different mesh gives
 // nearly the same losses.
 func TestFloatsDependOnTheMesh(t *testing.T) {
+	skipIfShort(t)
 	for _, f := range []Format{Float32, BFloat16} {
 		one := base(t).in(f).mustRun(t)[0]
 		s := base(t).in(f)

@@ -14,6 +14,7 @@ func freezeBlocks(name string) bool {
 }
 
 func TestFrozen(t *testing.T) {
+	skipIfShort(t)
 	s := base(t)
 	s.frozen = freezeBlocks
 	l := NewLayout(s.model, s.frozen)

@@ -80,6 +80,9 @@ func TestOneRunOneHashGPT(t *testing.T) {
 			s.keep, s.recompute, s.weights = true, RecomputeAlways, []int64{3, 1, 2}
 		}},
 	}
+	if testing.Short() {
+		cases = cases[len(cases)-1:]
+	}
 	for _, c := range cases {
 		for name, f := range map[string]func(string) bool{"": nil, ", frozen": frozen} {
 			t.Run(c.name+name, func(t *testing.T) {

@@ -89,6 +89,7 @@ func TestRehearse(t *testing.T) {
 
 // A member with no time for its full share computes one microbatch and reports that.
 func TestRehearseWithoutTime(t *testing.T) {
+	skipIfShort(t)
 	s := base(t)
 	s.weights = []int64{1, 1}
 	got, meter := s.rehearse(t, 0, time.Nanosecond)

@@ -70,6 +70,7 @@ func TestTimesAddUp(t *testing.T) {
 
 // A slow member's time counts as Compute. The member that waits for it counts its time as Parameters and Reduce.
 func TestTimesOfASlowMember(t *testing.T) {
+	skipIfShort(t)
 	s := base(t)
 	s.weights, s.work = []int64{1, 1}, []int64{1, 1} // deal as if they were equally fast
 	s.change = func(rank int, c *Config) {

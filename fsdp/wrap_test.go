@@ -53,6 +53,7 @@ func TestWrap(t *testing.T) {
 
 // Wrapping changes neither the losses nor the hash, whatever the members, strategy and frozen parameters.
 func TestWrapTrainsTheSame(t *testing.T) {
+	skipIfShort(t)
 	for _, frozen := range []func(string) bool{nil, freezeBlocks} {
 		s := base(t)
 		s.frozen = frozen
