@@ -4,13 +4,13 @@ package cuda
 
 import "shoal/kernel/cuda/internal/driver"
 
-// ErrNoDriver is wrapped where this machine has no NVIDIA driver, as most that have no NVIDIA GPU.
+// ErrNoDriver means that this machine has no NVIDIA driver. It is returned wrapped, so test for it with errors.Is.
 var ErrNoDriver = driver.ErrNoDriver
 
 // Info describes the device's GPU.
 func (d *Device) Info() Info { return d.info }
 
-// FreeMemory is how many bytes of the GPU's memory nobody uses, or 0 after a fault.
+// FreeMemory returns the GPU's free memory in bytes, or 0 after a fault.
 func (d *Device) FreeMemory() (free int64) {
 	d.do(func() (err error) {
 		free, err = d.driver.FreeMemory()

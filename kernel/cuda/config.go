@@ -1,24 +1,25 @@
 package cuda
 
-// Config says which GPU to open. The zero value is the first.
+// Config says which GPU to open. The zero value opens the first GPU.
 type Config struct {
-	Index int // of the GPU, as in Devices
+	Index int // the GPU's position in Devices
 
-	// Fast computes products and attention on tensor cores, from operands rounded to bf16 and with sums in float32. Their results
-	// are not those of kernel/ref then; kerneltest.RunFast says how far they may be off. If cuBLAS is found and faster, it is used.
+	// Fast computes products and attention on tensor cores, rounding operands to bf16 and summing in float32. The
+	// results then differ from kernel/ref, within the bounds of kerneltest.RunFast. cuBLAS is used if it is installed
+	// and faster.
 	Fast bool
 
-	// OwnKernels leaves cuBLAS out of Fast, so that products don't depend on what is installed.
+	// OwnKernels stops Fast from using cuBLAS, so that results don't depend on what is installed.
 	OwnKernels bool
 }
 
 // Info describes a GPU.
 type Info struct {
 	Name            string
-	UUID            string // as in nvidia-smi -L, without what is before it there
+	UUID            string // as in nvidia-smi -L, without the prefix
 	Capability      int    // compute capability, as 10*major + minor
 	Multiprocessors int
 	Memory          int64  // bytes
 	Driver          int    // newest version of CUDA that the driver knows, as 1000*major + 10*minor
-	Library         string // the driver's file, as it was found
+	Library         string // path of the driver library
 }

@@ -17,7 +17,7 @@ import (
 //go:embed kernels-sm80.ptx
 var ptx string
 
-// capability is what the kernels need, as in Info.
+// capability is the lowest Info.Capability that the kernels run on.
 const capability = 80
 
 // Device implements kernel.Device. Like every kernel.Device it is for one goroutine at a time.
@@ -28,7 +28,7 @@ type Device struct {
 
 var _ kernel.Device = (*Device)(nil)
 
-// card is all of a Device but its ops: the GPU's context, the memory that is allocated there and what is queued.
+// card is a Device without its ops: the GPU's context, its allocated memory and its queues.
 type card struct {
 	memories
 	queues
@@ -38,7 +38,7 @@ type card struct {
 	info     Info
 	device   driver.Device
 	context  driver.Context
-	releases []func() error // of what prepare has made, in that order
+	releases []func() error // cleanup for the resources from prepare, in order of creation
 	fast     string         // see Device.Fast
 	err      error          // the first fault
 	closed   bool
@@ -47,7 +47,7 @@ type card struct {
 	functions map[string]driver.Function
 }
 
-// Open takes a GPU into use. Several Devices may use the same one.
+// Open opens a GPU. Several Devices may share one GPU.
 func Open(c Config) (*Device, error) {
 	d, err := driver.Open()
 	if err != nil {
@@ -63,8 +63,8 @@ func Open(c Config) (*Device, error) {
 		return nil, fmt.Errorf("cuda: GPU %d: %w", c.Index, err)
 	}
 	if g.info.Capability < capability {
-		return nil, g.named(fmt.Errorf("compute capability %d.%d, the kernels need %d.%d (2020) or higher", g.info.Capability/10,
-			g.info.Capability%10, capability/10, capability%10))
+		return nil, g.named(fmt.Errorf("compute capability %d.%d, the kernels need %d.%d (2020) or higher",
+			g.info.Capability/10, g.info.Capability%10, capability/10, capability%10))
 	}
 	if g.context, err = d.Retain(g.device); err != nil {
 		return nil, g.named(err)
@@ -81,7 +81,7 @@ func Open(c Config) (*Device, error) {
 	return &Device{card: g, Checked: kernel.Checked{Raw: raw, Host: g}}, nil
 }
 
-// prepare makes what lasts as long as the device.
+// prepare creates the resources that live as long as the device.
 func (g *card) prepare() (err error) {
 	if g.module, err = g.driver.Load(ptx); err != nil {
 		return err
@@ -90,11 +90,11 @@ func (g *card) prepare() (err error) {
 	if err := g.openQueues(); err != nil {
 		return err
 	}
-	g.releases = append(g.releases, g.giveAll)
+	g.releases = append(g.releases, g.freeAll)
 	return nil
 }
 
-// do calls f with the context current on this thread, unless there was a fault, and keeps its error.
+// do calls f with the context current on this thread, and records its error. After a fault it does nothing.
 func (g *card) do(f func() error) {
 	if g.fault() != nil {
 		return
@@ -113,7 +113,7 @@ func (g *card) within(f func() error) error {
 	return f()
 }
 
-// named says which GPU an error is of.
+// named adds the GPU's index and name to err.
 func (g *card) named(err error) error {
 	return fmt.Errorf("cuda: GPU %d, %s: %w", g.index, g.info.Name, err)
 }
@@ -126,7 +126,7 @@ func (d *Device) Name() string {
 	return "cuda/exact"
 }
 
-// Fast says what computes the products of a device that was opened as Config.Fast; "" if it wasn't.
+// Fast describes the backend that computes products if Config.Fast was set. Otherwise it returns "".
 func (d *Device) Fast() string { return d.fast }
 
 // Fail implements kernel.Host.
@@ -165,7 +165,7 @@ func (g *card) Close() error {
 		return err
 	})
 	err = cmp.Or(err, g.driver.Release(g.device))
-	if g.err != nil { // which Sync has told; after a fault of the GPU all but the last Release fails
+	if g.err != nil { // Sync reports this; after a GPU fault, every call except the last Release fails
 		err = nil
 	}
 	g.Fail(host.ErrClosed)

@@ -12,7 +12,7 @@ import (
 	"shoal/kernel/kerneltest"
 )
 
-// loaded is the library of the test driver. Once it is loaded, by its path, the process finds it under its name.
+// loaded is the test driver's library. Once it has been loaded by path, the process also finds it by name.
 var loaded uintptr
 
 func load(t testing.TB) {

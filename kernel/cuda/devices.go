@@ -40,6 +40,6 @@ func describe(d *driver.Driver, index int) (driver.Device, Info, error) {
 	memory, err5 := d.TotalMemory(dev)
 	version, err6 := d.Version()
 	id, err7 := d.UUID(dev)
-	return dev, Info{Name: name, UUID: id, Capability: 10*major + minor, Multiprocessors: processors, Memory: memory, Driver: version, Library: d.Library},
-		cmp.Or(err1, err2, err3, err4, err5, err6, err7)
+	return dev, Info{Name: name, UUID: id, Capability: 10*major + minor, Multiprocessors: processors, Memory: memory,
+		Driver: version, Library: d.Library}, cmp.Or(err1, err2, err3, err4, err5, err6, err7)
 }

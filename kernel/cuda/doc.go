@@ -1,5 +1,5 @@
-// Package cuda is a kernel.Device on an NVIDIA GPU. It needs nothing but the GPU's driver, which it finds when the program runs:
-// the same program works where there is none, and Open says so.
+// Package cuda is a kernel.Device on an NVIDIA GPU. It needs only the GPU's driver, which it loads at run time. The
+// same program runs on machines without a driver, where Open returns an error.
 //
 //	d, err := cuda.Open(cuda.Config{Index: 0})
 //	if err != nil {
@@ -7,10 +7,10 @@
 //	}
 //	defer d.Close()
 //
-// The kernels, in folder kernels, are embedded as PTX, which the driver compiles for its GPU: that takes some seconds once, then the
-// driver finds the outcome on disk. They give the bits of kernel/ref, unless Config.Fast is set.
+// The kernels in the kernels folder are embedded as PTX. The driver compiles them for its GPU, which takes a few
+// seconds the first time, and caches the result on disk. They match kernel/ref bit for bit unless Config.Fast is set.
 //
-// Ops return before they are computed. Uploads go beside them, by way of pinned memory. After a fault of the GPU every call fails.
+// Ops are asynchronous. Uploads overlap with them and go through pinned memory. After a GPU fault every call fails.
 //
-// The tag nocuda leaves all of this out, for a program that is linked statically.
+// The nocuda build tag removes CUDA support, for statically linked programs.
 package cuda

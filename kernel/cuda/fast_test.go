@@ -16,7 +16,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// cuBLAS lies where the toolkit has it. Products of small whole numbers are exact, whatever computes them.
+// cuBLAS is found in the toolkit's folder. Products of small integers are exact on every backend.
 func TestCuBLAS(t *testing.T) {
 	toolkit := t.TempDir()
 	if err := os.Symlink(testdriver.Build(t), filepath.Join(toolkit, "lib64")); err != nil {
@@ -29,9 +29,9 @@ func TestCuBLAS(t *testing.T) {
 	if c == nil {
 		t.Fatalf("there is no cuBLAS: %s", d.Fast())
 	}
-	c.faster[0] = true // whatever was measured on this machine
+	c.faster[0] = true // override this machine's measurement
 	if !strings.Contains(d.Fast(), "cuBLAS 12.1.3") {
-		t.Errorf("Fast: %q, want a word of cuBLAS", d.Fast())
+		t.Errorf("Fast: %q, want it to mention cuBLAS", d.Fast())
 	}
 	const m, n, k = 5, 7, 9
 	whole := func(n, by int) []float32 {
@@ -67,19 +67,24 @@ func TestSuits(t *testing.T) {
 	for _, tc := range []struct {
 		m, n, k int
 		want    bool
-	}{{0, 5000, 5000, false}, {100, 100, 100, false}, {2000, 2000, 2000, false}, {2048, 2048, 2048, true}, {8192, 768, 3072, true}} {
+	}{
+		{0, 5000, 5000, false}, {100, 100, 100, false}, {2000, 2000, 2000, false}, {2048, 2048, 2048, true},
+		{8192, 768, 3072, true},
+	} {
 		if got := c.suits(tc.m, tc.n, tc.k); got != tc.want {
 			t.Errorf("%dx%dx%d: %v, want %v", tc.m, tc.n, tc.k, got, tc.want)
 		}
 	}
 	if (*cublasChoice)(nil).suits(4096, 4096, 4096) {
-		t.Error("no cuBLAS suits")
+		t.Error("suits is true without cuBLAS")
 	}
 }
 
-// On an H100: what has tiles for all multiprocessors isn't split, gradients of a GPT's weights are.
+// On an H100, a product with enough tiles for all multiprocessors isn't split, but a GPT's weight gradients are.
 func TestSplit(t *testing.T) {
-	for _, tc := range []struct{ tiles, k, parts int }{{64 * 12, 768, 1}, {6 * 3, 8192, 7}, {6 * 12, 8192, 3}, {1, 0, 1}, {1, 512, 1}, {1, 1 << 14, 32}} {
+	for _, tc := range []struct{ tiles, k, parts int }{
+		{64 * 12, 768, 1}, {6 * 3, 8192, 7}, {6 * 12, 8192, 3}, {1, 0, 1}, {1, 512, 1}, {1, 1 << 14, 32},
+	} {
 		part, parts := sm90a.split(tc.tiles, tc.k/sm90a.depth, 132)
 		if parts != tc.parts || part*parts*sm90a.depth < tc.k {
 			t.Errorf("%d tiles, k = %d: %d parts of %d panels, want %d", tc.tiles, tc.k, parts, part, tc.parts)
@@ -87,7 +92,7 @@ func TestSplit(t *testing.T) {
 	}
 }
 
-// The kernels of any GPU since 8.0, and those of 9.0.
+// Tests the kernels for compute capability 8.0 and later, and the special ones for 9.0.
 func TestFast(t *testing.T) {
 	for _, capability := range []string{"80", "90"} {
 		t.Run(capability, func(t *testing.T) {
@@ -97,7 +102,7 @@ func TestFast(t *testing.T) {
 	}
 }
 
-// Cards of capability 9.0 have kernels of their own, where the driver can compile them. Close waits for what is queued.
+// GPUs with capability 9.0 use their own kernels if the driver can compile them. Close waits for queued work.
 func TestKernelsSM90a(t *testing.T) {
 	load(t)
 	for version, want := range map[int]tensorKernels{11080: sm80, 12000: sm90a} {

@@ -17,7 +17,7 @@ import (
 	"shoal/kernel/host"
 )
 
-// What a user reads when there is no GPU to use.
+// Checks the errors that a user sees when no GPU is usable.
 func TestOpenSaysWhyNot(t *testing.T) {
 	load(t)
 	for _, tc := range []struct {
@@ -26,7 +26,7 @@ func TestOpenSaysWhyNot(t *testing.T) {
 		want   string
 	}{
 		{"devices=0", 0, "CUDA_ERROR_NO_DEVICE (100): the driver finds no GPU"},
-		{"devices=2", 2, "GPU 2: cuDeviceGet: CUDA_ERROR_INVALID_DEVICE (101): there is no GPU of this number"},
+		{"devices=2", 2, "GPU 2: cuDeviceGet: CUDA_ERROR_INVALID_DEVICE (101): there is no GPU with this index"},
 		{"capability=75", 0, "compute capability 7.5, the kernels need 8.0"},
 		{"version=10020", 0, "the driver is too old for the kernels: update it"},
 		{"pinned=5000000", 0, "cuMemHostAlloc: CUDA_ERROR_OUT_OF_MEMORY (2)"},
@@ -46,7 +46,10 @@ func TestDevices(t *testing.T) {
 	load(t)
 	t.Setenv("SHOAL_TESTDRIVER", "devices=2 version=12080 capability=90 memory=3000000")
 	got, err := Devices()
-	one := Info{Name: "test driver", UUID: "01000000-0000-0000-0000-000000000000", Capability: 90, Multiprocessors: 2, Memory: 3000000, Driver: 12080, Library: filepath.Join(testdriver.Build(t), "libcuda.so.1")}
+	one := Info{
+		Name: "test driver", UUID: "01000000-0000-0000-0000-000000000000", Capability: 90, Multiprocessors: 2,
+		Memory: 3000000, Driver: 12080, Library: filepath.Join(testdriver.Build(t), "libcuda.so.1"),
+	}
 	other := one
 	other.UUID = "01000000-0000-0000-0000-000000000001"
 	if err != nil || !slices.Equal(got, []Info{one, other}) {
@@ -59,7 +62,7 @@ func TestDevices(t *testing.T) {
 	}
 }
 
-// A GPU that fails, whenever that is, ends in an error that stays, and never in wrong numbers.
+// Whenever a GPU fails, the result is a permanent error, never wrong numbers.
 func TestGPUFails(t *testing.T) {
 	load(t)
 	for _, code := range []int{719, 999} {
@@ -71,12 +74,12 @@ func TestGPUFails(t *testing.T) {
 			}
 		}
 		if failed != 10 {
-			t.Errorf("of 12 runs with 10 launches each %d failed, want 10", failed)
+			t.Errorf("%d of 12 runs with 10 launches each failed, want 10", failed)
 		}
 	}
 }
 
-// doubles computes 2^n on a new device, or says that it failed. Errors have to name want.
+// doubles computes 2^n on a new device and reports whether that failed. Any error must contain want.
 func doubles(t *testing.T, n int, want string) (failed bool) {
 	t.Helper()
 	d := openWith(t, Config{})
@@ -96,7 +99,7 @@ func doubles(t *testing.T, n int, want string) (failed bool) {
 		d.Zero(d.Alloc(kernel.Other, kernel.F32, 1000))
 		d.Trim()
 		if again := d.Sync(); got[0] != -2 || !strings.Contains(err.Error(), want) || again != err {
-			t.Errorf("Download: %d, %v; Sync then: %v; want nothing and twice the same error with %s", got[0], err, again, want)
+			t.Errorf("Download: %d, %v; Sync then: %v; want no data and the same error twice, with %s", got[0], err, again, want)
 		}
 	}
 	if err := d.Close(); err != nil {
@@ -105,7 +108,8 @@ func doubles(t *testing.T, n int, want string) (failed bool) {
 	return err != nil
 }
 
-// A caller that never waits learns of a failure soon, as it is never far ahead of the GPU. So little is still computed after Cancel.
+// The caller never gets far ahead of the GPU. So it learns of a failure soon even if it never waits, and little work is
+// left to run after Cancel.
 func TestNeverFarAhead(t *testing.T) {
 	load(t)
 	t.Setenv("SHOAL_TESTDRIVER", "launch=1:719")
@@ -114,7 +118,7 @@ func TestNeverFarAhead(t *testing.T) {
 	x := d.Alloc(kernel.Other, kernel.I32, 1)
 	for launches := 0; d.fault() == nil; launches++ {
 		if launches > (stretches+1)*stretchLaunches {
-			t.Fatalf("after %d launches nothing is known of the first", launches)
+			t.Fatalf("the first launch's failure is still unreported after %d launches", launches)
 		}
 		d.AddI32(x, x)
 	}
@@ -134,7 +138,8 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// Freed memory that is kept and the scratch memory make room for other lengths; beyond that Alloc fails, and so do all calls from then on.
+// When memory runs short, cached and scratch memory are released. If that is not enough, Alloc and all later calls
+// fail.
 func TestOutOfMemory(t *testing.T) {
 	load(t)
 	t.Setenv("SHOAL_TESTDRIVER", "memory=1000000")
@@ -152,13 +157,14 @@ func TestOutOfMemory(t *testing.T) {
 	}
 	y := d.Alloc(kernel.Gradients, kernel.F32, 150000)
 	d.Add(x, x, y)
-	want := "Alloc of 150000 elements of f32 for gradients, with 600000 bytes in use: cuMemAlloc: CUDA_ERROR_OUT_OF_MEMORY (2)"
+	want := "Alloc of 150000 elements of f32 for gradients, with 600000 bytes in use: " +
+		"cuMemAlloc: CUDA_ERROR_OUT_OF_MEMORY (2)"
 	if err := d.Sync(); !y.None() || err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Sync: %v, want an error with %q", err, want)
 	}
 }
 
-// Close gives back all memory, on the GPU and here, also while others use the GPU.
+// Close releases all GPU and host memory, even while other devices use the same GPU.
 func TestCloseLeavesNothing(t *testing.T) {
 	stays := open(t)
 	defer stays.Close()
@@ -190,7 +196,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	}
 }
 
-// What a program pays that looks for a GPU where there is no driver.
+// Measures the cost of looking for a GPU on a machine without a driver.
 func BenchmarkWithoutDriver(b *testing.B) {
 	for b.Loop() {
 		if _, err := Devices(); err == nil {

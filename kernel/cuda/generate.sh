@@ -1,11 +1,11 @@
 #!/bin/sh
-# generate.sh compiles kernels/ to PTX, which needs no CUDA SDK, and writes the PTX's and the sources' hashes to kernels.sum.
-# generate.sh --check fails if the sources or the PTX are not those of kernels.sum, or, where the compiler is there, if it
-# makes other PTX. Only this major version of it makes the same bytes.
+# generate.sh compiles kernels/ to PTX and writes the hashes of the sources and the PTX to kernels.sum. It needs no CUDA
+# SDK. generate.sh --check fails if these files don't match kernels.sum, or if the compiler is installed and produces
+# different PTX. The output is reproducible only with the major version of clang set below.
 #
-# All kernels are one module. Those of files named *_sm90a.cu, which only that generation of cards runs, are another.
+# Files named *_sm90a.cu run only on that GPU generation and form one module. All other kernels form a second module.
 set -eu
-export LC_ALL=C # the order of files
+export LC_ALL=C # fixes the order of files
 cd "$(dirname "$0")"
 version=19
 sources="generate.sh $(echo kernels/*.h kernels/*.cu)"
@@ -15,13 +15,13 @@ sum() { if command -v sha256sum >/dev/null; then sha256sum "$@"; else shasum -a 
 
 if [ "${1:-}" = --check ]; then
 	sum $sources $modules | cmp -s - kernels.sum || {
-		echo "kernel/cuda: its kernels or PTX are not those of kernels.sum: run kernel/cuda/generate.sh" >&2
+		echo "kernel/cuda: its kernels or PTX don't match kernels.sum: run kernel/cuda/generate.sh" >&2
 		exit 1
 	}
 fi
 clang=clang++-$version
 if ! command -v $clang >/dev/null; then
-	echo "kernel/cuda: the PTX is not made anew without clang $version: apt-get install clang-$version" >&2
+	echo "kernel/cuda: rebuilding the PTX needs clang $version: apt-get install clang-$version" >&2
 	[ "${1:-}" = --check ] && exit 0 # the hashes are right
 	exit 1
 fi
@@ -29,7 +29,7 @@ fi
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-# units ARCHITECTURE lists the files of its module as one source.
+# units ARCHITECTURE prints a source that includes all files of that architecture's module.
 units() {
 	for f in kernels/*.cu; do
 		case $f in *_sm90a.cu) of=sm90a ;; *) of=sm80 ;; esac
@@ -37,7 +37,7 @@ units() {
 	done
 	return 0
 }
-# build ARCHITECTURE, GPU, PTX VERSION. The stamp is the hash of what the module is made of.
+# build ARCHITECTURE GPU PTX_VERSION compiles a module and stamps it with the hash of the sources.
 build() {
 	units "$1" | $clang -x cuda -std=c++17 -O3 -ffp-contract=off -fno-math-errno -nocudainc -nocudalib --cuda-device-only \
 		--cuda-gpu-arch="$2" --cuda-feature="+ptx$3" -Wall -Wextra -Werror -Wno-unknown-cuda-version -I. -S -o "$tmp/ptx" -
@@ -46,8 +46,8 @@ build() {
 		cat "$tmp/ptx"
 	} >"$tmp/kernels-$1.ptx"
 }
-# exact FILE fails if a kernel computes otherwise than written: the driver's compiler may fuse a product and a sum that are not
-# marked .rn, .ftz loses small numbers, and .approx and .full are not rounded correctly. Kernels named fast_* may approximate.
+# exact FILE fails if a kernel might not compute exactly what its source says. The driver may fuse a product and a sum
+# that lack .rn, .ftz flushes subnormals, and .approx and .full round incorrectly. Kernels named fast_* may approximate.
 exact() {
 	awk '
 		/\.entry/ { kernel = $0; sub(/.*\.entry */, "", kernel); sub(/[( ].*/, "", kernel) }
@@ -61,7 +61,7 @@ case $modules in *sm90a*) build sm90a sm_90a 80 ;; esac
 for m in $modules; do
 	exact "$tmp/$m"
 	if [ "${1:-}" = --check ]; then
-		cmp "$tmp/$m" "$m" || { echo "$m is not what the compiler makes: run kernel/cuda/generate.sh" >&2; exit 1; }
+		cmp "$tmp/$m" "$m" || { echo "$m is out of date: run kernel/cuda/generate.sh" >&2; exit 1; }
 	else
 		cat "$tmp/$m" >"$m"
 	fi

@@ -7,13 +7,13 @@ import (
 	"math"
 )
 
-// ops are the ops on checked buffers, each a launch or a few. They return before anything is computed; what goes wrong is
-// reported by Device.Sync.
+// ops implements the ops for buffers that are already checked. Each op queues one or more launches and returns without
+// waiting. Device.Sync reports errors.
 type ops struct {
 	*card
 }
 
-// launch queues kernel name for blocks (x, y, z) of so many threads, with the arguments in the order of its parameters.
+// launch queues the named kernel on a grid of blocks (x, y, z). args are in the order of the kernel's parameters.
 func (o ops) launch(name string, blocks [3]int, threads int, args ...uint64) {
 	o.queue(func() (err error) {
 		f, known := o.functions[name]
@@ -27,7 +27,7 @@ func (o ops) launch(name string, blocks [3]int, threads int, args ...uint64) {
 	})
 }
 
-// queue calls f, which queues one thing for the memory that address was asked for.
+// queue calls f, which queues one operation. That operation waits for uploads to the buffers passed to address.
 func (o ops) queue(f func() error) {
 	o.do(func() error {
 		if err := o.followCopies(); err != nil {
@@ -38,17 +38,17 @@ func (o ops) queue(f func() error) {
 	})
 }
 
-// elements queues a kernel of 256 threads whose threads take elements i, i + all threads, ... of n.
+// elements queues a kernel that runs a grid-stride loop over n elements, with 256 threads per block.
 func (o ops) elements(name string, n int, args ...uint64) {
 	if n > 0 {
 		o.launch(name, [3]int{min((n+255)/256, o.mostBlocks()), 1, 1}, 256, args...)
 	}
 }
 
-// mostBlocks is how many blocks of 256 threads the device can have at work at once, some times over.
+// mostBlocks returns a few times the number of 256-thread blocks that the device can run at once.
 func (o ops) mostBlocks() int { return 32 * o.info.Multiprocessors }
 
-// clear queues that bytes are set to 0, and copy that they are copied.
+// clear queues an operation that zeroes memory.
 func (o ops) clear(at uint64, bytes int) {
 	if bytes > 0 {
 		o.queue(func() error { return o.driver.Fill(at, 0, bytes, o.compute) })
@@ -61,7 +61,7 @@ func (o ops) copy(to, from uint64, bytes int) {
 	}
 }
 
-// Arguments of launch, besides address.
+// i32, i64 and f32 convert scalars to arguments for launch. Buffers use address.
 func i32(n int) uint64     { return uint64(uint32(int32(n))) }
 func i64(n int) uint64     { return uint64(n) }
 func f32(x float32) uint64 { return uint64(math.Float32bits(x)) }

@@ -13,43 +13,42 @@ import (
 	"shoal/kernel/cuda/internal/driver"
 )
 
-// memory is one allocation of the GPU's, for one buffer after the other.
+// memory is one GPU allocation, reused by successive buffers.
 type memory struct {
 	card       *card
 	at         driver.Address
 	bytes      int
-	generation int // Frees: a Buffer that was kept has an earlier one
+	generation int // counts Frees, so a stale Buffer has a lower value
 	class      kernel.Class
 	t          kernel.DType
 	n          int
 
-	stretch int // the last of ops that uses it
+	stretch int // the last stretch of ops that used it
 	copied  int // the last copy to it: see queues
 }
 
 func (m *memory) DType() kernel.DType { return m.t }
 func (m *memory) Len() int            { return m.n }
 
-// element is the address of the i-th one.
+// element returns the address of element i.
 func (m *memory) element(i int) driver.Address { return m.at + uint64(i*m.t.Size()) }
 
-// memories are all allocations. Taking one from the GPU, or giving one back, makes it wait, so freed ones are kept by length: a
-// training step asks for the same lengths again and again.
+// memories tracks all allocations. Allocating and freeing stall the GPU, so freed memory is cached by size. Every
+// training step asks for the same sizes.
 type memories struct {
 	meter kernel.Meter
-	free  map[int][]*memory // by bytes, the longest unused first, which nothing queued may still need
+	free  map[int][]*memory // by size; oldest first, since queued work is least likely to still use it
 	kept  int               // bytes in free
 	used  int               // bytes in buffers
-	most  int               // that were in buffers at once since the last Trim
+	most  int               // peak of used since the last Trim
 	taken map[driver.Address]bool
 
 	work      driver.Address // for scratch
 	workBytes int
 }
 
-// spare is how many bytes there may be, with freed ones that are kept, beyond 9/8 of the most that was in use at once: the lengths that
-// a training step asks for are never all in use together. One more and all that is kept is given back, so lengths of the past don't
-// stay for ever.
+// spare is how far used plus cached memory may exceed 9/8 of the peak use. Some slack is needed because a step's sizes
+// are never all in use at once. Above this limit the whole cache is released, so obsolete sizes don't stay forever.
 const spare = 256 << 20
 
 // Owns implements kernel.Host.
@@ -84,7 +83,7 @@ func (g *card) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	return kernel.Buffer{Mem: m, Len: n, Generation: m.generation}
 }
 
-// reuse returns freed memory of so many bytes, or nil.
+// reuse returns cached memory of exactly this size, or nil.
 func (g *card) reuse(bytes int) *memory {
 	l := g.free[bytes]
 	if len(l) == 0 {
@@ -96,19 +95,19 @@ func (g *card) reuse(bytes int) *memory {
 	return m
 }
 
-// take gets bytes from the GPU. If it has no more, what is kept is given back first. On Windows a full GPU is no error: the driver takes
-// the host's memory for it, which is slow. So what is free is asked for before.
+// take allocates GPU memory, releasing the cache first if memory is short. It checks the free memory beforehand,
+// because on Windows a full GPU is not an error: the driver falls back to slow host memory.
 func (g *card) take(bytes int) (driver.Address, error) {
 	free, err := g.driver.FreeMemory()
 	if err == nil && free < int64(bytes) {
-		err = g.giveBack()
+		err = g.freeCache()
 	}
 	if err != nil {
 		return 0, err
 	}
 	at, err := g.driver.Alloc(max(bytes, 1))
 	if e, ok := errors.AsType[*driver.Error](err); ok && e.Code == driver.OutOfMemory {
-		if err := g.giveBack(); err != nil {
+		if err := g.freeCache(); err != nil {
 			return 0, err
 		}
 		at, err = g.driver.Alloc(max(bytes, 1))
@@ -119,15 +118,15 @@ func (g *card) take(bytes int) (driver.Address, error) {
 	return at, err
 }
 
-// give is the opposite of take. Nothing that is queued may use the memory.
+// give frees memory from take. No queued work may still use it.
 func (g *card) give(at driver.Address) error {
 	delete(g.taken, at)
 	return g.driver.Free(at)
 }
 
-// giveBack gives what is kept, and the scratch memory, which the next op may take anew.
-func (g *card) giveBack() error {
-	err := cmp.Or(g.finish(), g.giveWork())
+// freeCache frees the cache and the scratch memory. The next op that needs scratch memory allocates it again.
+func (g *card) freeCache() error {
+	err := cmp.Or(g.finish(), g.freeScratch())
 	for _, l := range g.free {
 		for _, m := range l {
 			err = cmp.Or(err, g.give(m.at))
@@ -138,8 +137,8 @@ func (g *card) giveBack() error {
 	return err
 }
 
-// giveAll gives everything.
-func (g *card) giveAll() error {
+// freeAll frees every allocation.
+func (g *card) freeAll() error {
 	err := g.finish()
 	for at := range g.taken {
 		err = cmp.Or(err, g.give(at))
@@ -147,14 +146,15 @@ func (g *card) giveAll() error {
 	return err
 }
 
-// Free implements kernel.Device. What is queued still uses the memory before all that is done with it later.
+// Free implements kernel.Device. Work that is already queued finishes with the memory before any later use.
 func (g *card) Free(b kernel.Buffer) {
 	if b.None() || g.closed {
 		return
 	}
 	m, _ := b.Mem.(*memory)
 	if !g.Owns(b) || b.Off != 0 || b.Len != m.n {
-		g.Fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is freed already or that Alloc did not return", b.Off, b.Len))
+		g.Fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is already freed or not from Alloc",
+			b.Off, b.Len))
 		return
 	}
 	g.meter.Add(m.class, -int64(m.bytes))
@@ -169,19 +169,19 @@ func (g *card) Free(b kernel.Buffer) {
 
 // Trim implements kernel.Device.
 func (g *card) Trim() {
-	g.do(g.giveBack)
+	g.do(g.freeCache)
 	g.most = g.used
 }
 
-// scratch is memory of at least so many bytes, aligned to 256, for the launches of one op: the next op gets the same.
+// scratch returns at least this many bytes, aligned to 256, for the launches of one op. The next op reuses them.
 func (o ops) scratch(bytes int) uint64 {
 	if bytes > o.workBytes {
-		o.do(func() error { return o.growWork(bytes) })
+		o.do(func() error { return o.growScratch(bytes) })
 	}
 	return o.work
 }
 
-func (g *card) giveWork() error {
+func (g *card) freeScratch() error {
 	if g.workBytes == 0 {
 		return nil
 	}
@@ -189,13 +189,13 @@ func (g *card) giveWork() error {
 	return g.give(g.work)
 }
 
-func (g *card) growWork(bytes int) error {
-	if err := cmp.Or(g.finish(), g.giveWork()); err != nil {
+func (g *card) growScratch(bytes int) error {
+	if err := cmp.Or(g.finish(), g.freeScratch()); err != nil {
 		return err
 	}
 	at, err := g.take(bytes)
 	if err != nil {
-		return fmt.Errorf("%d bytes for the work of an op: %w", bytes, err)
+		return fmt.Errorf("%d bytes of scratch memory for an op: %w", bytes, err)
 	}
 	g.work, g.workBytes = at, bytes
 	return nil

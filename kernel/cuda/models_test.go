@@ -37,17 +37,19 @@ func TestModels(t *testing.T) {
 			got, want := gradients(t, gpu, m), gradients(t, host, m)
 			for what := range want {
 				if !bytes.Equal(got[what], want[what]) {
-					t.Errorf("%s: other bits than on %s", what, host.Name())
+					t.Errorf("%s: bits differ from %s", what, host.Name())
 				}
 			}
 		})
 	}
 }
 
-// gradients are what a batch gives on d, by the parameters' names, and its losses.
+// gradients runs one batch on d and returns the losses and the gradients, keyed by parameter name.
 func gradients(t *testing.T, d kernel.Device, m model.Model) map[string][]byte {
 	r, s := modeltest.NewRunner(d, m), m.Sample()
-	b := &model.Batch{N: 5, Floats: make([]float32, 5*s.Floats), Tokens: make([]int32, 5*s.Tokens), Labels: make([]int32, 5*s.Labels)}
+	b := &model.Batch{
+		N: 5, Floats: make([]float32, 5*s.Floats), Tokens: make([]int32, 5*s.Tokens), Labels: make([]int32, 5*s.Labels),
+	}
 	ref.FillNormal(b.Floats, 1, 0, 1)
 	for i := range b.Tokens {
 		b.Tokens[i] = int32(ref.Counter(2, uint64(i)) % 64)

@@ -22,7 +22,7 @@ func (o ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.A
 	}
 }
 
-// headBlocks are those of the kernels of attention.cu: one for each 64 rows and 64 columns of each head.
+// headBlocks returns the grid for the kernels of attention.cu: one block per 64 rows and 64 columns of each head.
 func headBlocks(s kernel.AttentionShape) [3]int {
 	return [3]int{blocks(s.T, 64) * blocks(s.D, 64) * s.B * s.H, 1, 1}
 }

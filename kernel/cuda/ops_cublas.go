@@ -12,8 +12,8 @@ import (
 	"shoal/kernel/cuda/internal/driver"
 )
 
-// cublasChoice is cuBLAS, and whether it was faster than the kernels at multiplying matrices of trials[i] rows and columns. Which
-// one is faster may change from one start to the next where they are close, and with it the last bits of products.
+// cublasChoice holds cuBLAS and records whether it beat our kernels on square matrices of size trials[i]. If the two
+// are close, the winner may change from one start to the next, and so may the last bits of products.
 type cublasChoice struct {
 	*cublas.Library
 	faster [len(trials)]bool
@@ -22,11 +22,12 @@ type cublasChoice struct {
 var trials = [...]int{128, 512, 2048}
 
 const (
-	trialRuns = 4                     // of each, the first of which isn't measured
-	trialTime = 50 * time.Millisecond // the most that a trial should take; a longer one is left out
+	trialRuns = 4                     // per trial; the first run isn't measured
+	trialTime = 50 * time.Millisecond // a trial that would take longer is skipped
 )
 
-// suits says whether cuBLAS is to compute a product (m,k) * (k,n), by the largest trial that was no more work.
+// suits reports whether to use cuBLAS for (m,k) * (k,n). It goes by the largest trial that is no larger than this
+// product.
 func (c *cublasChoice) suits(m, n, k int) bool {
 	if c == nil || m == 0 || n == 0 || k == 0 {
 		return false
@@ -41,7 +42,7 @@ func (c *cublasChoice) suits(m, n, k int) bool {
 func (c *cublasChoice) String() string {
 	for i, faster := range c.faster {
 		if faster {
-			return fmt.Sprintf("%v for products from %dx%dx%d on", c.Library, trials[i], trials[i], trials[i])
+			return fmt.Sprintf("%v for products of %dx%dx%d and larger", c.Library, trials[i], trials[i], trials[i])
 		}
 	}
 	return fmt.Sprintf("own kernels, which are faster than %v", c.Library)
@@ -50,8 +51,8 @@ func (c *cublasChoice) String() string {
 // multiply computes a product of buffers at these addresses.
 type multiply func(t kernel.Trans, c, a, b uint64, m, n, k int, accumulate bool)
 
-// tryCuBLAS looks for cuBLAS and measures where it is faster. No product needs it, so what is wrong with it is only told, in
-// o.fast.
+// tryCuBLAS looks for cuBLAS and measures at which sizes it is faster. cuBLAS is optional, so any problem with it is
+// only noted in o.fast.
 func (o *fastOps) tryCuBLAS() {
 	const most = 3 * 4 * 2048 * 2048 // bytes, for the largest trial
 	c := &cublasChoice{}
@@ -86,7 +87,7 @@ func (o *fastOps) tryCuBLAS() {
 	}
 }
 
-// measure is the time of a product of matrices with n rows and columns.
+// measure returns the time of one product of n x n matrices.
 func (o *fastOps) measure(by multiply, memory driver.Address, n int) time.Duration {
 	var start time.Time
 	for run := range trialRuns {
@@ -100,7 +101,7 @@ func (o *fastOps) measure(by multiply, memory driver.Address, n int) time.Durati
 	return time.Since(start) / (trialRuns - 1)
 }
 
-// cublasMatMul rounds the operands as they are, and leaves their transposition to cuBLAS.
+// cublasMatMul rounds the operands without rearranging them, and leaves transposition to cuBLAS.
 func (o fastOps) cublasMatMul(t kernel.Trans, c, a, b uint64, m, n, k int, accumulate bool) {
 	roundedA := o.scratch(align(2*m*k) + 2*k*n)
 	roundedB := roundedA + uint64(align(2*m*k))

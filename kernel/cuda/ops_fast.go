@@ -12,38 +12,38 @@ import (
 //go:embed kernels-sm90a.ptx
 var ptxSM90a string
 
-// fastOps compute products and attention on the GPU's tensor cores, from operands that are rounded to bf16 and with sums in
-// float32. All else is as in ops. Buffers are float32 all the same: kernels/panels.h says why operands are rounded beforehand.
+// fastOps computes products and attention on tensor cores, with bf16 operands and float32 sums. All other ops come from
+// ops. Buffers are still float32; kernels/panels.h explains why operands are rounded in a separate pass.
 type fastOps struct {
 	ops
 	kernels tensorKernels
 	cublas  *cublasChoice // nil if there is none
 }
 
-// tensorKernels are the kernels of products for a kind of GPU.
+// tensorKernels describes the matrix product kernels for one kind of GPU.
 type tensorKernels struct {
 	pack, matmul string
 
-	columns int // of c in a block's tile, which has 128 rows
+	columns int // width of a block's tile of c, which has 128 rows
 	depth   int // elements of k in a panel
 	threads int
-	each    int // blocks that a multiprocessor has at once
-	shared  int // bytes that a launch gives a block
+	each    int // blocks that fit on a multiprocessor at once
+	shared  int // bytes of dynamic shared memory per block
 }
 
 var (
 	sm80  = tensorKernels{pack: "fast_pack", matmul: "fast_matmul", columns: 128, depth: 32, threads: 128, each: 2}
-	sm90a = tensorKernels{pack: "fast_pack_sm90a", matmul: "fast_matmul_sm90a", columns: 256, depth: 64, threads: 256, each: 1,
-		shared: 4 * (128 + 256) * 64 * 2}
+	sm90a = tensorKernels{pack: "fast_pack_sm90a", matmul: "fast_matmul_sm90a", columns: 256, depth: 64,
+		threads: 256, each: 1, shared: 4 * (128 + 256) * 64 * 2}
 )
 
-// panelRows is that of kernels/panels.h.
+// panelRows must match panel_rows in kernels/panels.h.
 const panelRows = 128
 
-// driverSM90a is the first driver that compiles kernels-sm90a.ptx, as Info.Driver has it.
+// driverSM90a is the lowest Info.Driver that can compile kernels-sm90a.ptx.
 const driverSM90a = 12000
 
-// newFastOps makes ready what computes products on this GPU.
+// newFastOps selects and loads the matrix product backend for this GPU.
 func newFastOps(o ops, c Config) fastOps {
 	f := fastOps{ops: o, kernels: sm80}
 	if o.info.Capability == 90 && o.info.Driver >= driverSM90a { // no other GPU runs sm_90a
@@ -90,18 +90,19 @@ func (o fastOps) tensorMatMul(t kernel.Trans, c, a, b uint64, m, n, k int, accum
 	packedB := packedA + uint64(size*rows)
 	if panels > 0 {
 		o.launch(by.pack, [3]int{panels, rows, 1}, 256, packedA, a, i32(m), i32(k), flag(t == kernel.TN))
-		o.launch(by.pack, [3]int{panels, columns * by.columns / panelRows, 1}, 256, packedB, b, i32(n), i32(k), flag(t != kernel.NT))
+		o.launch(by.pack, [3]int{panels, columns * by.columns / panelRows, 1}, 256, packedB, b,
+			i32(n), i32(k), flag(t != kernel.NT))
 	}
 	sums := packedB + uint64(size*columns*by.columns/panelRows)
-	o.launch(by.matmul, [3]int{rows * columns, parts, 1}, by.threads, c, sums, packedA, packedB, i32(m), i32(n), i32(panels), i32(part),
-		flag(accumulate))
+	o.launch(by.matmul, [3]int{rows * columns, parts, 1}, by.threads, c, sums, packedA, packedB,
+		i32(m), i32(n), i32(panels), i32(part), flag(accumulate))
 	if parts > 1 {
 		o.elements("fast_add_parts", m*n, c, sums, i64(m*n), i32(parts-1))
 	}
 }
 
-// split says how many blocks share a tile, and how many panels of k each takes: what is fastest if blocks run in waves, and writing a
-// part or adding it up takes as long as writeTime elements of k.
+// split returns how many panels of k each block takes, and how many blocks share a tile. It picks the fastest split,
+// assuming that blocks run in waves and that writing or adding up a part costs as much as writeTime elements of k.
 func (by tensorKernels) split(tiles, panels, multiprocessors int) (part, parts int) {
 	const writeTime = 512
 	k, slots := panels*by.depth, by.each*multiprocessors

@@ -5,7 +5,8 @@ package cuda
 import "shoal/kernel"
 
 func (o ops) CrossEntropy(loss, dlogits, logits, labels kernel.Buffer, rows, cols int) {
-	o.halfWarps("cross_entropy", rows, address(loss), address(dlogits), address(logits), address(labels), i64(rows), i64(cols))
+	o.halfWarps("cross_entropy", rows, address(loss), address(dlogits), address(logits), address(labels),
+		i64(rows), i64(cols))
 }
 
 func (o ops) Argmax(idx, x kernel.Buffer, rows, cols int) {

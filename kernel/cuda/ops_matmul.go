@@ -8,7 +8,7 @@ import "shoal/kernel"
 type tile struct {
 	kernels             [3]string // by kernel.Trans
 	rows, cols, threads int
-	cost                int // of an element, in time: smaller tiles read more shared memory for each
+	cost                int // relative time per element; smaller tiles read more shared memory
 }
 
 var tiles = [...]tile{
@@ -19,14 +19,15 @@ var tiles = [...]tile{
 
 func (t *tile) blocks(m, n int) int { return blocks(m, t.rows) * blocks(n, t.cols) }
 
-// time of a product (m, n), up to a factor: that of the multiprocessor with the most blocks. It has four units, and a block uses
-// one for each 32 threads.
+// time estimates the relative time of an (m, n) product from the multiprocessor with the most blocks. A multiprocessor
+// has four units, and a block uses one per 32 threads.
 func (t *tile) time(m, n, multiprocessors int) int {
 	most := max(blocks(t.blocks(m, n), multiprocessors), 4*32/t.threads)
 	return most * t.rows * t.cols * t.cost
 }
 
-// tileFor is the fastest tile for a product (m, n). No chain over k may be cut, so small products need small tiles to fill a GPU.
+// tileFor returns the fastest tile for an (m, n) product. Chains over k can't be split, so small products need small
+// tiles to fill a GPU.
 func tileFor(m, n, multiprocessors int) *tile {
 	best := &tiles[0]
 	for i := range tiles {

@@ -11,7 +11,8 @@ import (
 	"shoal/kernel/ref"
 )
 
-// Which tile computes a product depends on the GPU; none may make a difference. The shapes leave a part of a tile over on each side.
+// The choice of tile depends on the GPU, so it must not affect the result. The shape leaves a partial tile in each
+// dimension.
 func TestTilesAgree(t *testing.T) {
 	d := open(t)
 	defer d.Close()
@@ -38,7 +39,7 @@ func TestTilesAgree(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("%s gives another product than ref", tiles[i].kernels[trans])
+				t.Errorf("%s differs from ref", tiles[i].kernels[trans])
 			}
 		}
 	}

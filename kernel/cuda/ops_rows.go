@@ -18,7 +18,7 @@ func (o ops) halfWarps(name string, rows int, args ...uint64) {
 	}
 }
 
-// blocks is how many parts of at most size each n has.
+// blocks returns n/size, rounded up.
 func blocks(n, size int) int { return (n + size - 1) / size }
 
 func (o ops) AddRows(y, x, table kernel.Buffer, rows, cols, period int) {
@@ -43,7 +43,7 @@ func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
 	}
 }
 
-// mostChunks is how many chunks EmbeddingBackward cuts the rows in: each costs an int32 for each row of the table.
+// mostChunks limits the number of row chunks in EmbeddingBackward. Each chunk costs one int32 per row of the table.
 const mostChunks = 64
 
 // EmbeddingBackward sorts the rows by their ids first: see kernels/embedding_backward.cu.
@@ -63,7 +63,8 @@ func (o ops) EmbeddingBackward(dtable, dy, ids kernel.Buffer, rows, cols int) {
 	o.clear(next, 8+4*(chunks+1)*vocab)
 	o.launch("embedding_count", [3]int{chunks, 1, 1}, 256, counts, place, address(ids), i64(rows), i64(vocab), i64(chunk))
 	o.launch("embedding_begin", [3]int{blocks(vocab, 256), 1, 1}, 256, counts, next, i64(vocab), i64(chunks))
-	o.launch("embedding_order", [3]int{blocks(rows, 256), 1, 1}, 256, order, counts, place, address(ids), i64(rows), i64(vocab), i64(chunk))
-	o.launch("embedding_backward", [3]int{blocks(dy.Len, 256), 1, 1}, 256, address(dtable), address(dy), order, counts, address(ids), i64(rows),
-		i64(cols), i64(vocab), i64(chunks))
+	o.launch("embedding_order", [3]int{blocks(rows, 256), 1, 1}, 256, order, counts, place, address(ids),
+		i64(rows), i64(vocab), i64(chunk))
+	o.launch("embedding_backward", [3]int{blocks(dy.Len, 256), 1, 1}, 256, address(dtable), address(dy), order, counts,
+		address(ids), i64(rows), i64(cols), i64(vocab), i64(chunks))
 }

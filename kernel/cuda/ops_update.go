@@ -8,8 +8,8 @@ import (
 	"shoal/kernel"
 )
 
-// powers are two factors of float32 whose product is 2^shift, clamped to where it makes no difference any more: see
-// ref.Quantum.
+// powers returns two float32 factors whose product is 2^shift. shift is clamped to the range in which it affects the
+// result; see ref.Quantum.
 func powers(shift int) (a, b uint64) {
 	shift = min(max(shift, -252), 254)
 	power := func(k int) uint64 { return f32(float32(math.Ldexp(1, k))) }
@@ -30,7 +30,7 @@ func (o ops) AddI32(acc, x kernel.Buffer) {
 	o.elements("add_i32", acc.Len, address(acc), address(x), i64(acc.Len))
 }
 
-// SumSquares adds up in memory of its own: dst may not be aligned as words of 64 bits are.
+// SumSquares accumulates in scratch memory, because dst might not be aligned to 64 bits.
 func (o ops) SumSquares(dst, x kernel.Buffer) {
 	total := o.scratch(16)
 	o.clear(total, 16)
@@ -43,6 +43,6 @@ func (o ops) AdamW(p, m, v, q kernel.Buffer, h kernel.AdamW) {
 	if q.Mem.DType() == kernel.F32 {
 		name = "adamw_f32"
 	}
-	o.elements(name, p.Len, address(p), address(m), address(v), address(q), i64(p.Len), f32(h.Scale), f32(h.LR), f32(h.Decay), f32(h.Beta1),
-		f32(h.Beta2), f32(h.Eps), f32(h.C1), f32(h.C2))
+	o.elements(name, p.Len, address(p), address(m), address(v), address(q), i64(p.Len),
+		f32(h.Scale), f32(h.LR), f32(h.Decay), f32(h.Beta1), f32(h.Beta2), f32(h.Eps), f32(h.C1), f32(h.C2))
 }

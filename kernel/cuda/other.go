@@ -8,25 +8,26 @@ import (
 	"shoal/kernel"
 )
 
-// Device can't be had in this program.
+// Device is a placeholder in builds without CUDA support.
 type Device struct {
 	kernel.Device
 	kernel.Host
 }
 
-// ErrNoDriver is that this program can't use a driver.
-var ErrNoDriver = errors.New("cuda: this program was built without it: by the tag nocuda, or for a platform that has no NVIDIA driver")
+// ErrNoDriver means that this program was built without CUDA support.
+var ErrNoDriver = errors.New("cuda: this program was built without it " +
+	"(with the nocuda tag, or for a platform that has no NVIDIA driver)")
 
 // Fast returns "".
 func (*Device) Fast() string { return "" }
 
-// Devices returns why there are none.
+// Devices returns ErrNoDriver.
 func Devices() ([]Info, error) { return nil, ErrNoDriver }
 
-// Open returns why it can't.
+// Open returns ErrNoDriver.
 func Open(Config) (*Device, error) { return nil, ErrNoDriver }
 
-// Info returns nothing.
+// Info returns the zero Info.
 func (*Device) Info() Info { return Info{} }
 
 // FreeMemory returns 0.

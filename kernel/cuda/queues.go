@@ -9,30 +9,30 @@ import (
 	"shoal/kernel/cuda/internal/driver"
 )
 
-// queues are the two things that a GPU does at once: it computes ops in their order, and beside them it copies between the host
-// and its memory, in order too.
+// queues holds the GPU's two streams, which run concurrently. One runs ops in order, and the other runs copies between
+// host and GPU in order.
 //
-// [Note: the order of ops and copies] Whatever uses the same memory has to keep the order of the calls.
+// [Note: the order of ops and copies] Ops and copies that use the same memory must run in call order.
 //
-//   - A copy follows the ops before it that use its memory. The ops are cut in stretches. Each memory knows the last stretch that
-//     used it, and at the end of a stretch there is an event for copies to wait for.
-//   - An op follows the copies before it to its memory. Copies are numbered. Each memory knows the last copy to it, and each copy has
-//     an event after it for ops to wait for.
+//   - A copy waits for earlier ops that use its memory. Ops are grouped into stretches, each ending with an event.
+//     Each allocation records the last stretch that used it.
+//   - An op waits for earlier copies to its memory. Copies are numbered, and each is followed by an event. Each
+//     allocation records the last copy to it.
 //
-// So a unit's parameters arrive while the unit before is computed.
+// This lets a unit's parameters upload while the previous unit is being computed.
 type queues struct {
 	compute driver.Stream
 	copies  driver.Stream
 
-	ends     [stretches]driver.Event // of stretch i, the event i mod stretches
-	stretch  int                     // that is queued now
-	launches int                     // in it
+	ends     [stretches]driver.Event // stretch i ends with event i mod stretches
+	stretch  int                     // the current stretch
+	launches int                     // launches in the current stretch
 	last     driver.Event            // for finish
 
-	slots    [copySlots]slot // what copy i goes through is slot i mod copySlots
+	slots    [copySlots]slot // copy i uses slot i mod copySlots
 	copied   int             // how many copies were queued
-	needed   int             // ops from now on need this many done
-	followed int             // ops wait for this many
+	needed   int             // how many copies must finish before the next op
+	followed int             // how many copies the compute stream already waits for
 }
 
 // slot is pinned memory that a copy goes through, and the event after that copy.
@@ -42,8 +42,8 @@ type slot struct {
 }
 
 const (
-	// The host is at most so many stretches of so many launches ahead of the GPU: enough for it never to wait, and few enough that
-	// the rest ends soon after Cancel.
+	// These limit how far the host runs ahead of the GPU: far enough to keep it busy, but not so far that much work
+	// remains after Cancel.
 	stretches       = 16
 	stretchLaunches = 4
 
@@ -86,8 +86,8 @@ func (g *card) newEvent(e *driver.Event) (err error) {
 	return err
 }
 
-// address is that of a buffer's first element, or 0 for the zero Buffer. Ops ask for it for each buffer that they use, before the
-// first launch that does.
+// address returns the address of b's first element, or 0 for the zero Buffer. It also marks b as in use, so an op must
+// call it for each buffer before the first launch that uses the buffer.
 func address(b kernel.Buffer) uint64 {
 	if b.None() {
 		return 0
@@ -98,7 +98,7 @@ func address(b kernel.Buffer) uint64 {
 	return m.at + uint64(b.Off*m.t.Size())
 }
 
-// Cancelled implements kernel.Host. Checked asks before each op, so here nothing is half queued and a stretch may end.
+// Cancelled implements kernel.Host. Checked calls it between ops, which makes it a safe place to end a stretch.
 func (g *card) Cancelled() error {
 	if g.launches >= stretchLaunches {
 		g.do(g.endStretch)
@@ -106,7 +106,7 @@ func (g *card) Cancelled() error {
 	return g.fault()
 }
 
-// endStretch begins the next stretch, once the one whose event it takes over is done.
+// endStretch starts the next stretch. It waits for the earlier stretch whose event the new one reuses.
 func (g *card) endStretch() error {
 	err := g.driver.Record(g.ends[g.stretch%stretches], g.compute)
 	g.stretch++
@@ -114,19 +114,19 @@ func (g *card) endStretch() error {
 	return cmp.Or(err, g.driver.Wait(g.ends[g.stretch%stretches]))
 }
 
-// followCopies makes ops from now on wait for the copies that they need.
+// followCopies makes later ops wait for the copies they need.
 func (g *card) followCopies() error {
 	if g.needed <= g.followed {
 		return nil
 	}
 	g.followed = g.needed
-	if g.copied-g.needed >= copySlots { // done, or its slot would not have been used again
+	if g.copied-g.needed >= copySlots { // already done, since its slot has been reused
 		return nil
 	}
 	return g.driver.Follow(g.compute, g.slots[(g.needed-1)%copySlots].done)
 }
 
-// followOps makes copies from now on wait for the ops that use m.
+// followOps makes later copies wait for the ops that use m.
 func (g *card) followOps(m *memory) error {
 	if m.stretch == g.stretch {
 		if err := g.endStretch(); err != nil {
@@ -139,19 +139,20 @@ func (g *card) followOps(m *memory) error {
 	return g.driver.Follow(g.copies, g.ends[m.stretch%stretches])
 }
 
-// nextSlot is free for the next copy.
+// nextSlot waits until the next copy's slot is free, and returns it.
 func (g *card) nextSlot() (*slot, error) {
 	s := &g.slots[g.copied%copySlots]
 	return s, g.driver.Wait(s.done)
 }
 
-// endCopy ends what is queued through a slot.
+// endCopy marks the end of the copy queued through s.
 func (g *card) endCopy(s *slot) error {
 	g.copied++
 	return g.driver.Record(s.done, g.copies)
 }
 
-// finish waits for all that is queued, even in the middle of an op.
+// finish waits for all queued work. It may be called in the middle of an op.
 func (g *card) finish() error {
-	return cmp.Or(g.driver.Record(g.last, g.compute), g.driver.Wait(g.last), g.driver.Wait(g.slots[(g.copied+copySlots-1)%copySlots].done))
+	return cmp.Or(g.driver.Record(g.last, g.compute), g.driver.Wait(g.last),
+		g.driver.Wait(g.slots[(g.copied+copySlots-1)%copySlots].done))
 }

@@ -11,8 +11,8 @@ import (
 	"shoal/kernel"
 )
 
-// Whatever the order of uploads, ops, Frees and Allocs, each sees what the calls before it left. The test driver does nothing before
-// somebody waits for it, and then only what must be done, so an order that nothing enforces is not kept.
+// In any sequence of uploads, ops, Frees and Allocs, each call sees the effects of the earlier ones. The test driver
+// runs work only when something waits for it, so a missing dependency shows up as wrong data.
 func TestOrderOfOpsAndCopies(t *testing.T) {
 	d := open(t)
 	defer d.Close()
@@ -64,7 +64,7 @@ func TestOrderOfOpsAndCopies(t *testing.T) {
 	}
 }
 
-// Copies don't wait for ops on other memory: here that op fails once somebody does.
+// Copies don't wait for ops on other memory. The op here fails as soon as anything waits for it.
 func TestCopiesPassOps(t *testing.T) {
 	load(t)
 	t.Setenv("SHOAL_TESTDRIVER", "launch=1:719")
@@ -82,7 +82,7 @@ func TestCopiesPassOps(t *testing.T) {
 	}
 }
 
-// What is longer than all pinned memory arrives whole, and comes back so.
+// Data larger than all pinned memory survives a round trip.
 func TestLongTransfers(t *testing.T) {
 	d := open(t)
 	defer d.Close()

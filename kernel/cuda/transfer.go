@@ -37,7 +37,7 @@ func (g *card) upload(dst kernel.Buffer, src []byte) error {
 	return nil
 }
 
-// Download implements kernel.Device. Of the ops before it, it waits for those that use src.
+// Download implements kernel.Device. It waits only for earlier ops that use src.
 func (g *card) Download(dst []byte, src kernel.Buffer) error {
 	if kernel.CheckTransfer(g, "Download", src, len(dst)) && len(dst) > 0 {
 		g.do(func() error { return g.download(dst, src) })

@@ -1,23 +1,25 @@
 // Attention. kernel/ref/attention.go is the specification.
 //
-// A block takes one head's group of 64 rows (for dk and dv, of 64 positions) and 64 of its D columns, and goes over tiles of 64 x 64
-// weights, which it keeps in shared memory: nothing of the size T x T is ever stored. Weights are computed anew where they are
-// needed: the contract wants the row's maximum before the first exponential, and chains over positions and over rows that are
-// not cut. So the forward pass computes the scores twice, and the backward pass has a kernel for each kind of chain.
+// A block handles 64 rows of one head (64 positions for dk and dv) and 64 of its D columns. It loops over tiles of 64 x
+// 64 weights in shared memory, so no T x T matrix is ever stored.
+//
+// Weights are recomputed where they are needed. The contract requires a row's maximum before the first exponential, so
+// the forward pass computes the scores twice. It also forbids splitting the chains over positions and over rows, so the
+// backward pass has one kernel for each kind of chain.
 #include "math.h"
 #include "tile.h"
 
-enum { group = 64, weights_ld = group + 8 }; // with 8 more, threads that write columns write to different banks
+enum { group = 64, weights_ld = group + 8 }; // the padding avoids bank conflicts when writing columns
 typedef Tile<8, 8, 4, 2> Square;
 typedef float Weights[8][4]; // a thread's part of a square
 
-// Part is what a block does.
+// Part describes a block's share of the work.
 struct Part {
-  i32 first;   // row (or position) of 64
-  i32 d0;      // column of 64, out of D
-  i64 at;      // of the head's first element in y and dy (T, C); qkv has it at 3*at - 2*inner
-  i32 inner;   // of the head in a row
-  i64 numbers; // of the head's first row in stats and delta
+  i32 first;   // first of the 64 rows (or positions)
+  i32 d0;      // first of the 64 columns, out of D
+  i64 at;      // offset of the head in y and dy (T, C); its offset in qkv is 3*at - 2*inner
+  i32 inner;   // offset of the head within a row
+  i64 numbers; // index of the head's first row in stats and delta
 };
 INLINE Part part(i32 t, i32 h, i32 d, i32 heads) {
   i32 columns = (d + group - 1) / group, i = block_x() / heads, head = block_x() % heads, inner = head % h * d;
@@ -31,18 +33,20 @@ INLINE void clear(Weights &s) {
     for (i32 j = 0; j < 4; j++) s[i][j] = 0;
 }
 
-// dots sets s to the products of 64 rows of a and 64 rows of b, of d elements.
-INLINE void dots(Weights &s, float *shared, const float *a, i64 lda, i32 rows, const float *b, i64 ldb, i32 cols, i32 d) {
+// dots sets s to the dot products of 64 rows of a with 64 rows of b. Each row has d elements.
+INLINE void dots(Weights &s, float *shared, const float *a, i64 lda, i32 rows, const float *b,
+                 i64 ldb, i32 cols, i32 d) {
   clear(s);
   multiply<Square>(s, shared, side<128, group, across>(a, lda, rows), side<128, group, lanes>(b, ldb, cols), d);
 }
 
-// add continues the chains of sum with weights (64, 64) from shared memory times so many rows of x, which has cols columns.
+// add continues the chains of sum with the product of weights (64, 64), in shared memory, and x (rows, cols).
 INLINE void add(Weights &sum, float *shared, const float *weights, const float *x, i64 ld, i32 cols, i32 rows) {
   multiply<Square>(sum, shared, weights, weights_ld, side<128, group, along>(x, ld, cols), rows < group ? rows : group);
 }
 
-// each_weight calls f(i, j, row, column) for a thread's part of 64 x 64 weights: 8 rows, and 4 columns that are 16 apart, by Order lanes.
+// each_weight calls f(i, j, row, column) for this thread's part of 64 x 64 weights: 8 rows, and 4 columns that are 16
+// apart (see lanes in tile.h).
 template <class F> INLINE void each_weight(F f) {
   i32 me = late(thread()), row = tile_row<Square>(0, me), column = element(lanes, tile_col<Square>(0, me));
 #pragma unroll
@@ -62,18 +66,19 @@ INLINE void write(float *y, i64 ld, i32 rows, i32 cols, Weights &s) {
   each_sum<Square>(y, ld, rows, cols, [&](i32 i, i32 j, float *at) { *at = s[i][j]; });
 }
 
-KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t, i32 h, i32 d, i32 heads, i32 causal, float scale) {
+KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t, i32 h, i32 d, i32 heads,
+              i32 causal, float scale) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
-  SHARED float maxima[group]; // of the rows
+  SHARED float maxima[group]; // one per row
   float *shared = (float *)ring, *weights = (float *)tile;
   Part p = part(t, h, d, heads);
-  i32 first = (t - 1) / group * group - p.first; // the last rows have the most to do if causal: they begin
+  i32 first = (t - 1) / group * group - p.first; // last rows first: they have the most work if causal
   i32 rows = t - first < group ? t - first : group, keys = causal ? first + rows : t;
   i64 c = (i64)h * d, ld = 3 * c;
   const float *k = qkv + 3 * p.at - 2 * p.inner + c, *q = k - c + first * ld, *v = k + c + p.d0;
 
-  // A thread has 8 rows, and of each 4 of every 64 positions, all in one lane of the reductions.
+  // A thread has 8 rows and 4 of every 64 positions. These positions all fall in one lane of the reductions.
   float m[8], l[8];
   Weights s, sum;
 #pragma unroll
@@ -87,7 +92,7 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t
   }
 #pragma unroll
   for (i32 i = 0; i < 8; i++) {
-    maxima[tile_row<Square>(i)] = fold_max<2>(m[i]); // 16 threads write the same
+    maxima[tile_row<Square>(i)] = fold_max<2>(m[i]); // 16 threads write the same value
     l[i] = 0;
   }
   clear(sum);
@@ -116,7 +121,7 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t
   write(y + p.at + first * c + p.d0, c, rows, d - p.d0, sum);
 }
 
-// attention_delta computes the sums of dy*y over each row's D elements, half a warp a row.
+// attention_delta computes the sums of dy*y over each row's D elements, with half a warp per row.
 KERNEL(256, attention_delta, float *delta, const float *dy, const float *y, i32 t, i32 h, i32 d, i64 rows) {
   i64 row = (i64)block_x() * 16 + thread() / 16, last = row < rows ? row : rows - 1;
   i64 at = ((last / t / h * t + last % t) * h + last / t % h) * d;
@@ -126,15 +131,15 @@ KERNEL(256, attention_delta, float *delta, const float *dy, const float *y, i32 
   if (row < rows && thread() % 16 == 0) delta[row] = sum;
 }
 
-// Numbers are what the backward pass knows of 64 rows: their maximum, 1/sum and delta. Threads 0 to 63 bring them to shared memory.
+// fetch has threads 0 to 63 load the maximum, 1/sum and delta of 64 rows into shared memory.
 INLINE void fetch(f32x4 *numbers, const float *stats, const float *delta, i32 rows) {
   i32 row = thread();
   if (row < group && row < rows) numbers[row] = {stats[2 * row], 1.0f / stats[2 * row + 1], delta[row], 0};
 }
 
 // attention_rows computes dq.
-KERNEL_BESIDE(3, 128, attention_rows, float *dqkv, const float *dy, const float *delta, const float *qkv, const float *stats, i32 t,
-              i32 h, i32 d, i32 heads, i32 causal, float scale) {
+KERNEL_BESIDE(3, 128, attention_rows, float *dqkv, const float *dy, const float *delta, const float *qkv,
+              const float *stats, i32 t, i32 h, i32 d, i32 heads, i32 causal, float scale) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
   SHARED f32x4 numbers[group];
@@ -152,7 +157,9 @@ KERNEL_BESIDE(3, 128, attention_rows, float *dqkv, const float *dy, const float 
 #pragma unroll 1
   for (i32 at = 0; at < keys; at += group) {
     dots(s, shared, q, ld, rows, k + at * ld, ld, keys - at, d);
-    each_weight([&](i32 i, i32 j, i32 row, i32) { s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y; });
+    each_weight([&](i32 i, i32 j, i32 row, i32) {
+      s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
+    });
     store(weights, s);
     dots(s, shared, dy, c, rows, v + at * ld, ld, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
@@ -166,8 +173,8 @@ KERNEL_BESIDE(3, 128, attention_rows, float *dqkv, const float *dy, const float 
 }
 
 // attention_positions computes dk and dv.
-KERNEL_BESIDE(2, 128, attention_positions, float *dqkv, const float *dy, const float *delta, const float *qkv, const float *stats, i32 t,
-              i32 h, i32 d, i32 heads, i32 causal, float scale) {
+KERNEL_BESIDE(2, 128, attention_positions, float *dqkv, const float *dy, const float *delta, const float *qkv,
+              const float *stats, i32 t, i32 h, i32 d, i32 heads, i32 causal, float scale) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
   SHARED f32x4 numbers[group];

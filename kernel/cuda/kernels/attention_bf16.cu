@@ -1,15 +1,15 @@
-// Fast attention in the manner of FlashAttention-2 (Dao 2023, arXiv 2307.08691): bf16 operands, sums in float32, on tensor cores.
-// kernel/ref/attention.go says what is computed; here the chains are cut and ordered as suits the card, and softmax's weights and
-// the gradients of scores are rounded to bf16 where a product takes them.
+// Fast attention in the style of FlashAttention-2 (Dao 2023, arXiv 2307.08691), on tensor cores with bf16 operands and
+// float32 sums. kernel/ref/attention.go defines the result, but here sums are split and reordered to suit the GPU.
+// Softmax weights and score gradients are rounded to bf16 before they enter a product.
 //
-// The backward pass is two kernels, one for dq and one for dk and dv, each of which makes the scores anew: 7 products instead of 5,
-// but no sums by atomic additions of floats, whose order would be another one in each run.
+// The backward pass has one kernel for dq and one for dk and dv, and both recompute the scores. That takes 7 products
+// instead of 5, but avoids atomic float additions, whose order would differ from run to run.
 #include "panels.h"
 
 namespace fast_attention {
 
-// Heads are packed as matrices of bf16 rows, padded with zeros to `width` 64 or 128 elements, and to a number of rows that is a
-// multiple of 128. Chunk c (8 elements) of row r lies at c ^ (r & 7), for the same reason as in panels.h.
+// Heads are packed as bf16 matrices, padded with zeros to `width` (64 or 128) columns and a multiple of 128 rows. Chunk
+// c (8 elements) of row r is stored at c ^ (r & 7), for the same reason as in panels.h.
 template <i32 width> INLINE i32 at(i32 row, i32 chunk) { return row * (width / 8) + (chunk ^ (row & 7)); }
 
 constexpr float log2_e = 1.44269504f;
@@ -22,16 +22,16 @@ struct Shape {
 
 INLINE i32 padded(i32 t) { return (t + 127) / 128 * 128; }
 
-// copy_rows starts to copy so many rows to shared memory.
+// copy_rows starts copying rows to shared memory.
 template <i32 width, i32 rows> INLINE void copy_rows(u32x4 *to, const u32x4 *from) {
   copy_async_all<rows * width / 8 / 128>(to, from);
   copy_commit();
 }
 
-// Of a warp's 16 * high rows and `wide` columns; [2] and [3] of a fragment are 8 rows below [0] and [1].
+// A warp's accumulators: 16 * high rows and `wide` columns. In a fragment, [2] and [3] are 8 rows below [0] and [1].
 template <i32 high, i32 wide> using Sums = float[high][wide / 8][4];
 
-// compare: s = a b^T, for the warp's rows from a on, and `wide` rows of b.
+// compare computes s = a b^T for the warp's rows, which start at a, and `wide` rows of b.
 template <i32 width, i32 high, i32 wide> INLINE void compare(Sums<high, wide> &s, const u32x4 *a, const u32x4 *b) {
   i32 lane = thread() % 32;
 #pragma unroll
@@ -54,8 +54,9 @@ template <i32 width, i32 high, i32 wide> INLINE void compare(Sums<high, wide> &s
   }
 }
 
-// mix: out += w b, for `wide` rows of b. The fragments of w, rounded, are just what the product takes.
-template <i32 width, i32 high, i32 wide> INLINE void mix(Sums<high, width> &out, const Sums<high, wide> &w, const u32x4 *b) {
+// mix computes out += w b for `wide` rows of b. Once rounded, w's fragments have the layout that the product needs.
+template <i32 width, i32 high, i32 wide>
+INLINE void mix(Sums<high, width> &out, const Sums<high, wide> &w, const u32x4 *b) {
   i32 lane = thread() % 32;
 #pragma unroll
   for (i32 j = 0; j < wide / 8; j += 2) {
@@ -77,8 +78,11 @@ template <i32 width, i32 high, i32 wide> INLINE void mix(Sums<high, width> &out,
   }
 }
 
-// put_head writes the warp's rows, from row on, times factor[i][half], to one head of x, whose rows are `step` apart.
-template <i32 width, i32 high> INLINE void put_head(float *x, i64 step, const Sums<high, width> &out, const float (&factor)[high][2], i32 row, const Shape &s) {
+// put_head scales the warp's rows by factor[i][half] and writes them to one head of x, starting at `row`. The row
+// stride of x is `step`.
+template <i32 width, i32 high>
+INLINE void put_head(float *x, i64 step, const Sums<high, width> &out, const float (&factor)[high][2],
+                     i32 row, const Shape &s) {
 #pragma unroll
   for (i32 i = 0; i < high; i++)
 #pragma unroll
@@ -87,13 +91,15 @@ template <i32 width, i32 high> INLINE void put_head(float *x, i64 step, const Su
       if (r >= s.t) continue;
 #pragma unroll
       for (i32 c = 0; c < width / 8; c++)
-        put(x + r * step, 0, c * 8 + thread() % 4 * 2, 1, s.size, out[i][c][half * 2] * factor[i][half], out[i][c][half * 2 + 1] * factor[i][half], 0);
+        put(x + r * step, 0, c * 8 + thread() % 4 * 2, 1, s.size, out[i][c][half * 2] * factor[i][half],
+            out[i][c][half * 2 + 1] * factor[i][half], 0);
     }
 }
 
-// hide makes -inf of the scores that don't count: of keys beyond the last, and if causal of those after the query. Rows are queries
-// and columns keys, or the other way round if of_keys; the warp's first ones are given.
-template <i32 high, i32 wide, bool of_keys> INLINE void hide(Sums<high, wide> &scores, i32 row, i32 column, const Shape &s) {
+// hide sets masked scores to -inf: padding keys and, if causal, keys after the query. Rows are queries and columns are
+// keys, or the reverse if of_keys. `row` and `column` are the warp's first row and column.
+template <i32 high, i32 wide, bool of_keys>
+INLINE void hide(Sums<high, wide> &scores, i32 row, i32 column, const Shape &s) {
   i32 last = of_keys ? row + 16 * high - 1 : column + wide - 1;
   if (last < s.t && (last <= (of_keys ? column : row) || !s.causal)) return;
 #pragma unroll
@@ -108,7 +114,7 @@ template <i32 high, i32 wide, bool of_keys> INLINE void hide(Sums<high, wide> &s
       }
 }
 
-// row_max and row_sum combine what the 4 threads have that share a row.
+// row_max and row_sum reduce across the 4 threads that share a row.
 INLINE float row_max(float v) {
   for (i32 mask = 1; mask < 4; mask *= 2) v = larger(v, from_bits(shuffle(bits(v), mask)));
   return v;
@@ -118,11 +124,14 @@ INLINE float row_sum(float v) {
   return v;
 }
 
-// forward: a block of 4 warps has 128 rows of one head, and goes through the keys `wide` at a time. Each row keeps its highest
-// score so far, and the sum and mean relative to it. While scores are made, values are copied, and the other way round.
-template <i32 width, i32 wide> INLINE void forward(float *y, float *stats, const u32x4 *packed, const Shape &s, u32x4 *own, u32x4 *keys, u32x4 *values) {
+// In forward, a block of 4 warps handles 128 rows of one head and goes through the keys `wide` at a time. Each row
+// keeps its highest score so far, and its sum and output relative to that score. Values are copied while the keys are
+// in use, and keys while the values are in use.
+template <i32 width, i32 wide>
+INLINE void forward(float *y, float *stats, const u32x4 *packed, const Shape &s, u32x4 *own,
+                    u32x4 *keys, u32x4 *values) {
   constexpr i32 high = 2, chunks = width / 8;
-  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k and v lie one after the other
+  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k and v are consecutive
   i32 first = (padded(s.t) / 128 - 1 - block_y()) * 128; // causal: the longest first
   i32 after = s.causal && first + 128 < s.t ? first + 128 : s.t;
   const u32x4 *q = packed + head * padded(s.t) * chunks, *k = q + part, *v = k + part;
@@ -135,12 +144,12 @@ template <i32 width, i32 wide> INLINE void forward(float *y, float *stats, const
   copy_rows<width, wide>(keys, k);
   for (i32 j = 0; j < after; j += wide) {
     copy_wait<0>();
-    sync(); // the keys are here, and nobody reads values any more
+    sync(); // the keys have arrived, and the old values are no longer read
     copy_rows<width, wide>(values, v + (i64)j * chunks);
     Sums<high, wide> w;
     compare<width, high, wide>(w, own + (row - first) * chunks, keys);
     copy_wait<0>();
-    sync(); // and the other way round
+    sync(); // the values have arrived, and the keys are no longer read
     if (j + wide < after) copy_rows<width, wide>(keys, k + (i64)(j + wide) * chunks);
 
     hide<high, wide, false>(w, row, j, s);
@@ -185,25 +194,27 @@ template <i32 width, i32 wide> INLINE void forward(float *y, float *stats, const
   put_head<width, high>(y + head / s.heads * s.t * c + head % s.heads * s.size, c, out, factor, row, s);
 }
 
-// Row is what the backward pass needs of a row beside vectors: p = 2^(scores * scale * log2_e - weight), ds = p * (dp - delta).
-// Rows that pad a head have infinite weight, so their p is 0.
+// Row holds a row's scalars for the backward pass: p = 2^(scores * scale * log2_e - weight), ds = p * (dp - delta).
+// Padding rows have infinite weight, so their p is 0.
 typedef f32x2 Row; // weight, delta
 
-// backward: a block of 4 warps has 64 * high rows of one head, queries or (if of_keys) keys, and goes through the others, `wide` at a
-// time; the next are on their way meanwhile. With a, b = q, k or k, q and da, db = dy, v or v, dy both are the same work:
+// In backward, a block of 4 warps handles 64 * high queries of one head and goes through the keys `wide` at a time,
+// prefetching the next ones. If of_keys, queries and keys swap roles. Let (a, b, da, db) be (q, k, dy, v), or (k, q, v,
+// dy) if of_keys. Then both cases do the same work:
 //
-//	s = a b^T, dp = da db^T, and then the gradient of a += ds b, and if of_keys that of v += p dy
+//	s = a b^T, dp = da db^T, gradient of a += ds b, and if of_keys, gradient of v += p dy
 template <i32 width, i32 high, i32 wide, bool of_keys>
-INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Shape &s, u32x4 *own, u32x4 (*others)[2 * 8 * 32]) {
+INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Shape &s, u32x4 *own,
+                     u32x4 (*others)[2 * 8 * 32]) {
   static_assert(wide * width == 64 * 32, "the size of others");
   constexpr i32 chunks = width / 8, mine = 64 * high, size = mine * chunks;
-  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k, v and dy lie one after the other
+  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k, v and dy are consecutive
   i32 first = (of_keys ? block_y() : padded(s.t) / mine - 1 - block_y()) * mine; // causal: the longest first
   i32 from = of_keys && s.causal ? first : 0, after = !of_keys && s.causal && first + mine < s.t ? first + mine : s.t;
   packed += head * padded(s.t) * chunks;
   rows += head * padded(s.t);
   const u32x4 *a = packed + (of_keys ? part : 0), *da = packed + (of_keys ? 2 : 3) * part;
-  const u32x4 *b = packed + (of_keys ? 0 : part) + (i64)from * chunks; // and db is so much further on:
+  const u32x4 *b = packed + (of_keys ? 0 : part) + (i64)from * chunks; // db is an offset from b
   i64 db = (of_keys ? 3 : 1) * part;
   auto load = [&](i32 j) {
     u32x4 *to = others[(u32)j / wide % 2];
@@ -224,7 +235,7 @@ INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Sh
   load(from);
   for (i32 j = from; j < after; j += wide) {
     copy_wait<0>();
-    sync(); // these are here, and nobody reads those before any more
+    sync(); // these rows have arrived, and the previous ones are no longer read
     load(j + wide);
     const u32x4 *other = others[(u32)j / wide % 2];
     Sums<high, wide> p, ds;
@@ -264,12 +275,14 @@ KERNEL(256, fast_pack_heads, u32x4 *packed, const float *x, i32 t, i32 heads, i3
   packed += ((i64)(block_z() * blocks_x() + block_x()) * fast_attention::padded(t) + top) * chunks;
   for (i32 i = thread(); i < 128 * chunks; i += 256) {
     i32 row = i / chunks, chunk = i % chunks;
-    packed[row * chunks + (chunk ^ (row & 7))] = rounded(x + (i64)(top + row) * parts * c + chunk * 8, 1, top + row < t ? size - chunk * 8 : 0);
+    packed[row * chunks + (chunk ^ (row & 7))] = rounded(x + (i64)(top + row) * parts * c + chunk * 8, 1,
+                                                         top + row < t ? size - chunk * 8 : 0);
   }
 }
 
-// Makes the rows of the backward pass from stats (m, l) and delta = dy . y; a warp has a row, blocks are (b * heads, padded t / 8).
-KERNEL(256, fast_attention_rows, f32x2 *rows, const float *dy, const float *y, const float *stats, i32 t, i32 heads, i32 size) {
+// Computes each Row from stats (m, l) and delta = dy . y, with one warp per row. Blocks are (b * heads, padded t / 8).
+KERNEL(256, fast_attention_rows, f32x2 *rows, const float *dy, const float *y, const float *stats, i32 t,
+       i32 heads, i32 size) {
   i32 row = block_y() * 8 + thread() / 32, lane = thread() % 32;
   i64 head = block_x(), c = (i64)heads * size, at = (head / heads * t + row) * c + head % heads * size;
   float delta = 0, weight = from_bits(0x7f800000);
@@ -283,13 +296,15 @@ KERNEL(256, fast_attention_rows, f32x2 *rows, const float *dy, const float *y, c
 }
 
 // Blocks are (b * heads, padded t / 128). Heads of up to 64 or 128 elements.
-KERNEL(128, fast_attention_64, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size, i32 causal, float scale) {
+KERNEL(128, fast_attention_64, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size,
+       i32 causal, float scale) {
   SHARED u32x4 own[128 * 8];
   SHARED u32x4 keys[64 * 8];
   SHARED u32x4 values[64 * 8];
   fast_attention::forward<64, 64>(y, stats, packed, {t, heads, size, causal, scale}, own, keys, values);
 }
-KERNEL(128, fast_attention_128, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size, i32 causal, float scale) {
+KERNEL(128, fast_attention_128, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size,
+       i32 causal, float scale) {
   SHARED u32x4 own[128 * 16];
   SHARED u32x4 keys[32 * 16];
   SHARED u32x4 values[32 * 16];
@@ -297,11 +312,13 @@ KERNEL(128, fast_attention_128, float *y, float *stats, const u32x4 *packed, i32
 }
 
 // Blocks are (b * heads, padded t / 128), or / 64 for the wide heads.
-#define BACKWARD(name, width, high, wide, of_keys)                                                                                     \
-  KERNEL(128, name, float *dqkv, const u32x4 *packed, const f32x2 *rows, i32 t, i32 heads, i32 size, i32 causal, float scale) {          \
-    SHARED u32x4 own[2 * 64 * 16];                                                                                                     \
-    SHARED u32x4 others[2][2 * 8 * 32];                                                                                                \
-    fast_attention::backward<width, high, wide, of_keys>(dqkv, packed, rows, {t, heads, size, causal, scale}, own, others);                  \
+#define BACKWARD(name, width, high, wide, of_keys)                                                         \
+  KERNEL(128, name, float *dqkv, const u32x4 *packed, const f32x2 *rows, i32 t, i32 heads, i32 size,       \
+         i32 causal, float scale) {                                                                        \
+    SHARED u32x4 own[2 * 64 * 16];                                                                         \
+    SHARED u32x4 others[2][2 * 8 * 32];                                                                    \
+    fast_attention::backward<width, high, wide, of_keys>(dqkv, packed, rows,                               \
+                                                         {t, heads, size, causal, scale}, own, others);    \
   }
 BACKWARD(fast_attention_dq_64, 64, 2, 32, false)
 BACKWARD(fast_attention_dq_128, 128, 1, 16, false)

@@ -2,8 +2,8 @@
 #pragma once
 #include "gpu.h"
 
-// stride does store(i, load(i)) for i, i + step, ... below n. It loads four elements before it stores the first, since the
-// memory's latency is what limits such ops: so load(i) must not read what store writes for another element.
+// stride calls store(i, load(i)) for i, i + step, ... below n. Memory latency limits such ops, so it loads four
+// elements before it stores the first. load(i) must therefore not read what store writes for another element.
 template <class Load, class Store> INLINE void stride(i64 i, i64 step, i64 n, Load load, Store store) {
   for (; i + 3 * step < n; i += 4 * step) {
     auto a = load(i), b = load(i + step), c = load(i + 2 * step), d = load(i + 3 * step);
@@ -15,7 +15,7 @@ template <class Load, class Store> INLINE void stride(i64 i, i64 step, i64 n, Lo
   for (; i < n; i += step) store(i, load(i));
 }
 
-// each is stride over this thread's share of all n elements.
+// each runs stride over this thread's share of all n elements.
 template <class Load, class Store> INLINE void each(i64 n, Load load, Store store) {
   stride((i64)block_x() * threads() + thread(), (i64)blocks_x() * threads(), n, load, store);
 }

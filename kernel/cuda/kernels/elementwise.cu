@@ -1,4 +1,4 @@
-// Ops that compute each element by itself. kernel/ref/elementwise.go is the specification.
+// Elementwise ops. kernel/ref/elementwise.go is the specification.
 #include "each.h"
 #include "math.h"
 

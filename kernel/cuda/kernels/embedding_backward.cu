@@ -1,13 +1,14 @@
-// EmbeddingBackward: dtable[v] is one chain over the rows with id v, ascending. A stable counting sort lists the rows of each id:
+// EmbeddingBackward: dtable[v] is one chain over the rows with id v, in row order. A stable counting sort lists the
+// rows of each id:
 //
-//   embedding_count     rows are cut in chunks, a block each. place[row] is how many rows before it in its chunk have the same id,
-//                       counts[chunk][id] how many there are
-//   embedding_begin     counts[chunk][id] becomes where the list order has the rows of that chunk and id; counts[chunks][id] is
-//                       where the id's list ends. Which id comes first is left to chance, the rows of one id are ascending
-//   embedding_order     writes the list
-//   embedding_backward  adds up
+//   embedding_count     Each block takes a chunk of rows. place[row] becomes the number of earlier rows in the chunk
+//                       with the same id, and counts[chunk][id] the chunk's total for that id.
+//   embedding_begin     counts[chunk][id] becomes the index in `order` where those rows start, and counts[chunks][id]
+//                       the end of the id's list. Ids come in any order, but the rows of one id are ascending.
+//   embedding_order     Writes `order`.
+//   embedding_backward  Adds up the rows.
 //
-// counts, next and dtable are 0 before. An id outside the table counts nowhere.
+// counts, next and dtable must start at 0. Ids outside the table are ignored.
 #include "gpu.h"
 
 INLINE bool within(i32 id, i64 vocab) { return id >= 0 && id < vocab; }
@@ -27,7 +28,7 @@ KERNEL(256, embedding_count, i32 *counts, i32 *place, const i32 *ids, i64 rows, 
       after += all[i] == id && i > thread();
     }
     if (counted) before += counts[id];
-    sync(); // nobody reads counts and all any more
+    sync(); // every thread has finished reading `counts` and `all`
     if (counted) place[row] = before;
     if (counted && after == 0) counts[id] = before + 1;
   }
@@ -49,15 +50,16 @@ KERNEL(256, embedding_begin, i32 *counts, u64 *next, i64 vocab, i64 chunks) {
   counts[chunks * vocab + id] = at;
 }
 
-KERNEL(256, embedding_order, i32 *order, const i32 *counts, const i32 *place, const i32 *ids, i64 rows, i64 vocab, i64 chunk) {
+KERNEL(256, embedding_order, i32 *order, const i32 *counts, const i32 *place, const i32 *ids, i64 rows,
+       i64 vocab, i64 chunk) {
   i64 row = (i64)block_x() * 256 + thread();
   if (row >= rows || !within(ids[row], vocab)) return;
   order[counts[row / chunk * vocab + ids[row]] + place[row]] = (i32)row;
 }
 
-// A thread for each element of dy: those of an id's first row add up all of its rows.
-KERNEL(256, embedding_backward, float *dtable, const float *dy, const i32 *order, const i32 *counts, const i32 *ids, i64 rows, i64 cols,
-       i64 vocab, i64 chunks) {
+// One thread per element of dy. The threads of an id's first row add up all rows with that id.
+KERNEL(256, embedding_backward, float *dtable, const float *dy, const i32 *order, const i32 *counts,
+       const i32 *ids, i64 rows, i64 cols, i64 vocab, i64 chunks) {
   i64 i = (i64)block_x() * 256 + thread(), row = i / cols, column = i % cols;
   if (row >= rows || !within(ids[row], vocab)) return;
   i32 begin = counts[ids[row]], end = counts[chunks * vocab + ids[row]];

@@ -1,9 +1,9 @@
-// The loss, and what is told about whole buffers. kernel/ref/loss.go is the specification.
+// The loss, and reductions over whole buffers. kernel/ref/loss.go is the specification.
 #include "chains.h"
 #include "each.h"
 #include "math.h"
 
-// Half a warp takes a row of logits (rows, cols). A warp whose second half has none computes the last row twice. dlogits may be
+// Half a warp handles one row of logits (rows, cols). A half warp without a row repeats the last row. dlogits may be
 // logits or null.
 KERNEL(256, cross_entropy, float *loss, float *dlogits, const float *logits, const i32 *labels, i64 rows, i64 cols) {
   i64 row = (i64)block_x() * 16 + thread() / 16;
@@ -36,7 +36,7 @@ KERNEL(256, cross_entropy, float *loss, float *dlogits, const float *logits, con
   });
 }
 
-// Half a warp takes a row, as above. Of equal values the lowest column is kept, by each thread and between them.
+// Half a warp handles one row, as above. Ties go to the lowest column, both within and between threads.
 KERNEL(256, argmax, i32 *idx, const float *x, i64 rows, i64 cols) {
   i64 row = (i64)block_x() * 16 + thread() / 16;
   x += (row < rows ? row : rows - 1) * cols;
@@ -59,14 +59,15 @@ KERNEL(256, argmax, i32 *idx, const float *x, i64 rows, i64 cols) {
   if (thread() % 16 == 0 && row < rows) idx[row] = at;
 }
 
-// sum is a row reduction of x: the lanes are the columns of x as a matrix (n/16, 16), whose last row may be cut short. One block.
+// sum reduces x in one block. The lanes are the columns of x viewed as an (n/16, 16) matrix whose last row may be
+// short.
 KERNEL(chain_threads, sum, float *dst, const float *x, i64 n) {
   float lane = column_sum((n + 15) / 16, [=](i64 row) { return or_zero(x, row * 16 + thread() % 16, n); });
   lane = fold_sum(lane);
   if (thread() == 0) *dst = lane;
 }
 
-// max_abs raises dst, which is 0 before. The patterns of non-negative floats are ordered like their values, NaN above infinity.
+// max_abs needs dst to start at 0. Bit patterns of non-negative floats sort like their values, with NaN above infinity.
 KERNEL(256, max_abs, u32 *dst, const float *x, i64 n) {
   u32 top = 0;
   each(n, [=](i64 i) { return bits(x[i]) & 0x7fffffff; }, [&](i64, u32 u) { top = u > top ? u : top; });

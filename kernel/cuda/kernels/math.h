@@ -1,11 +1,11 @@
-// math.h: functions that several kernels share, after kernel/ref/math.go and lanes.go: the same operations in the same order.
+// math.h: functions shared by several kernels. They follow kernel/ref/math.go and lanes.go operation by operation.
 #pragma once
 #include "gpu.h"
 
-// pow2 is 2^k for -127 < k < 128.
+// pow2 returns 2^k for -127 < k < 128.
 INLINE float pow2(i32 k) { return from_bits((u32)(k + 127) << 23); }
 
-// exponential is ref.Exp.
+// exponential computes ref.Exp.
 INLINE float exponential(float x) {
   const float round = 12582912.0f; // 1.5 * 2^23: adding it rounds to an integer, in the low bits of the pattern
   const float ln2_hi = 0.693359375f, ln2_lo = -2.12194440e-4f;
@@ -23,7 +23,7 @@ INLINE float exponential(float x) {
   return (y * pow2(k >> 1)) * pow2(k - (k >> 1));
 }
 
-// logarithm is ref.Log.
+// logarithm computes ref.Log.
 INLINE float logarithm(float x) {
   const float inf = from_bits(0x7f800000);
   if (!(x >= 0)) return from_bits(0x7fc00000);
@@ -47,12 +47,12 @@ INLINE float logarithm(float x) {
   return ((f - s * (f - q)) + n * -2.12194440e-4f) + n * 0.693359375f;
 }
 
-// greater is b if b > a, else a: it passes over a NaN in b and keeps the earlier of +0 and -0.
+// greater returns b if b > a, else a. So it ignores a NaN in b and keeps the earlier of +0 and -0.
 INLINE float greater(float a, float b) { return b > a ? b : a; }
 
-// A row reduction keeps 16 lanes; lane j takes elements j, j+16, j+32, ... ascending. Here 16 threads of a warp hold a lane each,
-// neighbours or every second one (apart = 2); these fold them by the fixed tree, and all 16 get the result. Every thread of the warp
-// must call them.
+// A row reduction has 16 lanes; lane j takes elements j, j+16, j+32, ... in order. Here 16 threads of a warp hold one
+// lane each. They are adjacent, or every second thread if apart is 2. These functions fold the lanes with the fixed
+// tree and return the result to all 16. Every thread of the warp must call them.
 template <i32 apart = 1> INLINE float fold_sum(float v) {
   for (i32 half = 8 * apart; half >= apart; half /= 2) v = v + from_bits(shuffle(bits(v), half));
   return v;

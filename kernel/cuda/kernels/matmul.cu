@@ -27,7 +27,8 @@ INLINE void product(float *shared, float *c, const float *a, const float *b, i32
 
 // Two large blocks share a multiprocessor: while one waits for memory or at a barrier the other computes.
 #define PRODUCT(name, beside, T, A, B) \
-  KERNEL_BESIDE(beside, T::threads, name, float *c, const float *a, const float *b, i32 m, i32 n, i32 k, i32 accumulate) { \
+  KERNEL_BESIDE(beside, T::threads, name, float *c, const float *a, const float *b, i32 m, i32 n, i32 k, \
+                i32 accumulate) { \
     SHARED f32x4 shared[T::shared / 4]; \
     product<T, A, B>((float *)shared, c, a, b, m, n, k, accumulate); \
   }

@@ -1,11 +1,14 @@
 // Fast matrix products: bf16 operands, sums in float32, on the tensor cores of any card since sm_80.
 #include "panels.h"
 
-KERNEL(256, fast_pack, u32x4 *panels, const float *x, i32 rows, i32 k, i32 turned) { pack<32>(panels, x, rows, k, turned); }
+KERNEL(256, fast_pack, u32x4 *panels, const float *x, i32 rows, i32 k, i32 turned) {
+  pack<32>(panels, x, rows, k, turned);
+}
 
-// c (m, n) = a b, or += if accumulate, from panels of depth 32. A block of 4 warps makes a tile of 128 x 128, a warp 64 x 64 of it.
-// While the warps multiply one panel, the next two are on their way.
-KERNEL(128, fast_matmul, float *c, float *parts, const u32x4 *a, const u32x4 *b, i32 m, i32 n, i32 panels, i32 part, i32 accumulate) {
+// Computes c (m, n) = a b, or += if accumulate, from panels of depth 32. A block of 4 warps computes a 128 x 128 tile,
+// 64 x 64 per warp. While the warps multiply one panel, the next two are being copied.
+KERNEL(128, fast_matmul, float *c, float *parts, const u32x4 *a, const u32x4 *b, i32 m, i32 n, i32 panels,
+       i32 part, i32 accumulate) {
   constexpr i32 stages = 3, size = panel_rows * 4; // chunks of a panel
   SHARED u32x4 as[stages][size];
   SHARED u32x4 bs[stages][size];
@@ -18,7 +21,7 @@ KERNEL(128, fast_matmul, float *c, float *parts, const u32x4 *a, const u32x4 *b,
       copy_async_all<size / 128>(bs[panel % stages], b);
       a += size, b += size;
     }
-    copy_commit(); // an empty one too: copy_wait counts them
+    copy_commit(); // commit empty groups too, because copy_wait counts them
   };
 
   i32 lane = thread() % 32, row = thread() / 64 * 64, column = thread() / 32 % 2 * 64;
@@ -27,16 +30,17 @@ KERNEL(128, fast_matmul, float *c, float *parts, const u32x4 *a, const u32x4 *b,
   load(tile.first + 1);
   for (i32 panel = tile.first; panel < tile.after; panel++) {
     copy_wait<1>();
-    sync(); // this panel is here, and nobody reads the one before, whose place the next takes
+    sync(); // this panel has arrived, and the previous panel's slot is free for the next load
     load(panel + 2);
     const u32x4 *pa = as[panel % stages], *pb = bs[panel % stages];
 #pragma unroll
-    for (i32 step = 0; step < 2; step++) { // of 16 elements of k, 2 chunks
+    for (i32 step = 0; step < 2; step++) { // each step covers 16 elements of k (2 chunks)
       u32 fa[4][4], fb[4][4];
 #pragma unroll
       for (i32 i = 0; i < 4; i++) load_fragments(fa[i], &pa[place<32>(row + i * 16 + lane % 16, step * 2 + lane / 16)]);
 #pragma unroll
-      for (i32 j = 0; j < 4; j++) load_fragments(fb[j], &pb[place<32>(column + j * 16 + lane % 8 + lane / 16 * 8, step * 2 + lane / 8 % 2)]);
+      for (i32 j = 0; j < 4; j++)
+        load_fragments(fb[j], &pb[place<32>(column + j * 16 + lane % 8 + lane / 16 * 8, step * 2 + lane / 8 % 2)]);
 #pragma unroll
       for (i32 i = 0; i < 4; i++)
 #pragma unroll
@@ -56,7 +60,7 @@ KERNEL(128, fast_matmul, float *c, float *parts, const u32x4 *a, const u32x4 *b,
     }
 }
 
-// c (n elements) += so many parts, in their order.
+// Adds `count` partial results to c (n elements), in order.
 KERNEL(256, fast_add_parts, float *c, const float *parts, i64 n, i32 count) {
   for (i64 i = (i64)block_x() * 256 + thread(); i < n; i += (i64)blocks_x() * 256) {
     float sum = c[i];

@@ -1,14 +1,18 @@
-// The fast matrix product of matmul_bf16.cu for cards that multiply a warpgroup's operands straight from shared memory (sm_90a).
+// The fast product of matmul_bf16.cu for GPUs whose warpgroups multiply straight from shared memory (sm_90a).
 #include "panels.h"
 #include "warpgroup.h"
 
-KERNEL(256, fast_pack_sm90a, u32x4 *panels, const float *x, i32 rows, i32 k, i32 turned) { pack<64>(panels, x, rows, k, turned); }
+KERNEL(256, fast_pack_sm90a, u32x4 *panels, const float *x, i32 rows, i32 k, i32 turned) {
+  pack<64>(panels, x, rows, k, turned);
+}
 
-// c (m, n) = a b, or += if accumulate, from panels of depth 64; b has an even number of them along n. A block of 2 warpgroups makes
-// a tile of 128 x 256, each 64 rows of it. Of 4 places for panels one is being multiplied, one may still be, and two are filled.
-KERNEL(256, fast_matmul_sm90a, float *c, float *parts, const u32x4 *a, const u32x4 *b, i32 m, i32 n, i32 panels, i32 part, i32 accumulate) {
+// Computes c (m, n) = a b, or += if accumulate, from panels of depth 64. b has an even number of panels along n. A
+// block of 2 warpgroups computes a 128 x 256 tile, 64 rows each. There are 4 slots for panels: one is being multiplied,
+// the previous one may still be in use, and two are being filled.
+KERNEL(256, fast_matmul_sm90a, float *c, float *parts, const u32x4 *a, const u32x4 *b, i32 m, i32 n, i32 panels,
+       i32 part, i32 accumulate) {
   constexpr i32 stages = 4, size = panel_rows * 8; // chunks of a panel
-  LAUNCHED_SHARED(u32x4, places, stages * 3 * size); // of a panel of a and two of b
+  LAUNCHED_SHARED(u32x4, places, stages * 3 * size); // each slot holds one panel of a and two of b
   Share tile = share_of((m + 127) / 128, (n + 255) / 256, panels, part);
   a += ((i64)tile.row * panels + tile.first) * size;
   b += ((i64)tile.column * 2 * panels + tile.first) * size;
@@ -21,7 +25,7 @@ KERNEL(256, fast_matmul_sm90a, float *c, float *parts, const u32x4 *a, const u32
       copy_async_all<size / 256>(to + 2 * size, b + lower);
       a += size, b += size;
     }
-    copy_commit(); // an empty one too: copy_wait counts them
+    copy_commit(); // commit empty groups too, because copy_wait counts them
   };
 
   u32 of_a = operand(places + thread() / 128 * (size / 2)), of_b = operand(places + size);
@@ -31,12 +35,13 @@ KERNEL(256, fast_matmul_sm90a, float *c, float *parts, const u32x4 *a, const u32
   for (i32 panel = tile.first; panel < tile.after; panel++) {
     copy_wait<1>();
     publish_shared();
-    sync(); // this panel is here, and both warpgroups have done with the one before the last, whose place is filled now
+    sync(); // this panel has arrived, and both warpgroups are done with panel - 2, whose slot is filled next
     load(panel + 2);
     u32 place = (u32)panel % stages * (3 * size);
     multiply_begin();
 #pragma unroll
-    for (i32 step = 0; step < 4; step++) multiply_operands(sums, of_a + place + step * 2, of_b + place + step * 2); // 2 chunks: 16 of k
+    for (i32 step = 0; step < 4; step++) // each step covers 16 elements of k (2 chunks)
+      multiply_operands(sums, of_a + place + step * 2, of_b + place + step * 2);
     multiply_commit();
     multiply_wait<1>();
   }

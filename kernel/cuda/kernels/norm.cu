@@ -3,8 +3,9 @@
 #include "each.h"
 #include "math.h"
 
-// Half a warp takes a row of x (rows, cols). A warp whose second half has none computes the last row twice.
-KERNEL(256, layer_norm, float *y, float *mean, float *rstd, const float *x, const float *gamma, const float *beta, i64 rows, i64 cols) {
+// Half a warp handles one row of x (rows, cols). A half warp without a row repeats the last row.
+KERNEL(256, layer_norm, float *y, float *mean, float *rstd, const float *x, const float *gamma, const float *beta,
+       i64 rows, i64 cols) {
   i64 row = (i64)block_x() * 16 + thread() / 16;
   i32 lane = thread() % 16;
   bool mine = row < rows;
@@ -30,23 +31,24 @@ KERNEL(256, layer_norm, float *y, float *mean, float *rstd, const float *x, cons
   }
 }
 
-// layer_norm_columns sums dgamma and dbeta of 8 columns a block: chains j and j + 8 are those of column j.
-KERNEL(chain_threads, layer_norm_columns, float *dgamma, float *dbeta, const float *dy, const float *x, const float *mean, const float *rstd,
-       i64 rows, i64 cols) {
+// layer_norm_columns sums dgamma and dbeta, 8 columns per block. Column j uses chains j and j + 8.
+KERNEL(chain_threads, layer_norm_columns, float *dgamma, float *dbeta, const float *dy, const float *x,
+       const float *mean, const float *rstd, i64 rows, i64 cols) {
   i64 column = (i64)block_x() * 8 + thread() % 8;
   bool mine = column < cols;
   if (!mine) column = cols - 1;
-  float sum = chains<8>(rows, [=](i64 row) { return f32x4{dy[row * cols + column], x[row * cols + column], mean[row], rstd[row]}; },
-                        [](float *to, f32x4 v) {
-                          to[thread() % 8] = v.x * ((v.y - v.z) * v.w);
-                          to[thread() % 8 + 8] = v.x;
-                        });
+  float sum = chains<8>(rows, [=](i64 row) {
+    return f32x4{dy[row * cols + column], x[row * cols + column], mean[row], rstd[row]};
+  }, [](float *to, f32x4 v) {
+    to[thread() % 8] = v.x * ((v.y - v.z) * v.w);
+    to[thread() % 8 + 8] = v.x;
+  });
   if (thread() < 16 && mine) (thread() < 8 ? dgamma : dbeta)[column] = sum;
 }
 
-// layer_norm_backward writes dx, half a warp a row. dx may be dy.
-KERNEL(256, layer_norm_backward, float *dx, const float *dy, const float *x, const float *mean, const float *rstd, const float *gamma, i64 rows,
-       i64 cols) {
+// layer_norm_backward writes dx, with half a warp per row. dx may be dy.
+KERNEL(256, layer_norm_backward, float *dx, const float *dy, const float *x, const float *mean, const float *rstd,
+       const float *gamma, i64 rows, i64 cols) {
   i64 row = (i64)block_x() * 16 + thread() / 16;
   i32 lane = thread() % 16;
   bool mine = row < rows;

@@ -1,25 +1,26 @@
 // panels.h: the operands of the fast products, float32 rounded to bf16.
 //
-// A product reads a (m rows) and b (n columns, here called its rows too) as panels: 128 rows by `depth` elements of k, made once
-// per product. That costs 6 bytes of memory traffic an element. Rounding while loading would save it, and cost more: a tile reads
-// an element once for every 128 rows of the other operand, then 4 bytes instead of 2, which no copy beside the computing can
-// round. Besides, panels take away all that differs between products: NN, NT and TN, odd sizes (their edges are zeros) and odd
-// addresses.
+// A product reads a (m rows) and b (n columns, also called rows here) as panels of 128 rows by `depth` elements of k.
+// Panels are packed once per product, which costs 6 bytes of memory traffic per element. Rounding during the loads
+// would cost more. Each element is read once for every 128 rows of the other operand, each read would be 4 bytes
+// instead of 2, and asynchronous copies can't round. Panels also hide all differences between products: NN, NT and TN,
+// odd sizes (padded with zeros) and unaligned addresses.
 //
-// A panel lies in memory as shared memory is to hold it: rows of chunks of 8 elements (16 bytes), shuffled so that the same chunk
-// of 8 neighbouring rows is in 8 different places modulo 128 bytes, where they are read in one go.
+// A panel has the same layout in global and shared memory. Its rows consist of chunks of 8 elements (16 bytes). The
+// chunks are swizzled so that the same chunk of 8 adjacent rows has 8 different offsets modulo 128 bytes, and all 8 can
+// be read at once.
 #pragma once
 #include "gpu.h"
 
 constexpr i32 panel_rows = 128;
 
-// place is where chunk of row lies in a panel. For depth 64 it is the hardware's "128-byte swizzle".
+// place returns the index of a row's chunk in a panel. For depth 64 this is the hardware's "128-byte swizzle".
 template <i32 depth> INLINE i32 place(i32 row, i32 chunk) {
   static_assert(depth == 32 || depth == 64, "");
   return depth == 32 ? row * 4 + (chunk ^ (row >> 1 & 3)) : row * 8 + (chunk ^ (row & 7));
 }
 
-// rounded are 8 elements, step apart, of which the first n are there; the others count as 0.
+// rounded rounds 8 elements that are `step` apart. Only the first n exist; the rest count as 0.
 INLINE u32x4 rounded(const float *x, i64 step, i32 n) {
   if (step == 1 && n >= 8 && ((u64)x & 15) == 0) {
     f32x4 v = ((const f32x4 *)x)[0], w = ((const f32x4 *)x)[1];
@@ -46,14 +47,14 @@ template <i32 depth> INLINE void pack(u32x4 *panels, const float *x, i32 rows, i
   }
 }
 
-// Share is what a block computes: a part of c, and of k. Where c has few tiles, several blocks share one. The first writes c, the
-// others write `parts` like it, which fast_add_parts adds to c.
+// Share is a block's work: a tile of c and a range of k. If c has few tiles, several blocks share one. The first block
+// writes to c. The others write partial results, which fast_add_parts adds to c.
 struct Share {
-  i32 row, column;  // of tiles
+  i32 row, column;  // in tiles
   i32 first, after; // panels of k
 };
 
-// share_of lets the blocks that work at the same time share what they read: they are 8 rows of tiles, column by column.
+// share_of orders blocks column by column within groups of 8 tile rows, so that concurrent blocks read the same data.
 INLINE Share share_of(i32 rows, i32 columns, i32 panels, i32 part) {
   i32 group = block_x() / (8 * columns), in = block_x() % (8 * columns);
   i32 high = rows - group * 8 < 8 ? rows - group * 8 : 8;
@@ -61,7 +62,7 @@ INLINE Share share_of(i32 rows, i32 columns, i32 panels, i32 part) {
   return {group * 8 + in % high, in / high, first, first + part < panels ? first + part : panels};
 }
 
-// put writes two neighbours of a row of c (m, n), or adds them to it.
+// put stores or adds two adjacent elements in a row of c (m, n).
 INLINE void put(float *c, i64 row, i32 column, i32 m, i32 n, float x, float y, i32 accumulate) {
   if (row >= m || column >= n) return;
   float *p = c + row * n + column;

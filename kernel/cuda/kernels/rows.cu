@@ -2,8 +2,8 @@
 #include "chains.h"
 #include "each.h"
 
-// A table (period, cols) that is added to the rows of x again and again has size = period * cols elements: element i of x
-// meets element i modulo size.
+// The table (period, cols) has size = period * cols elements and repeats down the rows of x. So element i of x is
+// paired with element i modulo size.
 KERNEL(256, add_rows, float *y, const float *x, const float *table, i64 n, i64 size) {
   i64 step = (i64)blocks_x() * 256 % size, at = ((i64)block_x() * 256 + thread()) % size;
   each(n, [&](i64 i) {
@@ -14,14 +14,14 @@ KERNEL(256, add_rows, float *y, const float *x, const float *table, i64 n, i64 s
   }, [=](i64 i, f32x2 v) { y[i] = v.x + v.y; });
 }
 
-// So dtable has the column sums of dy as a matrix (n/size, size), whose last row may be cut short.
+// dtable gets the column sums of dy viewed as an (n/size, size) matrix whose last row may be short.
 KERNEL(chain_threads, sum_rows, float *dtable, const float *dy, i64 n, i64 size) {
   i64 column = (i64)block_x() * 16 + thread() % 16;
   float sum = column_sum((n + size - 1) / size, [=](i64 row) { return or_zero(dy, row * size + column, n); });
   if (thread() < 16 && column < size) dtable[column] = sum;
 }
 
-// Each thread takes an element of y (size in all), whose chain is the n rows of its group.
+// y has `size` elements. Each thread computes one, as a chain over the n rows of its group.
 KERNEL(256, mean_rows, float *y, const float *x, i64 size, i64 n, i64 cols) {
   i64 i = (i64)block_x() * 256 + thread();
   if (i >= size) return;
@@ -32,7 +32,7 @@ KERNEL(256, mean_rows, float *y, const float *x, i64 size, i64 n, i64 cols) {
   y[i] = sum / (float)n;
 }
 
-// Each thread divides an element of dy (size in all) and writes it to the n rows of its group.
+// dy has `size` elements. Each is divided by n and written to the n rows of its group.
 KERNEL(256, mean_rows_backward, float *dx, const float *dy, i64 size, i64 n, i64 cols) {
   each(size, [=](i64 i) { return dy[i] / (float)n; }, [=](i64 i, float v) {
     float *to = dx + i / cols * n * cols + i % cols;

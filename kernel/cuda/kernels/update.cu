@@ -1,7 +1,7 @@
 // Fixed-point gradients and the optimizer. kernel/ref/update.go is the specification.
 #include "each.h"
 
-// shifted is g * 2^shift, the power in two factors, clamped to +-2^30; NaN gives 0.
+// shifted returns g * a * b, where a * b is 2^shift, clamped to +-2^30. NaN gives 0.
 INLINE float shifted(float g, float a, float b) {
   float v = g * a * b;
   if (v != v) return 0;
@@ -9,7 +9,7 @@ INLINE float shifted(float g, float a, float b) {
   return v > 0x1p30f ? 0x1p30f : v;
 }
 
-// down is the greatest integer that is not above v.
+// down returns the floor of v.
 INLINE i32 down(float v) {
   i32 q = (i32)v;
   return (float)q > v ? q - 1 : q;
@@ -27,7 +27,7 @@ KERNEL(256, quantize, i32 *acc, const float *g, i64 n, float a, float b) {
   });
 }
 
-// counter is ref.Counter: the index-th output of SplitMix64 under key.
+// counter computes ref.Counter: the index-th output of SplitMix64 under key.
 INLINE u64 counter(u64 key, u64 index) {
   u64 z = key + (index + 1) * 0x9e3779b97f4a7c15;
   z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9;
@@ -50,7 +50,8 @@ KERNEL(256, add_i32, i32 *acc, const i32 *x, i64 n) {
   each(n, [=](i64 i) { return i32x2{acc[i], x[i]}; }, [=](i64 i, i32x2 v) { acc[i] = (i32)((u32)v.x + (u32)v.y); });
 }
 
-// sum_squares adds x*x to total (128 bits, the lower half first), which is 0 before. Integers: the order does not matter.
+// sum_squares adds x*x to total (128 bits, low half first), which must start at 0. Integer sums don't depend on the
+// order.
 KERNEL(256, sum_squares, u64 *total, const i32 *x, i64 n) {
   u64 low = 0, high = 0;
   each(n, [=](i64 i) { return x[i]; }, [&](i64, i32 v) {
@@ -71,7 +72,7 @@ KERNEL(256, sum_squares, u64 *total, const i32 *x, i64 n) {
   }
 }
 
-// The scalars of kernel.AdamW in its order.
+// The fields of kernel.AdamW, in order.
 #define SCALARS float scale, float lr, float decay, float beta1, float beta2, float eps, float c1, float c2
 
 template <class Sum> INLINE void adamw(float *p, float *m, float *v, const Sum *q, i64 n, SCALARS) {

@@ -18,16 +18,19 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// compiler is the command for all units. Kernels call fma a lot: without the CPU's own it is a slow function.
+// compiler returns the compiler command. It enables the CPU's FMA, because kernels call fma a lot and the library
+// version is slow.
 func compiler() []string {
-	c := []string{"g++", "-std=c++17", "-O2", "-ffp-contract=off", "-fPIC", "-fvisibility=hidden", "-fno-gnu-unique", "-pthread"}
+	c := []string{
+		"g++", "-std=c++17", "-O2", "-ffp-contract=off", "-fPIC", "-fvisibility=hidden", "-fno-gnu-unique", "-pthread",
+	}
 	if cpu.X86.HasFMA && cpu.X86.HasAVX2 {
 		c = append(c, "-mfma", "-mavx2")
 	}
 	return c
 }
 
-// builder makes files in the user's cache, named after the hash of what they are made of. One process at a time does.
+// builder builds files in the user's cache, named by the hash of their inputs. A lock admits one process at a time.
 type builder struct {
 	cache string
 	work  string // a folder for this build
@@ -73,7 +76,7 @@ func (b *builder) open() error {
 	return err
 }
 
-// close also deletes what nobody has used for a month.
+// close releases the builder and deletes cache entries that have not been used for a month.
 func (b *builder) close() {
 	files, _ := os.ReadDir(b.cache)
 	for _, f := range files {
@@ -82,10 +85,10 @@ func (b *builder) close() {
 		}
 	}
 	_ = os.RemoveAll(b.work)
-	_ = b.lock.Close() // which unlocks it
+	_ = b.lock.Close() // releases the lock
 }
 
-// compile makes the objects that the cache lacks, on all cores, and returns those of each library.
+// compile builds the missing objects on all cores, and returns each library's object files.
 func (b *builder) compile(s sources) (map[string][]string, error) {
 	units := s.units()
 	errs := make([]error, len(units))
@@ -105,8 +108,8 @@ func (b *builder) compile(s sources) (map[string][]string, error) {
 	return objects, errors.Join(errs...)
 }
 
-// link makes the libraries. Each has its name inside: a process that has loaded it finds it again by that alone, as it finds the real
-// one.
+// link links the libraries. Each gets a soname, so a process that has loaded it by path then finds it by name, like the
+// real library.
 func (b *builder) link(objects map[string][]string) (string, error) {
 	folder := b.file(fmt.Sprint(objects))
 	err := errors.Join(os.MkdirAll(folder, 0o755), os.Chtimes(folder, time.Time{}, time.Now()))
@@ -116,13 +119,13 @@ func (b *builder) link(objects map[string][]string) (string, error) {
 	return folder, err
 }
 
-// file is where the cache has what this compiler makes of something.
-func (b *builder) file(something string) string {
-	hash := sha256.Sum256(fmt.Append(nil, compiler(), something))
+// file returns the cache path for this compiler's output from the given input.
+func (b *builder) file(input string) string {
+	hash := sha256.Sum256(fmt.Append(nil, compiler(), input))
 	return filepath.Join(b.cache, fmt.Sprintf("%x", hash[:12]))
 }
 
-// make makes a file unless it is there. It appears as a whole.
+// make builds file unless it already exists. The file appears atomically.
 func (b *builder) make(file, input string, args ...string) error {
 	if exists(file) {
 		return os.Chtimes(file, time.Time{}, time.Now())

@@ -15,21 +15,21 @@ import (
 	"slices"
 )
 
-// sources are the files that the libraries are made of, by their names under kernel/cuda.
+// sources holds the text of the libraries' source files, keyed by path under kernel/cuda.
 type sources map[string]string
 
 var (
-	// shared is the declaration of a variable in a block's shared memory. emulator.h says what SPOIL does.
+	// shared matches the declaration of a variable in a block's shared memory. emulator.h says what SPOIL does.
 	shared  = regexp.MustCompile(`(?m)^ *SHARED [^;]*?(\w+)(?:\[[^;]*\])?;`)
 	include = regexp.MustCompile(`(?m)^#include "(.*)"`)
 )
 
-// read finds them from the folder that the test runs in.
+// read loads the sources from the checkout that contains the working directory.
 func read() (sources, error) {
 	root, err := os.Getwd()
-	for err == nil && !exists(filepath.Join(root, "go.mod")) {
+	for err == nil && !exists(filepath.Join(root, "kernel", "cuda", "kernels")) {
 		if root == filepath.Dir(root) {
-			err = errors.New("run this within the module: the test driver of CUDA is made from its sources")
+			err = errors.New("run this within the repository: the CUDA test driver is built from its sources")
 		}
 		root = filepath.Dir(root)
 	}
@@ -51,13 +51,14 @@ func read() (sources, error) {
 	return s, nil
 }
 
-// unit is what the compiler takes at once.
+// unit is a compilation unit.
 type unit struct {
 	library string
 	files   []string
 }
 
-// units are the kernels, each by itself, and the driver as a whole, most of which is headers of the system.
+// units returns one unit per kernel file. The whole driver is a single unit, because most of its compile time goes to
+// system headers.
 func (s sources) units() []unit {
 	driver := unit{library: "libcuda.so.1"}
 	var all []unit
@@ -75,7 +76,7 @@ func (s sources) units() []unit {
 	return append(all, driver)
 }
 
-// text is the unit as one source.
+// text returns the unit as one source.
 func (u unit) text() (text string) {
 	for _, f := range u.files {
 		text += fmt.Sprintf("#include %q\n", f)
@@ -83,7 +84,7 @@ func (u unit) text() (text string) {
 	return text
 }
 
-// hash is that of the unit's files and of all that they include.
+// hash hashes the unit's files and everything they include.
 func (s sources) hash(u unit) string {
 	h := sha256.New()
 	files := slices.Clone(u.files)

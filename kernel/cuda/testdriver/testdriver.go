@@ -9,21 +9,22 @@ import (
 	"testing"
 )
 
-// Build compiles the libraries and returns their folder. What any process of this user has compiled before comes from the user's cache.
-// Where there is no g++ it skips the test.
+// Build compiles the libraries and returns their folder. Results are cached per user. It skips the test with -short, or
+// if g++ is missing.
 func Build(t testing.TB) string { return BuildWith(t) }
 
-// Fault is a change in a source, given by its name under kernel/cuda: Old, which is there once, becomes New.
+// Fault is a deliberate bug: it replaces Old, which must occur exactly once, with New. File is a path under
+// kernel/cuda.
 type Fault struct{ File, Old, New string }
 
-// BuildWith is Build with faults in the kernels or in the driver.
+// BuildWith is like Build, but injects faults into the kernels or the driver.
 func BuildWith(t testing.TB, faults ...Fault) string {
 	t.Helper()
 	if _, err := exec.LookPath("g++"); err != nil {
 		if os.Getenv("SHOAL_BROWSER") != "" {
-			t.Fatal("no g++, which makes the test driver of CUDA: apt-get install g++")
+			t.Fatal("no g++, which builds the CUDA test driver: apt-get install g++")
 		}
-		t.Skip("no g++ here, which makes the test driver of CUDA")
+		t.Skip("building the CUDA test driver needs g++")
 	}
 	sources, err := read()
 	if err != nil {
@@ -37,7 +38,7 @@ func BuildWith(t testing.TB, faults ...Fault) string {
 	}
 	folder, err := build(sources)
 	if err != nil {
-		t.Fatalf("the test driver of CUDA: %v", err)
+		t.Fatalf("building the CUDA test driver: %v", err)
 	}
 	return folder
 }

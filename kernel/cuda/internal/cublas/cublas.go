@@ -13,7 +13,7 @@ import (
 	"shoal/kernel/cuda/internal/driver"
 )
 
-// function is one of the library's, an index of Library.address.
+// function identifies a library function. It is an index into Library.address.
 type function int
 
 const (
@@ -33,16 +33,16 @@ var symbols = [functions]string{
 	gemm:       "cublasGemmEx",
 }
 
-// Library is cuBLAS in one context, at work on one stream.
+// Library is a cuBLAS handle bound to one context and one stream.
 type Library struct {
 	Path    string // where it was found
 	Version int    // as 10000*major + 100*minor + patch
 	address [functions]uintptr
 	handle  uintptr
-	factors *[2]float32 // 0 and 1: what cuBLAS has pointers to
+	factors *[2]float32 // the constants 0 and 1, which cuBLAS takes by pointer
 }
 
-// Open starts the first library that works in the context that is current on the calling OS thread.
+// Open initialises the first working cuBLAS, in the calling OS thread's current context.
 func Open(s driver.Stream) (*Library, error) {
 	first := error(nil)
 	for library, path := range libraries {
@@ -77,10 +77,10 @@ func start(library uintptr, path string, s driver.Stream) (*Library, error) {
 	return l, nil
 }
 
-// Close frees what the library has on the GPU, once its work there is done.
+// Close frees the library's GPU resources once its work is done.
 func (l *Library) Close() error { return l.call(destroy, l.handle) }
 
-// String names the library, its version and where it is.
+// String returns the library's name, version and path.
 func (l *Library) String() string {
 	return fmt.Sprintf("cuBLAS %d.%d.%d (%s)", l.Version/10000, l.Version/100%100, l.Version%100, l.Path)
 }
@@ -93,10 +93,10 @@ const (
 	defaultAlgorithm   = -1
 )
 
-// MatMul queues c (float32) = a*b or c += a*b, as kernel.Ops has it; a and b are bf16.
+// MatMul queues c (float32) = a*b or c += a*b, as in kernel.Ops; a and b are bf16.
 //
-// cuBLAS counts down columns: to it our row-major c (m,n) is c^T, which is b^T a^T. So b comes first, and is "as is" where we
-// don't transpose it.
+// cuBLAS is column-major, so it sees our row-major c (m,n) as c^T = b^T a^T. We therefore pass b first, and ask cuBLAS
+// to transpose exactly the operands that t transposes.
 func (l *Library) MatMul(t kernel.Trans, c, a, b driver.Address, m, n, k int, accumulate bool) error {
 	turnA, rowA, turnB, rowB := asIs, k, asIs, n
 	switch t {
@@ -110,7 +110,8 @@ func (l *Library) MatMul(t kernel.Trans, c, a, b driver.Address, m, n, k int, ac
 		old = &l.factors[1]
 	}
 	algorithm := defaultAlgorithm
-	return l.call(gemm, l.handle, uintptr(turnB), uintptr(turnA), uintptr(n), uintptr(m), uintptr(k), uintptr(unsafe.Pointer(&l.factors[1])),
+	return l.call(gemm, l.handle, uintptr(turnB), uintptr(turnA), uintptr(n), uintptr(m), uintptr(k),
+		uintptr(unsafe.Pointer(&l.factors[1])),
 		uintptr(b), bfloat16, uintptr(rowB), uintptr(a), bfloat16, uintptr(rowA), uintptr(unsafe.Pointer(old)),
 		uintptr(c), float32s, uintptr(n), sumsInFloat32, uintptr(algorithm))
 }

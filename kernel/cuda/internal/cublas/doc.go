@@ -1,3 +1,3 @@
-// Package cublas calls cuBLAS, NVIDIA's library of matrix products, where the machine has it: with CUDA's toolkit, PyTorch or
-// ollama. Nothing needs it.
+// Package cublas calls cuBLAS, NVIDIA's matrix library, if the CUDA toolkit, PyTorch or ollama has installed it. It is
+// optional.
 package cublas

@@ -11,18 +11,24 @@ import (
 	"shoal/kernel/cuda/internal/driver"
 )
 
-// ErrNotFound says that the machine has no cuBLAS, or none that can be loaded.
-var ErrNotFound = errors.New("no cuBLAS here (looked where the system's loader, CUDA's toolkit, pip, conda and ollama have it)")
+// ErrNotFound means that the machine has no cuBLAS, or none that can be loaded.
+var ErrNotFound = errors.New("no cuBLAS here (searched the system paths, the CUDA toolkit, pip, conda and ollama)")
 
-// files are the library's names, newest first, each with that of the library which it needs from the same folder.
+// files returns the library's file names, newest first. Each is paired with its dependency from the same folder.
 func files() [][2]string {
 	if runtime.GOOS == "windows" {
-		return [][2]string{{"cublas64_13.dll", "cublasLt64_13.dll"}, {"cublas64_12.dll", "cublasLt64_12.dll"}, {"cublas64_11.dll", "cublasLt64_11.dll"}}
+		return [][2]string{
+			{"cublas64_13.dll", "cublasLt64_13.dll"}, {"cublas64_12.dll", "cublasLt64_12.dll"},
+			{"cublas64_11.dll", "cublasLt64_11.dll"},
+		}
 	}
-	return [][2]string{{"libcublas.so.13", "libcublasLt.so.13"}, {"libcublas.so.12", "libcublasLt.so.12"}, {"libcublas.so.11", "libcublasLt.so.11"}}
+	return [][2]string{
+		{"libcublas.so.13", "libcublasLt.so.13"}, {"libcublas.so.12", "libcublasLt.so.12"},
+		{"libcublas.so.11", "libcublasLt.so.11"},
+	}
 }
 
-// folders lists where the library may lie, best first; "" is where the system's loader looks.
+// folders returns the folders to search, best first. "" stands for the system loader's search path.
 func folders() []string {
 	list := []string{""}
 	add := func(root string, patterns ...string) {
@@ -39,9 +45,11 @@ func folders() []string {
 	add(os.Getenv("CUDA_PATH"), toolkit...)
 	add(os.Getenv("CONDA_PREFIX"), toolkit...)
 	home, _ := os.UserHomeDir()
-	for _, python := range []string{os.Getenv("VIRTUAL_ENV"), os.Getenv("CONDA_PREFIX"), filepath.Join(home, ".local"), "/usr/local", "/usr"} {
+	for _, python := range []string{os.Getenv("VIRTUAL_ENV"), os.Getenv("CONDA_PREFIX"), filepath.Join(home, ".local"),
+		"/usr/local", "/usr"} {
 		for _, packages := range []string{"lib/python3*/site-packages", "lib/python3*/dist-packages", "Lib/site-packages"} {
-			add(python, packages+"/nvidia/cublas/lib", packages+"/nvidia/cu1?/lib", packages+"/nvidia/cublas/bin", packages+"/torch/lib")
+			add(python, packages+"/nvidia/cublas/lib", packages+"/nvidia/cu1?/lib", packages+"/nvidia/cublas/bin",
+				packages+"/torch/lib")
 		}
 	}
 	if runtime.GOOS != "windows" {
@@ -50,7 +58,7 @@ func folders() []string {
 	return list
 }
 
-// libraries are all cuBLAS that can be loaded, and where they were.
+// libraries yields every cuBLAS that can be loaded, with its path.
 func libraries(yield func(library uintptr, path string) bool) {
 	for _, folder := range folders() {
 		for _, f := range files() {
@@ -59,7 +67,7 @@ func libraries(yield func(library uintptr, path string) bool) {
 				if _, err := os.Stat(path); err != nil {
 					continue
 				}
-				_, _ = driver.OpenLibrary(filepath.Join(folder, f[1])) // which the loader may not look for there
+				_, _ = driver.OpenLibrary(filepath.Join(folder, f[1])) // the loader may not search this folder
 			}
 			if library, err := driver.OpenLibrary(path); err == nil && !yield(library, path) {
 				return

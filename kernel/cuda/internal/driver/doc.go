@@ -1,4 +1,3 @@
-// Package driver calls the CUDA driver API, the library that comes with NVIDIA's driver, without cgo. It is thin: one method
-// for one function of the library, in Go's types. Handles mean what they mean there, and a call that needs a context uses the
-// one that is current on the calling OS thread.
+// Package driver calls the CUDA driver API without cgo. It is a thin wrapper with one method per library function.
+// Handles have their CUDA meaning, and calls use the current context of the calling OS thread.
 package driver

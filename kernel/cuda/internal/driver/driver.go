@@ -12,10 +12,11 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// ErrNoDriver says that this machine has no NVIDIA driver.
-var ErrNoDriver = errors.New("no NVIDIA driver here (looked for " + names[0] + "): install it if the machine has an NVIDIA GPU")
+// ErrNoDriver means that this machine has no NVIDIA driver.
+var ErrNoDriver = errors.New("no NVIDIA driver here (looked for " + names[0] +
+	"): install it if the machine has an NVIDIA GPU")
 
-// function is one of the library's, an index of Driver.address.
+// function identifies a library function. It is an index into Driver.address.
 type function int
 
 const (
@@ -91,17 +92,17 @@ var symbols = [functions]string{
 	launchKernel:         "cuLaunchKernel",
 }
 
-// older are names from before version 470, whose GPUs have one identity for all their MIG instances.
+// older has fallback symbols for drivers before version 470, where all MIG instances of a GPU share one UUID.
 var older = map[function]string{deviceUUID: "cuDeviceGetUuid"}
 
-// Driver is the opened library, for one goroutine at a time. Each may open its own.
+// Driver is the open library. It is not safe for concurrent use, but each goroutine may open its own.
 type Driver struct {
-	Library string // its file, as it was found
+	Library string // path of the library
 	address [functions]uintptr
 
-	// What a call passes on lies here, since what purego is given would else be allocated for each.
+	// Arguments are stored here, because passing them to purego would otherwise allocate on every call.
 	frame    [11]uintptr
-	values   [mostArguments]uint64 // of a kernel's parameters
+	values   [mostArguments]uint64 // a kernel's arguments
 	pointers [mostArguments]*uint64
 }
 
@@ -141,7 +142,7 @@ func Open() (*Driver, error) {
 	return nil, cmp.Or(broken, ErrNoDriver)
 }
 
-// call returns what went wrong in this call, or in work that was queued before it.
+// call calls f. An error may come from this call or from work queued earlier.
 func (d *Driver) call(f function, args ...uintptr) error {
 	n := copy(d.frame[:], args)
 	result, _, _ := purego.SyscallN(d.address[f], d.frame[:n]...)
@@ -151,19 +152,19 @@ func (d *Driver) call(f function, args ...uintptr) error {
 	return nil
 }
 
-// get is call with pointers to Go's memory among the arguments. Those that are converted in the argument list stay valid.
+// get is like call, but arguments may point to Go memory. Pointers converted in the argument list stay valid.
 //
 //go:uintptrescapes
 func (d *Driver) get(f function, args ...uintptr) error { return d.call(f, args...) }
 
-// nameOf is the driver's own name for an error.
+// nameOf returns the driver's own name for an error.
 func (d *Driver) nameOf(code int32) string {
 	var name *byte
 	purego.SyscallN(d.address[errorName], uintptr(code), uintptr(unsafe.Pointer(&name)))
 	return cmp.Or(text(name), "an error that this driver has no name for")
 }
 
-// text is what C has at p, or "" if that is null.
+// text returns the C string at p, or "" if p is nil.
 func text(p *byte) string {
 	n := 0
 	for p != nil && *(*byte)(unsafe.Add(unsafe.Pointer(p), n)) != 0 {

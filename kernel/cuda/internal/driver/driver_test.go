@@ -13,7 +13,7 @@ import (
 	"shoal/kernel/cuda/testdriver"
 )
 
-// An error has the driver's name for it, and what the compiler said.
+// An error includes the driver's name for it and the compiler's log.
 func TestLoadSaysWhatIsWrong(t *testing.T) {
 	if _, err := driver.OpenLibrary(filepath.Join(testdriver.Build(t), "libcuda.so.1")); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,8 @@ func TestLoadSaysWhatIsWrong(t *testing.T) {
 	}
 	_, err = d.Load(".version 7.0\n.target sm_80\n.address_size 64\n.visible .entry unheard_of()\n{\n\tret;\n}\n")
 	e, ok := errors.AsType[*driver.Error](err)
-	if !ok || e.Call != "cuModuleLoadDataEx" || e.Code != 218 || e.Name != "CUDA_ERROR_INVALID_PTX" || !strings.Contains(e.Log, "unheard_of") ||
+	if !ok || e.Call != "cuModuleLoadDataEx" || e.Code != 218 || e.Name != "CUDA_ERROR_INVALID_PTX" ||
+		!strings.Contains(e.Log, "unheard_of") ||
 		!strings.HasSuffix(err.Error(), "update the driver\n"+e.Log) {
 		t.Errorf("Load: %v, want error 218 that names the kernel", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestMissing: however busy the process is, a library that isn't there is said to be missing, and not to be broken.
+// TestMissing checks that an absent library is reported as missing, not as broken, however busy the process is.
 func TestMissing(t *testing.T) {
 	var all sync.WaitGroup
 	for g := range 4 * runtime.GOMAXPROCS(0) {
@@ -41,7 +41,7 @@ func TestMissingOrBroken(t *testing.T) {
 	}
 }
 
-// TestAdvice names codes as cuda.h does.
+// TestAdvice uses the error names from cuda.h.
 func TestAdvice(t *testing.T) {
 	for _, c := range []struct {
 		code       int
@@ -53,7 +53,8 @@ func TestAdvice(t *testing.T) {
 		{223, "CUDA_ERROR_JIT_COMPILATION_DISABLED", "CUDA_DISABLE_PTX_JIT"},
 	} {
 		got := (&Error{Call: "cuInit", Code: c.code, Name: c.name}).Error()
-		if alone := fmt.Sprintf("cuInit: %s (%d)", c.name, c.code); !strings.Contains(got, c.want) || (got == alone) != (c.want == "") {
+		alone := fmt.Sprintf("cuInit: %s (%d)", c.name, c.code)
+		if !strings.Contains(got, c.want) || (got == alone) != (c.want == "") {
 			t.Errorf("%q, want %q", got, c.want)
 		}
 	}

@@ -11,21 +11,21 @@ import (
 // Names of the driver's library.
 var names = []string{"nvcuda.dll"}
 
-// OpenLibrary opens a dynamic library for Symbol. It stays in the process.
+// OpenLibrary opens a dynamic library for Symbol. It stays loaded.
 func OpenLibrary(name string) (uintptr, error) {
 	h, err := windows.LoadLibraryEx(name, 0, windows.LOAD_LIBRARY_SEARCH_DEFAULT_DIRS|windows.LOAD_LIBRARY_SEARCH_SYSTEM32)
 	return uintptr(h), err
 }
 
-// Symbol is the address of a library's function.
+// Symbol returns the address of a library's function.
 func Symbol(library uintptr, name string) (uintptr, error) {
 	return windows.GetProcAddress(windows.Handle(library), name)
 }
 
-// missing says whether OpenLibrary failed since there is no such library, rather than since it is of no use.
+// missing reports whether OpenLibrary failed because the library is absent, as opposed to broken.
 func missing(_ string, err error) bool { return errors.Is(err, windows.ERROR_MOD_NOT_FOUND) }
 
-// FileOf is where the loader found a library, or "".
+// FileOf returns the path of a loaded library, or "".
 func FileOf(library, _ uintptr) string {
 	var name [windows.MAX_LONG_PATH]uint16
 	n, err := windows.GetModuleFileName(windows.Handle(library), &name[0], uint32(len(name)))

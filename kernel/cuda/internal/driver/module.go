@@ -17,16 +17,16 @@ type Function struct {
 	shared int
 }
 
-// Options of the compiler, by CUjit_option.
+// Compiler options, from CUjit_option.
 const (
 	errorLog     = 5
 	errorLogSize = 6
 )
 
-// Load compiles PTX text for the current context's device. The driver keeps the outcome on disk for the next process.
+// Load compiles PTX text for the current context's device. The driver caches the result on disk for the next process.
 func (d *Driver) Load(ptx string) (Module, error) {
 	image := append([]byte(ptx), 0)
-	o := new(struct { // what the driver has pointers to
+	o := new(struct { // the driver gets pointers into this
 		names  [2]int32
 		values [2]uintptr
 		log    [4096]byte
@@ -53,17 +53,17 @@ func (d *Driver) Function(m Module, name string) (Function, error) {
 	return f, err
 }
 
-// Sharing is f whose launches give each block so many bytes of shared memory, beside what the kernel has anyway.
+// Sharing returns a copy of f whose launches give each block this many bytes of dynamic shared memory.
 func (d *Driver) Sharing(f Function, bytes int) (Function, error) {
 	const mostShared = 8 // a CUfunction_attribute
 	f.shared = bytes
 	return f, d.call(functionSetAttribute, f.handle, mostShared, uintptr(bytes))
 }
 
-// Launch queues kernel f for blocks (x, y, z) of so many threads. The arguments are in the order of its parameters, and as many; of
-// each the parameter takes as many lower bytes as it has.
+// Launch queues kernel f on a grid of blocks (x, y, z) with the given threads per block. args has one value per kernel
+// parameter, in order. A parameter narrower than 64 bits takes the low bytes.
 func (d *Driver) Launch(f Function, blocks [3]int, threads int, s Stream, args ...uint64) error {
-	copy(d.values[:], args) // which the driver reads before it returns
-	return d.call(launchKernel, f.handle, uintptr(blocks[0]), uintptr(blocks[1]), uintptr(blocks[2]), uintptr(threads), 1, 1,
-		uintptr(f.shared), uintptr(s), uintptr(unsafe.Pointer(&d.pointers)), 0)
+	copy(d.values[:], args) // the driver reads these before it returns
+	return d.call(launchKernel, f.handle, uintptr(blocks[0]), uintptr(blocks[1]), uintptr(blocks[2]),
+		uintptr(threads), 1, 1, uintptr(f.shared), uintptr(s), uintptr(unsafe.Pointer(&d.pointers)), 0)
 }

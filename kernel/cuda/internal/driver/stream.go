@@ -13,8 +13,8 @@ type (
 // Flags of streams and events.
 const (
 	nonBlocking  = 1 // a stream that doesn't wait for the process's stream 0
-	blockingSync = 1 // who waits for an event sleeps
-	withoutTime  = 2 // an event that only orders, which costs less
+	blockingSync = 1 // waiting for the event sleeps instead of spinning
+	withoutTime  = 2 // an event without a timestamp, which is cheaper
 )
 
 // NewStream makes an empty queue.
@@ -24,7 +24,7 @@ func (d *Driver) NewStream() (Stream, error) {
 	return s, err
 }
 
-// FreeStream lets what is queued finish.
+// FreeStream destroys s. Queued work still finishes.
 func (d *Driver) FreeStream(s Stream) error { return d.call(streamDestroy, uintptr(s)) }
 
 // NewEvent makes an event that counts as reached until it is recorded.
@@ -34,16 +34,16 @@ func (d *Driver) NewEvent() (Event, error) {
 	return e, err
 }
 
-// FreeEvent may come before the event is reached.
+// FreeEvent destroys e. It may be called before the event is reached.
 func (d *Driver) FreeEvent(e Event) error { return d.call(eventDestroy, uintptr(e)) }
 
-// Record puts e after all that is queued in s now.
+// Record places e after all work currently queued in s.
 func (d *Driver) Record(e Event, s Stream) error { return d.call(eventRecord, uintptr(e), uintptr(s)) }
 
-// Follow makes what is queued in s from now on wait until e, as it was recorded last, is reached.
+// Follow makes future work in s wait until the latest recording of e is reached.
 func (d *Driver) Follow(s Stream, e Event) error {
 	return d.call(streamWait, uintptr(s), uintptr(e), 0)
 }
 
-// Wait returns when e, as it was recorded last, is reached.
+// Wait blocks until the latest recording of e is reached.
 func (d *Driver) Wait(e Event) error { return d.call(eventSynchronize, uintptr(e)) }

@@ -1,5 +1,5 @@
-// cublas.cc: a libcublas.so.12 for the driver of this folder's neighbour, with the functions that kernel/cuda calls. It does at once
-// what the real one queues, after all that is in its stream.
+// cublas.cc: a libcublas.so.12 for the test driver, with the functions that kernel/cuda calls. The real library queues
+// its work; this one drains the stream and then computes immediately.
 #include <cstdint>
 #include <cstring>
 #include <dlfcn.h>
@@ -39,16 +39,19 @@ API cublasGetVersion_v2(Handle *, int *version) { return *version = 120103, SUCC
 
 API cublasSetStream_v2(Handle *h, void *stream) { return h->stream = stream, SUCCESS; }
 
-// Element (i, j) of a matrix is x[i + j * rows], rows at least as many as it has.
-API cublasGemmEx(Handle *h, int turn_a, int turn_b, int m, int n, int k, const float *alpha, const uint16_t *a, int type_a, int rows_a,
-                 const uint16_t *b, int type_b, int rows_b, const float *beta, float *c, int type_c, int rows_c, int sums, int) {
+// Element (i, j) of a matrix is x[i + j * rows], where rows is the leading dimension.
+API cublasGemmEx(Handle *h, int turn_a, int turn_b, int m, int n, int k, const float *alpha,
+                 const uint16_t *a, int type_a, int rows_a, const uint16_t *b, int type_b, int rows_b,
+                 const float *beta, float *c, int type_c, int rows_c, int sums, int) {
   if (type_a != BFLOAT16 || type_b != BFLOAT16 || type_c != FLOAT32 || sums != SUMS_IN_FLOAT32) return NOT_SUPPORTED;
-  if (m < 0 || n < 0 || k < 0 || rows_a < (turn_a ? k : m) || rows_b < (turn_b ? n : k) || rows_c < m) return INVALID_VALUE;
+  if (m < 0 || n < 0 || k < 0 || rows_a < (turn_a ? k : m) || rows_b < (turn_b ? n : k) || rows_c < m)
+    return INVALID_VALUE;
   if (h->finish(h->stream)) return EXECUTION_FAILED;
   for (long j = 0; j < n; j++)
     for (long i = 0; i < m; i++) {
       float sum = 0;
-      for (long l = 0; l < k; l++) sum += at(a, turn_a ? l + i * rows_a : i + l * rows_a) * at(b, turn_b ? j + l * rows_b : l + j * rows_b);
+      for (long l = 0; l < k; l++)
+        sum += at(a, turn_a ? l + i * rows_a : i + l * rows_a) * at(b, turn_b ? j + l * rows_b : l + j * rows_b);
       float &to = c[i + j * rows_c];
       to = *alpha * sum + (*beta ? *beta * to : 0);
     }

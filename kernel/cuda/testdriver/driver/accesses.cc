@@ -11,10 +11,10 @@ namespace accesses {
 namespace {
 
 thread_local const emulator::Library *watched;
-struct sigaction of_program[NSIG]; // what handled the signals before
+struct sigaction of_program[NSIG]; // the program's previous handlers
 
 std::string explain(const siginfo_t *info) {
-  // The CPU does not tell the address if an access of 16 bytes or more is not aligned.
+  // The CPU reports no address for a misaligned access of 16 bytes or more.
   if (info->si_code == SI_KERNEL) return "an access is not aligned to its size";
   auto address = reinterpret_cast<Address>(info->si_addr);
   std::string where = gpu_memory.describe(address) + pinned_memory.describe(address);
@@ -24,7 +24,8 @@ std::string explain(const siginfo_t *info) {
   return std::string("an access to address ") + hex;
 }
 
-// A fault is the running kernel's, or the program handles it as it did before. Go makes panics of its own.
+// A fault in a running kernel fails the launch. Other faults go to the previous handler, so Go can turn them into
+// panics.
 void on_fault(int signal, siginfo_t *info, void *context) {
   if (watched) {
     static thread_local std::string why;

@@ -1,10 +1,10 @@
-// accesses.h: a kernel's access to memory that it does not have ends its launch, not the process.
+// accesses.h: makes an invalid memory access in a kernel fail the launch instead of ending the process.
 #pragma once
 #include "../emulator/library.h"
 
 namespace accesses {
 
-// While a Watch lives, faults of this thread are those of the library's kernel.
+// While a Watch exists, faults on this thread are attributed to the library's running kernel.
 class Watch {
 public:
   explicit Watch(const emulator::Library *);

@@ -28,7 +28,7 @@ API cuMemHostAlloc(Address *a, size_t bytes, unsigned) {
   return *a ? SUCCESS : OUT_OF_MEMORY;
 }
 
-// Memory is gone at once: what is still queued and uses it fails.
+// Memory is freed immediately, so queued work that still uses it fails.
 static Result release(Memory &m, Address a) {
   REQUIRE_CONTEXT;
   std::string wrong = m.release(a);
@@ -38,7 +38,7 @@ static Result release(Memory &m, Address a) {
 API cuMemFree_v2(Address a) { return release(gpu_memory, a); }
 API cuMemFreeHost(Address a) { return release(pinned_memory, a); }
 
-// Where a copy starts or ends.
+// The source or destination of a copy.
 struct Side {
   Memory &memory;
   Address at;
@@ -49,7 +49,8 @@ struct Side {
 static Result copy(Side to, Side from, size_t bytes, Stream *s) {
   REQUIRE_CONTEXT;
   const std::string what = "a copy of " + std::to_string(bytes) + " bytes ";
-  if (!to.has(bytes) || !from.has(bytes)) return complain(INVALID_VALUE, what + "leaves an allocation, or is not from and to pinned memory");
+  if (!to.has(bytes) || !from.has(bytes))
+    return complain(INVALID_VALUE, what + "leaves an allocation, or is not from and to pinned memory");
   return streams::enqueue(s, [=, c = context] {
     if (c->broken) return;
     if (!to.has(bytes) || !from.has(bytes)) return fail(c, ILLEGAL_ADDRESS, what + "begins after its memory was freed");
@@ -57,9 +58,15 @@ static Result copy(Side to, Side from, size_t bytes, Stream *s) {
   });
 }
 
-API cuMemcpyHtoDAsync_v2(Address to, Address from, size_t bytes, Stream *s) { return copy({gpu_memory, to}, {pinned_memory, from}, bytes, s); }
-API cuMemcpyDtoHAsync_v2(Address to, Address from, size_t bytes, Stream *s) { return copy({pinned_memory, to}, {gpu_memory, from}, bytes, s); }
-API cuMemcpyDtoDAsync_v2(Address to, Address from, size_t bytes, Stream *s) { return copy({gpu_memory, to}, {gpu_memory, from}, bytes, s); }
+API cuMemcpyHtoDAsync_v2(Address to, Address from, size_t bytes, Stream *s) {
+  return copy({gpu_memory, to}, {pinned_memory, from}, bytes, s);
+}
+API cuMemcpyDtoHAsync_v2(Address to, Address from, size_t bytes, Stream *s) {
+  return copy({pinned_memory, to}, {gpu_memory, from}, bytes, s);
+}
+API cuMemcpyDtoDAsync_v2(Address to, Address from, size_t bytes, Stream *s) {
+  return copy({gpu_memory, to}, {gpu_memory, from}, bytes, s);
+}
 
 API cuMemsetD8Async(Address to, unsigned char value, size_t bytes, Stream *s) {
   REQUIRE_CONTEXT;

@@ -1,5 +1,5 @@
-// cores.cc: spreads a launch's blocks over the cores of the CPU. Each has a copy of the kernels of its own, since a block's shared
-// memory is their static variables.
+// cores.cc: spreads a launch's blocks over the CPU's cores. Each core has its own copy of the kernels, because shared
+// memory is emulated with static variables.
 #include "cores.h"
 
 #include "accesses.h"
@@ -43,8 +43,8 @@ struct Launch {
     std::lock_guard<std::mutex> lock(mutex);
     next = grid.size();
     if (failure.empty())
-      failure = std::string(kernel->name) + ", block " + std::to_string(p.block_x) + " " + std::to_string(p.block_y) + " " +
-                std::to_string(p.block_z) + ", thread " + std::to_string(p.thread) + ": " + why;
+      failure = std::string(kernel->name) + ", block " + std::to_string(p.block_x) + " " + std::to_string(p.block_y) +
+                " " + std::to_string(p.block_z) + ", thread " + std::to_string(p.thread) + ": " + why;
   }
 };
 
@@ -86,14 +86,15 @@ class Helpers {
     }
   }
 
-  // Signals are for the program's own threads, but for those of the kernels' faults.
+  // Helpers block all signals except those that kernel faults raise, leaving the rest to the program's threads.
   void start() {
     sigset_t most, before;
     sigfillset(&most);
     sigdelset(&most, SIGSEGV);
     sigdelset(&most, SIGBUS);
     pthread_sigmask(SIG_SETMASK, &most, &before);
-    for (unsigned i = 1; i < std::min(std::thread::hardware_concurrency(), 8u); i++) std::thread(&Helpers::help, this).detach();
+    for (unsigned i = 1; i < std::min(std::thread::hardware_concurrency(), 8u); i++)
+      std::thread(&Helpers::help, this).detach();
     pthread_sigmask(SIG_SETMASK, &before, nullptr);
     started = true;
   }

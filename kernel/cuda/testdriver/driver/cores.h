@@ -11,11 +11,11 @@ struct Grid {
   unsigned long size() const { return 1ul * x * y * z; }
 };
 
-// find is the kernel of that name, or null.
+// find returns the kernel of that name, or null.
 const emulator::Kernel *find(const std::string &name);
 
-// run runs all blocks of a launch, and returns what went wrong, if anything did. One launch at a time. Each block has so many bytes of
-// shared memory beyond what its kernel declares.
+// run runs all blocks of a launch and returns an error message, or "". Only one launch may run at a time. `shared` is
+// the dynamic shared memory per block, in bytes.
 std::string run(const emulator::Kernel *, Grid, int threads, unsigned shared, void **arguments);
 
 } // namespace cores

@@ -1,5 +1,5 @@
-// driver.cc: a libcuda.so.1 for machines without a GPU, with the functions that kernel/cuda calls: here the devices and their contexts.
-// Where the real one leaves open what happens, this one fails, or does what hurts most.
+// driver.cc: devices and contexts of a libcuda.so.1 for machines without a GPU. It has the functions that kernel/cuda
+// calls. Where the real driver's behaviour is undefined, this one fails or picks the worst case.
 #include "driver.h"
 
 #include "memory.h"
@@ -35,7 +35,8 @@ Result usable() {
 }
 
 API cuInit(unsigned) {
-  if (const char *word = read_settings()) return complain(INVALID_VALUE, std::string("SHOAL_TESTDRIVER: not understood: ") + word);
+  if (const char *word = read_settings())
+    return complain(INVALID_VALUE, std::string("SHOAL_TESTDRIVER: not understood: ") + word);
   initialized = settings.devices > 0;
   return initialized ? SUCCESS : NO_DEVICE;
 }
@@ -67,7 +68,8 @@ API cuDeviceGetAttribute(int *value, int attribute, int device) {
       {76, capability(device) % 10},
   };
   auto i = values.find(attribute);
-  if (!exists(device) || i == values.end()) return complain(INVALID_VALUE, "no device attribute " + std::to_string(attribute));
+  if (!exists(device) || i == values.end())
+    return complain(INVALID_VALUE, "no device attribute " + std::to_string(attribute));
   return *value = i->second, SUCCESS;
 }
 
@@ -78,7 +80,7 @@ API cuDevicePrimaryCtxRetain(Context **c, int device) {
   return (*c)->broken;
 }
 
-// The last one frees all that is in the context. Devices share one memory here, so it stays until none is used.
+// The last release frees everything in the context. Here devices share one memory, which stays until all are released.
 API cuDevicePrimaryCtxRelease_v2(int device) {
   if (!exists(device) || !contexts[device].retained) return INVALID_CONTEXT;
   contexts[device].retained--;

@@ -25,24 +25,24 @@ enum Result : int {
   UNKNOWN = 999,
 };
 
-// What a process has on a GPU.
+// A process's state on a GPU.
 struct Context {
   int retained = 0;
   int capability = 0;
   unsigned long launches = 0;
-  Result broken = SUCCESS; // what every call answers after a failure
+  Result broken = SUCCESS; // the result of every call after a failure
 };
 
-// context is the one that is current on this thread of the system.
+// context is the current context of this OS thread.
 extern thread_local Context *context;
 
-// usable says why a call can't go on, if it can't.
+// usable returns an error unless the current context can be used.
 Result usable();
 #define REQUIRE_CONTEXT \
   if (Result r = usable()) return r
 
-// complain tells the cause on stderr, as the caller only gets a number.
+// complain prints the cause to stderr, because the caller only gets an error code.
 Result complain(Result, const std::string &why);
 
-// broken breaks the context for good, with a cause to tell.
+// fail breaks the context permanently and prints the cause.
 void fail(Context *, Result, const std::string &why);

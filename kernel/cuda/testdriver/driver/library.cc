@@ -1,4 +1,4 @@
-// library.cc: loads kernels.so, which lies beside this library, again for each core.
+// library.cc: loads a separate copy of kernels.so for each core, from this library's folder.
 #include "library.h"
 
 #include <cstdio>
@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-// copy_of makes a file without a name. The loader takes files with the same path, or with the same inode, for one library, so it stays
-// open.
+// copy_of copies a file to an anonymous one. The copy must stay open, because the loader treats a reused path or inode
+// as the same library.
 static int copy_of(const std::string &path) {
   int from = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   int to = memfd_create("kernels.so", MFD_CLOEXEC);

@@ -6,11 +6,11 @@
 
 namespace {
 
-// An allocation ends at a page's end, but for the bytes that its start needs to be aligned for any type.
+// An allocation ends as close to the end of a page as the alignment of its start allows.
 constexpr size_t page = 4096, alignment = 16;
-constexpr size_t reserved = 1ull << 38; // addresses
+constexpr size_t reserved = 1ull << 38; // bytes of address space
 constexpr int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
-constexpr unsigned char fresh = 0xff; // of a NaN
+constexpr unsigned char fresh = 0xff; // fills new memory with NaNs
 
 size_t up(size_t n, size_t to) { return (n + to - 1) / to * to; }
 
@@ -39,7 +39,7 @@ std::string Memory::free(Address a, Allocation &x) {
   mmap(reinterpret_cast<void *>(a / page * page), up(x.bytes, page), PROT_NONE, flags | MAP_FIXED, -1, 0);
   x.freed = true;
   in_use -= x.bytes;
-  return written ? "something was written behind an allocation of " + std::to_string(x.bytes) + " bytes" : "";
+  return written ? "something was written past the end of an allocation of " + std::to_string(x.bytes) + " bytes" : "";
 }
 
 std::string Memory::release(Address a) {
@@ -76,5 +76,6 @@ std::string Memory::describe(Address a) {
   if (!x || a >= reinterpret_cast<Address>(first + reserved)) return "";
   std::string allocation = "an allocation of " + std::to_string(x->second.bytes) + " bytes";
   Address end = x->first + x->second.bytes;
-  return a < end ? "to " + allocation + " that is freed" : std::to_string(a - end) + " bytes behind the end of " + allocation;
+  if (a < end) return "to " + allocation + " that is freed";
+  return std::to_string(a - end) + " bytes past the end of " + allocation;
 }

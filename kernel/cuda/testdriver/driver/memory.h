@@ -1,5 +1,5 @@
-// memory.h: memory whose misuse shows. Addresses are never used twice, new memory holds NaNs, and behind each allocation is a page that
-// nobody can access.
+// memory.h: memory that exposes misuse. Addresses are never reused, new memory holds NaNs, and a guard page follows
+// each allocation.
 #pragma once
 #include <cstddef>
 #include <map>
@@ -14,32 +14,32 @@ class Memory {
     bool freed;
   };
   std::mutex mutex;
-  std::map<Address, Allocation> allocations; // ever
+  std::map<Address, Allocation> allocations; // including freed ones
   size_t in_use = 0;
-  char *first, *next; // of the addresses
+  char *first, *next; // start of the address range, and of its unused part
 
-  // before is the last allocation that begins at an address or before it, or null.
+  // before returns the last allocation that starts at or before an address, or null.
   std::pair<const Address, Allocation> *before(Address);
   std::string free(Address, Allocation &);
 
 public:
   Memory();
 
-  // allocate returns 0 when the system has no more.
+  // allocate returns 0 when the system is out of memory.
   Address allocate(size_t bytes);
 
-  // release returns what is wrong, if anything is.
+  // release returns an error message, or "".
   std::string release(Address);
   void release_all();
 
   size_t used();
 
-  // holds says whether the bytes lie in one allocation.
+  // holds reports whether the bytes lie in one allocation.
   bool holds(Address, size_t bytes);
 
-  // describe says what is at an address that can't be accessed, or nothing if that isn't here.
+  // describe explains why an address is inaccessible. It returns "" if the address is outside this memory.
   std::string describe(Address);
 };
 
-// That of the GPUs, and that of the host which they can copy from and to beside other work.
+// The GPUs' memory, and the pinned host memory for asynchronous copies.
 extern Memory gpu_memory, pinned_memory;

@@ -1,4 +1,5 @@
-// modules.cc: the driver's functions for kernels. The module's text says which there are and how they are called; the CPU's own run.
+// modules.cc: the driver's functions for kernels. The PTX supplies only their names and signatures; the code that runs
+// was compiled for the CPU.
 #include "cores.h"
 #include "driver.h"
 #include "ptx.h"
@@ -17,19 +18,20 @@ struct Function {
 };
 using Functions = std::map<std::string, Function>;
 
-// check says why this GPU can't use the module, if it can't, and finds its kernels.
+// check looks up the module's kernels. It returns an error message if this GPU can't use the module.
 static std::string check(const ptx::Module &m, Functions &functions) {
-  if (m.capability > context->capability || (m.only && m.capability != context->capability)) return "the PTX is for another compute capability";
+  if (m.capability > context->capability || (m.only && m.capability != context->capability))
+    return "the PTX is for another compute capability";
   for (auto &[name, entry] : m.entries) {
     const emulator::Kernel *k = cores::find(name);
     if (!k || entry.threads != k->threads || entry.sizes != std::vector<unsigned>(k->sizes, k->sizes + k->arguments))
-      return name + " is another one in the PTX than in kernels/*.cu: run generate.sh";
+      return name + " differs between the PTX and kernels/*.cu: run generate.sh";
     functions[name].kernel = k;
   }
   return "";
 }
 
-// write_log copies text to the buffer that the options name, if they do.
+// write_log copies text to the error log buffer, if the options include one.
 static void write_log(const std::string &text, unsigned n, const int *options, void **values) {
   constexpr int buffer = 5, size = 6; // CU_JIT_ERROR_LOG_BUFFER and its size
   char *to = nullptr;
@@ -67,7 +69,7 @@ API cuModuleGetFunction(Function **f, Functions *m, const char *name) {
   return *f = &i->second, SUCCESS;
 }
 
-// Arguments are copies of a launch's, as the caller may change its own at once.
+// Arguments is a copy of a launch's arguments, because the caller may change the originals right away.
 struct Arguments {
   static constexpr int most = 32;
   unsigned long long values[most];
@@ -79,7 +81,8 @@ struct Arguments {
 
 API cuFuncSetAttribute(Function *f, int attribute, int value) {
   REQUIRE_CONTEXT;
-  constexpr int most_shared = 8, limit = 227 << 10; // CU_FUNC_ATTRIBUTE_MAX_DYNAMIC_SHARED_SIZE_BYTES; that of capability 9.0
+  // CU_FUNC_ATTRIBUTE_MAX_DYNAMIC_SHARED_SIZE_BYTES, and its limit for compute capability 9.0.
+  constexpr int most_shared = 8, limit = 227 << 10;
   if (attribute != most_shared || value > limit) return INVALID_VALUE;
   return f->most_shared = value, SUCCESS;
 }
@@ -93,14 +96,16 @@ static void run(Context *c, const emulator::Kernel *k, cores::Grid grid, int thr
   if (!wrong.empty()) fail(c, LAUNCH_FAILED, wrong);
 }
 
-API cuLaunchKernel(Function *f, unsigned x, unsigned y, unsigned z, unsigned threads, unsigned threads_y, unsigned threads_z,
-                   unsigned shared, Stream *s, void **arguments, void **extra) {
+API cuLaunchKernel(Function *f, unsigned x, unsigned y, unsigned z, unsigned threads, unsigned threads_y,
+                   unsigned threads_z, unsigned shared, Stream *s, void **arguments, void **extra) {
   REQUIRE_CONTEXT;
   const emulator::Kernel *k = f->kernel;
   cores::Grid grid{x, y, z};
-  if (!grid.size() || x > 0x7fffffff || y > 65535 || z > 65535 || threads_y != 1 || threads_z != 1 || shared > f->most_shared || extra)
-    return complain(INVALID_VALUE, std::string(k->name) + ": no such launch");
-  if (threads == 0 || int(threads) > k->threads) return complain(LAUNCH_OUT_OF_RESOURCES, std::string(k->name) + ": no such number of threads");
+  if (!grid.size() || x > 0x7fffffff || y > 65535 || z > 65535 || threads_y != 1 || threads_z != 1 ||
+      shared > f->most_shared || extra)
+    return complain(INVALID_VALUE, std::string(k->name) + ": invalid launch configuration");
+  if (threads == 0 || int(threads) > k->threads)
+    return complain(LAUNCH_OUT_OF_RESOURCES, std::string(k->name) + ": invalid number of threads");
   f->queued++;
   return streams::enqueue(s, [=, c = context, a = Arguments(k, arguments)]() mutable {
     run(c, k, grid, threads, shared, a);

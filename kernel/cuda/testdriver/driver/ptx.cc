@@ -7,7 +7,7 @@ namespace ptx {
 
 namespace {
 
-// after is the text behind a word, or the end of the text.
+// after returns the position just after word, or the end of the text if word is not found.
 size_t after(const std::string &text, const std::string &word, size_t from = 0) {
   size_t i = text.find(word, from);
   return i == std::string::npos ? text.size() : i + word.size();
@@ -30,8 +30,10 @@ Module parse(const std::string &text) {
   sscanf(&text[after(text, "\n.target sm_")], "%d%c", &m.capability, &suffix);
   m.version = 10 * major + minor, m.only = suffix == 'a';
   for (size_t i = 0; (i = after(text, ".entry ", i)) < text.size();) {
-    size_t open = text.find('(', i), close = text.find(')', open), body = text.find('{', close), bound = after(text, ".maxntid ", close);
-    m.entries[text.substr(i, open - i)] = {sizes(text.substr(open, close - open)), bound < body ? atoi(&text[bound]) : 1024};
+    size_t open = text.find('(', i), close = text.find(')', open), body = text.find('{', close),
+        bound = after(text, ".maxntid ", close);
+    m.entries[text.substr(i, open - i)] = {sizes(text.substr(open, close - open)),
+                                           bound < body ? atoi(&text[bound]) : 1024};
   }
   return m;
 }

@@ -1,4 +1,4 @@
-// ptx.h: what the driver needs of a module's text.
+// ptx.h: the parts of a PTX module that the driver needs.
 #pragma once
 #include <map>
 #include <string>
@@ -13,8 +13,8 @@ struct Entry {
 
 struct Module {
   int version;    // as 10*major + minor
-  int capability; // that it needs, so too
-  bool only;      // and no higher one
+  int capability; // required compute capability, in the same form
+  bool only;      // higher capabilities can't run it
   std::map<std::string, Entry> entries;
 };
 

@@ -1,16 +1,17 @@
-// settings.h: what a test wants of the GPU. It sets the environment variable SHOAL_TESTDRIVER, which each cuInit reads anew, to some of
+// settings.h: lets a test configure the GPU. Every cuInit reads the environment variable SHOAL_TESTDRIVER, a
+// space-separated list of any of these:
 //
-//   devices=2        how many GPUs there are; 0 for a driver without any
-//   version=11020    the driver's
-//   capability=80    compute capability
-//   others=90        that of all GPUs but the first
-//   machine=2        another one, whose GPUs are others
-//   memory=1000000   bytes of each GPU: more is out of memory
-//   pinned=1000000   the same of the host's memory that can be pinned
-//   launch=7:719     the 7th launch since a context was made fails with this code, and whatever is called later
-//   seed=3           another order of threads
+//   devices=2       number of GPUs; may be 0
+//   version=11020   driver version
+//   capability=80   compute capability of the first GPU
+//   others=90       compute capability of the other GPUs
+//   machine=2       act as a different machine, with different GPU UUIDs
+//   memory=1000000  bytes of memory per GPU
+//   pinned=1000000  bytes of host memory that can be pinned
+//   launch=7:719    a context's 7th launch and all later calls fail with this code
+//   seed=3          changes the order of threads
 //
-// with spaces between. A GPU that has failed works again after all its contexts were released. The real driver wants a new process.
+// A failed GPU works again once all its contexts are released. With the real driver that takes a new process.
 #pragma once
 #include <cstddef>
 
@@ -24,5 +25,5 @@ struct Settings {
 
 extern Settings settings;
 
-// read_settings returns what it does not understand, or null.
+// read_settings returns the first setting it does not understand, or null.
 const char *read_settings();

@@ -1,5 +1,5 @@
-// streams.cc: the driver's functions for streams and events. Whoever waits for work does it: to wake another thread for it would take
-// longer than most launches do.
+// streams.cc: the driver's functions for streams and events. Work runs on the thread that waits for it, because waking
+// another thread would take longer than most launches.
 #include "driver.h"
 
 #include <deque>
@@ -8,14 +8,14 @@
 
 namespace streams {
 
-// Streams and events are never deleted, so that the use of a destroyed one shows.
+// Streams and events are never deleted, so that using a destroyed one can be detected.
 struct Stream {
   std::deque<Work> queue;
-  unsigned long queued = 0, done = 0; // works, ever
+  unsigned long queued = 0, done = 0; // running totals
   bool destroyed = false;
 };
 
-// A place in a stream, where that one was when the event was recorded last.
+// The position of a stream when the event was last recorded.
 struct Event {
   Stream *stream = nullptr;
   unsigned long position = 0;
@@ -24,8 +24,8 @@ struct Event {
 
 namespace {
 
-std::mutex working; // held by the thread that is the GPU now
-std::mutex queues;  // for the fields of streams, for moments
+std::mutex working; // held by the thread that is acting as the GPU
+std::mutex queues;  // guards the fields of streams; held briefly
 std::vector<Stream *> all;
 
 // take removes the stream's next work, if that is before position.
@@ -43,7 +43,7 @@ void advance(Stream *s, unsigned long position) {
   for (Work work; take(s, position, work);) work();
 }
 
-// finish is advance for who waits. Then it tells what went wrong, be it in other work.
+// finish locks `working` and calls advance. It returns the context's error, which may come from other work.
 Result finish(Stream *s, unsigned long position) {
   std::lock_guard<std::mutex> lock(working);
   advance(s, position);
@@ -54,7 +54,8 @@ Result finish(Stream *s, unsigned long position) {
 
 Result enqueue(Stream *s, Work work) {
   std::lock_guard<std::mutex> lock(queues);
-  if (!s || s->destroyed) return complain(INVALID_HANDLE, "work for stream 0, which this driver lacks, or for a destroyed one");
+  if (!s || s->destroyed)
+    return complain(INVALID_HANDLE, "work for stream 0, which this driver lacks, or for a destroyed one");
   s->queue.push_back(std::move(work));
   s->queued++;
   return SUCCESS;

@@ -1,5 +1,5 @@
-// streams.h: queues of a GPU's work. A stream does nothing until somebody waits for it, and then as little as it has to: who relies on
-// work without waiting for it finds the old contents.
+// streams.h: queues of GPU work. A stream does nothing until something waits for it, and then does as little as
+// possible. Code that forgets to wait therefore sees stale data.
 #pragma once
 #include <functional>
 

@@ -1,4 +1,4 @@
-// block.h: what the words need of the threads of a block.
+// block.h: the state of a running block that the primitives need.
 #pragma once
 #include "../../kernels/gpu.h"
 
@@ -9,13 +9,13 @@ constexpr i32 most_threads = 1024, lanes = 32; // of a block, of a warp
 // fail ends the launch.
 [[noreturn]] void fail(const char *why);
 
-// together does a word that all lanes of a warp come to: the last one does it, with what each has left as operand.
-void together(void (*word)(void **operands), void *operand);
+// together runs a warp-wide primitive. Each lane supplies an operand, and the last lane to arrive runs it.
+void together(void (*primitive)(void **operands), void *operand);
 
-// forget_products drops what the block before has started and not waited for.
+// forget_products drops the products that the previous block started but never waited for.
 void forget_products();
 
-// unpublished is how many threads have copies that products of warpgroups may not see.
+// unpublished counts the threads with copies that warpgroup products may not see yet.
 extern u32 unpublished;
 
 // spoil_shared makes shared memory garbage for the next block.

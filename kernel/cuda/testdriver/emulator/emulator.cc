@@ -1,7 +1,8 @@
 // emulator.cc: runs a block of threads on one thread of the CPU.
 //
-// A stack runs one thread of the block after the other, each to its end. When one has to wait for others, its stack is put aside and
-// another goes on from there. So a kernel without barriers is a plain loop, and of one with barriers each thread has a stack.
+// One stack runs the block's threads to completion, one after another. When a thread has to wait, its stack is parked
+// and another stack takes over. So a kernel without barriers is a plain loop, and a kernel with barriers has one stack
+// per thread.
 #include "block.h"
 #include "order.h"
 #include "stacks.h"
@@ -13,7 +14,7 @@ Kernel *Kernel::first;
 
 namespace {
 
-// A thread that waits. It lies on that one's stack.
+// A waiting thread. The struct lives on that thread's stack.
 struct Waiting {
   void *stack;
   i32 thread;
@@ -21,15 +22,15 @@ struct Waiting {
 };
 
 struct Warp {
-  void (*word)(void **operands); // that its lanes have come to
+  void (*primitive)(void **operands); // the primitive that its lanes are waiting at
   i32 arrived;
   Waiting *waiting;
 };
-void *operands[most_threads / lanes][lanes]; // of warps' words
+void *operands[most_threads / lanes][lanes]; // for each warp's current primitive
 
 struct Block {
   Order order;
-  Waiting *ready;   // those that may go on, the last to come first
+  Waiting *ready;   // runnable threads, last in first out
   Waiting *at_sync;
   i32 arrived, ended;
   Warp warps[most_threads / lanes];
@@ -43,7 +44,7 @@ const char *failure;
 
 void run_threads(i32 stack);
 
-// next_stack is where to go on when the running thread can't: with one that may, or with one that hasn't started.
+// next_stack returns the stack to switch to: a runnable thread's, or a new one for a thread that hasn't started.
 void *next_stack() {
   if (Waiting *w = block.ready) {
     block.ready = w->next;
@@ -51,10 +52,11 @@ void *next_stack() {
   }
   if (block.order.more()) return stacks::start(run_threads);
   if (block.arrived == 0) fail("lanes of a warp wait for others, which have ended or wait at sync");
-  fail(block.ended > 0 ? "threads wait at sync for others that have ended" : "threads wait at sync for others that wait for lanes of their warp");
+  fail(block.ended > 0 ? "threads wait at sync for others that have ended" :
+       "threads wait at sync for others that wait for lanes of their warp");
 }
 
-// run_threads is the life of a stack.
+// run_threads is the entry point of every stack.
 void run_threads(i32 stack) {
   while (block.order.more()) {
     here.thread = block.order.next();
@@ -100,15 +102,15 @@ void fail(const char *why) {
   stacks::leave(home);
 }
 
-void together(void (*word)(void **operands), void *operand) {
+void together(void (*primitive)(void **operands), void *operand) {
   Warp &warp = block.warps[here.thread / lanes];
-  if (warp.arrived == 0) warp.word = word;
-  if (warp.word != word) fail("lanes of a warp are at different words");
+  if (warp.arrived == 0) warp.primitive = primitive;
+  if (warp.primitive != primitive) fail("lanes of a warp are at different primitives");
   void **all = operands[here.thread / lanes];
   all[here.thread % lanes] = operand;
   if (++warp.arrived < lanes) return wait(warp.waiting);
   warp.arrived = 0;
-  word(all);
+  primitive(all);
   wake(warp.waiting);
 }
 
@@ -121,5 +123,5 @@ void sync() {
   wake(block.at_sync);
 }
 
-extern "C" __attribute__((visibility("default"))) const emulator::Library emulator_library = {&emulator::Kernel::first, emulator::run,
-                                                                                               emulator::fail};
+extern "C" __attribute__((visibility("default"))) const emulator::Library emulator_library =
+    {&emulator::Kernel::first, emulator::run, emulator::fail};

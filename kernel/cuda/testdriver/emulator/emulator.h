@@ -1,8 +1,8 @@
-// emulator.h: the words of kernels/gpu.h for a CPU. emulator.cc says how threads become fibers.
+// emulator.h: the primitives of kernels/gpu.h for a CPU. emulator.cc says how threads become fibers.
 //
-// Whatever only works by luck on a GPU fails here: shared memory holds garbage when a block starts, a copy's target does until
-// it is waited for, threads run in an order that the seed changes, and a barrier or a warp's word that not all threads reach
-// ends the launch with a message.
+// Code that works only by luck on a GPU fails here. Shared memory holds garbage when a block starts, and so does a
+// copy's target until it is waited for. The order of threads depends on a seed. A launch fails with a message if only
+// some threads reach a barrier or a warp-wide primitive.
 #pragma once
 #include "library.h"
 
@@ -15,13 +15,17 @@ extern Place here; // of the running thread
 template <auto kernel> struct Entry;
 template <class... A, void (*kernel)(A...)> struct Entry<kernel> {
   static constexpr u32 sizes[sizeof...(A) + 1] = {sizeof(A)...};
-  template <unsigned long... i> static void apply(void **p, std::index_sequence<i...>) { kernel(*static_cast<A *>(p[i])...); }
+  template <unsigned long... i> static void apply(void **p, std::index_sequence<i...>) {
+    kernel(*static_cast<A *>(p[i])...);
+  }
   static void call(void **p) { apply(p, std::index_sequence_for<A...>()); }
   Kernel registered;
-  Entry(const char *name, i32 threads) : registered{name, threads, call, sizes, sizeof...(A), Kernel::first} { Kernel::first = &registered; }
+  Entry(const char *name, i32 threads) : registered{name, threads, call, sizes, sizeof...(A), Kernel::first} {
+    Kernel::first = &registered;
+  }
 };
 
-// spoil fills a shared variable with garbage, for the first thread of a block that comes to its declaration.
+// spoil fills a shared variable with garbage when the first thread of a block reaches its declaration.
 void spoil(void *variable, u64 bytes, u64 &block);
 extern u64 block_number;
 
@@ -34,8 +38,8 @@ extern u64 block_number;
 #define KERNEL_BESIDE(blocks, threads, name, ...) KERNEL(threads, name, __VA_ARGS__)
 #define INLINE static inline __attribute__((always_inline))
 
-// Each core has its own copy of this library, so that a block's shared memory is nothing but static variables. The build writes
-// SPOIL(name); behind the declaration of each.
+// Each core has its own copy of this library, so shared memory can be plain static variables. The build inserts
+// SPOIL(name); after each declaration.
 #define SHARED static
 #define SPOIL(name)           \
   static u64 spoiled_##name; \

@@ -1,9 +1,9 @@
-// library.h: what the driver knows of kernels.so.
+// library.h: the interface between the driver and kernels.so.
 #pragma once
 
 namespace emulator {
 
-// Where a thread is.
+// A thread's position in a launch.
 struct Place {
   int thread, threads, block_x, block_y, block_z, blocks_x;
   unsigned launched_shared; // bytes of shared memory that the launch adds
@@ -12,7 +12,7 @@ struct Place {
 // A kernel, as KERNEL registers it.
 struct Kernel {
   const char *name;
-  int threads; // of a block, at most
+  int threads; // maximum per block
   void (*call)(void **arguments);
   const unsigned *sizes; // of the arguments, in bytes
   int arguments;
@@ -23,7 +23,8 @@ struct Kernel {
 // Library is the one symbol that kernels.so exports, as emulator_library.
 struct Library {
   Kernel **kernels;
-  // run runs the block at a place. It returns null, or what went wrong and in *place where. The seed changes the order of threads.
+  // run runs the block at *place. It returns null, or an error message with the failing thread in *place. The seed sets
+  // the order of threads.
   const char *(*run)(const Kernel *, void **arguments, Place *place, unsigned seed);
   // fail ends the run that this thread is in.
   void (*fail)(const char *why);

@@ -1,16 +1,16 @@
-// order.h: the order in which a block's threads start. They wait in the order that they come in, and go on in the opposite one.
+// order.h: the order in which a block's threads start. They wait in order of arrival and resume in reverse.
 #pragma once
 #include "block.h"
 
 namespace emulator {
 
-// Order begins with any warp and goes up or down; so it does with the lanes of each.
+// Order starts at a pseudo-random warp and goes up or down. It also permutes the lanes within each warp.
 class Order {
   i32 threads = 0, slots = 0, taken = 0;
   u32 first_warp = 0, lane_mask = 0;
   bool down = false;
 
-  // slot i's thread; there is none if the last warp lacks that lane.
+  // thread returns the thread in slot i. The result is out of range if a partial last warp lacks that lane.
   i32 thread(i32 i) const {
     i32 warps = slots / lanes, w = (i / lanes + first_warp) % warps;
     return (down ? warps - 1 - w : w) * lanes + (i % lanes ^ lane_mask);

@@ -1,5 +1,5 @@
-// shared.cc: the memory that a block's threads share. It is garbage at first. So is the target of a copy beside the computing until
-// that is waited for, as a GPU may copy at any time between.
+// shared.cc: a block's shared memory, which starts as garbage. The target of an asynchronous copy also holds garbage
+// until the copy is waited for, because a GPU may write it at any time before then.
 #include "../../kernels/warpgroup.h"
 #include "block.h"
 
@@ -9,21 +9,21 @@ using emulator::here;
 
 namespace {
 
-constexpr u32 most = 256; // copies of a thread on their way
+constexpr u32 most = 256; // pending copies per thread
 
 struct Copy {
   void *to;
   const void *from;
-  u32 bytes, commits; // of its thread before it
+  u32 bytes, commits; // commits counts the thread's commits before this copy
 };
 
 struct Queue {
   Copy copies[most];
   u32 first, count, commits;
-  bool unpublished; // copies that have arrived
+  bool unpublished; // copies have arrived since the last publish_shared
 } queues[emulator::most_threads];
 
-bool used; // queues, by this block
+bool used; // whether this block has used the queues
 
 void start(void *to, const void *from, u32 bytes) {
   Queue &q = queues[here.thread];
@@ -58,7 +58,7 @@ void copy_wait_for(u32 commits) {
   Queue &q = queues[here.thread];
   for (; q.count > 0; q.first = (q.first + 1) % most, q.count--) {
     const Copy &c = q.copies[q.first];
-    if (q.commits - c.commits <= commits) return; // among the last ones
+    if (q.commits - c.commits <= commits) return; // in one of the latest groups
     memcpy(c.to, c.from, c.bytes);
     emulator::unpublished += !q.unpublished;
     q.unpublished = true;

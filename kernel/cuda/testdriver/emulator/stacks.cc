@@ -6,14 +6,15 @@ namespace emulator::stacks {
 
 namespace {
 
-// An odd number of pages, and each stack begins somewhere else in its last one: otherwise all of them would want the same lines of
-// the CPU's cache. The lowest page can't be accessed.
+// Stacks have an odd number of pages and start at different offsets in their top page. Otherwise they would all compete
+// for the same cache lines. The lowest page is a guard page.
 constexpr u64 page = 4096, size = 17 * page, line = 64;
 
-char *const memory = static_cast<char *>(mmap(nullptr, most_threads * size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0));
+char *const memory = static_cast<char *>(mmap(nullptr, most_threads * size, PROT_READ | PROT_WRITE,
+                                              MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0));
 
-i32 given_back[most_threads], free_ones; // the last to come is the first to go, as it is in the cache
-i32 unused;                              // this and all after it
+i32 given_back[most_threads], free_ones; // last in first out, since the latest is still in the cache
+i32 unused;                              // the first stack that has not been used yet
 
 } // namespace
 

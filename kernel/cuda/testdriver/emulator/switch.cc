@@ -1,5 +1,5 @@
-// switch.cc: a switch leaves on the stack the registers that a function must preserve, and takes those of the other stack. On a new
-// one they are f and its argument, for start_stack, which the switch returns to.
+// switch.cc: a switch pushes the callee-saved registers and pops those on the other stack. On a new stack they hold f
+// and its argument, and the switch returns to start_stack, which calls f.
 #include "switch.h"
 
 extern "C" void start_stack();

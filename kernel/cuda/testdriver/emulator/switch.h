@@ -1,9 +1,9 @@
-// switch.h: several stacks on one thread of the system.
+// switch.h: several stacks on one OS thread.
 #pragma once
 
 namespace emulator {
 
-// switch_stack goes on at `to`, having left in *from what a later switch comes back to.
+// switch_stack saves the current stack in *from and resumes the stack `to`.
 extern "C" void switch_stack(void **from, void *to);
 
 // new_stack prepares the memory below `top`, a multiple of 16, to run f(argument), which must not return.

@@ -1,4 +1,4 @@
-// warp.cc: the words that a warp's lanes do together.
+// warp.cc: the primitives that all lanes of a warp run together.
 #include "block.h"
 
 #include <cstring>
@@ -18,7 +18,7 @@ void shuffle_all(void **operands) {
   for (i32 i = 0; i < lanes; i++) lane[i]->result = lane[(i ^ lane[i]->mask) % lanes]->value;
 }
 
-// A lane's part of four 8x8 matrices, and the row that it tells the address of.
+// The row address that a lane supplies, and its part of the four 8x8 matrices.
 struct Load {
   const bf16 *row;
   u32 *r;
@@ -47,7 +47,8 @@ struct Multiply {
 float low(u32 pair) { return from_bits(pair << 16); }
 float high(u32 pair) { return from_bits(pair & 0xffff0000); }
 
-// Lane i has of each 8x8 matrix the elements 2 * (i % 4) and the next of row i / 4; of b, which is given by columns, of column i / 4.
+// In each 8x8 matrix, lane i holds two elements of row i / 4, starting at 2 * (i % 4). b is column-major, so there they
+// belong to column i / 4.
 void multiply_all(void **operands) {
   auto lane = reinterpret_cast<Multiply **>(operands);
   typedef float Row __attribute__((vector_size(32)));
@@ -59,7 +60,8 @@ void multiply_all(void **operands) {
       float *two = &a[row + m % 2 * 8][pair + m / 2 * 8];
       two[0] = low(lane[i]->a[m]), two[1] = high(lane[i]->a[m]);
     }
-    for (i32 m = 0; m < 2; m++) b[pair + m * 8][row] = low(lane[i]->b[m]), b[pair + m * 8 + 1][row] = high(lane[i]->b[m]);
+    for (i32 m = 0; m < 2; m++)
+      b[pair + m * 8][row] = low(lane[i]->b[m]), b[pair + m * 8 + 1][row] = high(lane[i]->b[m]);
   }
   for (i32 i = 0; i < 16; i++) {
     Row sum = {};

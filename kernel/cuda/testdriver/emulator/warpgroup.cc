@@ -1,7 +1,7 @@
-// warpgroup.cc: products that read shared memory themselves, after the PTX ISA's chapter on wgmma.
+// warpgroup.cc: products that read directly from shared memory, following the PTX ISA's chapter on wgmma.
 //
-// A GPU may do one at any time between its start and the wait for it. Here that is as late as it may be: an operand that was
-// changed too early shows, and sums that nobody waited for lack it. Each thread computes the sums that it has.
+// A GPU may run a product at any time between its start and the wait for it. Here it runs as late as possible, which
+// exposes operands that are changed too early and sums that are read without a wait. Each thread computes its own sums.
 #include "../../kernels/warpgroup.h"
 #include "block.h"
 
@@ -18,7 +18,7 @@ struct Product {
   u32 commit; // counts the thread's commits before it
 };
 
-// What a thread has started and not waited for.
+// The products that a thread has started but not waited for.
 struct Pending {
   Product products[64];
   i32 count;
@@ -26,7 +26,7 @@ struct Pending {
   bool begun; // since the last wait
 } pending[emulator::most_threads];
 
-bool used; // pending, by this block
+bool used; // whether this block has used `pending`
 
 // fetch gets 16 elements of a row of an operand: rows lie 128 bytes apart, and their pieces of 16 bytes are swizzled.
 void fetch(float *to, u32 operand, i32 row) {
@@ -37,7 +37,7 @@ void fetch(float *to, u32 operand, i32 row) {
   }
 }
 
-// Four sums at a time are what the CPU adds at once.
+// Four separate sums let the CPU use vector additions.
 float dot(const float *a, const float *b) {
   float sum[4] = {};
   for (i32 k = 0; k < 16; k += 4)

@@ -1,4 +1,4 @@
-// warpgroup.h: the words of kernels/warpgroup.h for a CPU.
+// warpgroup.h: the primitives of kernels/warpgroup.h for a CPU.
 #pragma once
 
 #define LAUNCHED_SHARED(type, name, n) \
