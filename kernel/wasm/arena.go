@@ -5,15 +5,15 @@ import (
 	"sort"
 )
 
-// arena shares out a range of addresses: the first hole that is large enough, and what is given back joins the holes beside
-// it. A training step asks for the same sizes in the same order again and again, so holes don't crumble.
+// arena is a first-fit allocator for a range of addresses, which merges adjacent holes. Every training step asks for
+// the same sizes in the same order, so fragmentation does not build up.
 type arena struct {
 	holes []span // ascending, none touches the next
-	size  int64  // of all
+	size  int64  // total bytes
 	used  int64
 }
 
-// span is n bytes from address at on; both are multiples of align.
+// span is n bytes starting at address at; both are multiples of align.
 type span struct{ at, n int64 }
 
 // align is a cache line, so that no two buffers share one.
@@ -30,7 +30,7 @@ func newArena(start, size int64) arena {
 
 func roundUp(n int64) int64 { return (n + align - 1) / align * align }
 
-// take finds n bytes, or fails. An empty span has an address, too.
+// take allocates n bytes and reports whether it could. Even n = 0 gets its own address.
 func (a *arena) take(n int64) (span, bool) {
 	if n < 0 || n > a.size {
 		return span{}, false
@@ -51,7 +51,7 @@ func (a *arena) take(n int64) (span, bool) {
 	return span{}, false
 }
 
-// give takes back what take has found.
+// give frees a span from take.
 func (a *arena) give(s span) {
 	a.used -= s.n
 	i := sort.Search(len(a.holes), func(i int) bool { return a.holes[i].at > s.at })

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestArena: what is taken lies inside, aligned, and overlaps nothing else that is taken; when all is given back there is one
-// hole again, as large as at first.
+// TestArena checks that spans are in range, aligned and disjoint, and that freeing them all restores the original hole.
 func TestArena(t *testing.T) {
 	const start, size = 1000, 1 << 20
 	a := newArena(start, size)
@@ -48,7 +47,7 @@ func TestArena(t *testing.T) {
 		a.give(s)
 	}
 	if len(a.holes) != 1 || a.holes[0] != whole || a.used != 0 {
-		t.Errorf("after all: %+v, %d used", a.holes, a.used)
+		t.Errorf("after freeing everything: %+v, %d used", a.holes, a.used)
 	}
 	for _, n := range []int64{-1, whole.n + 1, 1 << 62} {
 		if s, ok := a.take(n); ok {
@@ -56,16 +55,16 @@ func TestArena(t *testing.T) {
 		}
 	}
 	if _, ok := a.take(whole.n); !ok {
-		t.Error("all of it at once: not found")
+		t.Error("can't allocate the whole arena at once")
 	}
 }
 
-// TestArenaTooSmall: an arena that has room for nothing gives nothing.
+// TestArenaTooSmall checks that allocation fails in an arena without room for one aligned span.
 func TestArenaTooSmall(t *testing.T) {
 	for _, size := range []int64{-5, 0, 63, 64} {
 		a := newArena(1, size)
 		if s, ok := a.take(1); ok {
-			t.Errorf("of %d bytes: %+v", size, s)
+			t.Errorf("arena of %d bytes: %+v", size, s)
 		}
 	}
 }

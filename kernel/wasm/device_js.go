@@ -10,26 +10,26 @@ import (
 	"shoal/kernel/host"
 )
 
-// ErrMemory says that the browser doesn't give the memory that New asks for, or that Alloc found no room in it.
+// ErrMemory means that the browser refused the memory that New asked for, or that Alloc found no room in it.
 var ErrMemory = kernel.ErrMemory
 
 // Options say what a Device may use. The zero value is one worker and 256 MiB.
 type Options struct {
-	Workers int   // compute workers, 1 to 24; 0 means 1. Where memory can't be shared there is one, however many are asked for
-	Bytes   int64 // memory for buffers, taken at once and never more; 0 means 256 MiB, somewhat less than 4 GiB is the most
+	Workers int   // compute workers, 1 to 24; 0 means 1. Always 1 without shared memory
+	Bytes   int64 // fixed memory for buffers, up to just under 4 GiB; 0 means 256 MiB
 
-	exact    bool // kernels without relaxed SIMD, as where there is none
-	unshared bool // as where memory can't be shared
+	exact    bool // act as if relaxed SIMD were unavailable
+	unshared bool // act as if shared memory were unavailable
 }
 
 const (
 	mostWorkers  = 24 // as in web/layout.mjs
 	defaultBytes = 256 << 20
-	mostBytes    = 1 << 32 // what a WebAssembly memory can have
+	mostBytes    = 1 << 32 // the limit of a WebAssembly memory
 )
 
-// Device implements kernel.Device. Like every kernel.Device it is for one goroutine at a time; but while that one waits in
-// Sync, Download or an op, others run.
+// Device implements kernel.Device. One goroutine at a time may use it. Other goroutines keep running while that one
+// waits in Sync, Download or an op.
 type Device struct {
 	kernel.Checked
 	kernel.Cancellation
@@ -58,7 +58,7 @@ func (m *memory) DType() kernel.DType { return m.t }
 func (m *memory) Len() int            { return m.n }
 func (m *memory) size() int64         { return int64(m.n) * int64(m.t.Size()) }
 
-// address of b's first element; 0 for the zero Buffer.
+// address returns the address of b's first element, or 0 for the zero Buffer.
 func address(b kernel.Buffer) uint32 {
 	if b.None() {
 		return 0
@@ -67,13 +67,13 @@ func address(b kernel.Buffer) uint32 {
 	return uint32(m.span.at + int64(b.Off*m.t.Size()))
 }
 
-// New starts the compute workers by globalThis.shoalCompute (see the package's comment), takes the memory and waits until all
-// are ready. It fails if the browser has no SIMD, with ErrMemory if it doesn't give so much memory, and if the kernels can't
-// be loaded.
+// New starts the compute workers through globalThis.shoalCompute (see the package comment), allocates their memory and
+// waits until they are ready. It fails if the browser has no SIMD or the kernels can't be loaded, and returns ErrMemory
+// if the browser refuses the memory.
 func New(o Options) (*Device, error) {
 	if o.Workers < 0 || o.Workers > mostWorkers || o.Bytes < 0 || o.Bytes > mostBytes {
-		return nil, fmt.Errorf("wasm: %d workers and %d bytes: want 1 to %d workers and up to %d bytes, or 0 for 1 and %d", o.Workers, o.Bytes,
-			mostWorkers, int64(mostBytes), defaultBytes)
+		return nil, fmt.Errorf("wasm: %d workers and %d bytes: want 1 to %d workers (0 means 1) "+
+			"and up to %d bytes (0 means %d)", o.Workers, o.Bytes, mostWorkers, int64(mostBytes), defaultBytes)
 	}
 	if o.Workers == 0 {
 		o.Workers = 1
@@ -83,9 +83,12 @@ func New(o Options) (*Device, error) {
 	}
 	open := js.Global().Get("shoalCompute")
 	if open.Type() != js.TypeFunction {
-		return nil, errors.New("wasm: globalThis.shoalCompute is not set: import openCompute from /kernel/web/compute.mjs before the program starts")
+		return nil, errors.New("wasm: globalThis.shoalCompute is not set: " +
+			"import openCompute from /kernel/web/compute.mjs before the program starts")
 	}
-	compute, err := await(open.Invoke(map[string]any{"workers": o.Workers, "bytes": o.Bytes, "ops": opNames(), "exact": o.exact, "unshared": o.unshared}))
+	compute, err := await(open.Invoke(map[string]any{
+		"workers": o.Workers, "bytes": o.Bytes, "ops": opNames(), "exact": o.exact, "unshared": o.unshared,
+	}))
 	if err != nil {
 		return nil, fmt.Errorf("wasm: %d compute workers with %d bytes of memory: %w", o.Workers, o.Bytes, err)
 	}
@@ -122,7 +125,8 @@ func await(promise js.Value) (js.Value, error) {
 	return o.v, o.err
 }
 
-// rejection is a promise's reason as an error. Some engines say by a RangeError that there isn't so much memory, some by a string.
+// rejection converts a promise's rejection reason to an error. Some engines report lack of memory with a RangeError,
+// others with a string.
 func rejection(reason js.Value) error {
 	text := js.Global().Call("String", reason).String()
 	if strings.HasPrefix(text, "RangeError") || strings.Contains(text, "out of memory") {
@@ -134,7 +138,7 @@ func rejection(reason js.Value) error {
 // Name implements kernel.Device: wasm/relaxed, or wasm/simd where there is no relaxed SIMD.
 func (d *Device) Name() string { return "wasm/" + d.kind }
 
-// Workers is how many compute workers there are, and Shared whether memory is shared: if not there is one.
+// Workers returns the number of compute workers. It is 1 unless Shared reports that memory is shared.
 func (d *Device) Workers() int { return d.workers }
 func (d *Device) Shared() bool { return d.shared }
 
@@ -162,7 +166,8 @@ func (d *Device) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 		s, ok = d.arena.take(int64(n) * int64(t.Size()))
 	}
 	if !ok {
-		d.Fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use", n, t, c, ErrMemory, d.arena.used, d.arena.size))
+		d.Fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use",
+			n, t, c, ErrMemory, d.arena.used, d.arena.size))
 		return kernel.Buffer{}
 	}
 	m := &memory{device: d, class: c, t: t, n: n, span: s}
@@ -170,14 +175,15 @@ func (d *Device) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	return kernel.Buffer{Mem: m, Len: n}
 }
 
-// Free implements kernel.Device. What the queue still does with b comes before all that is done with its memory later.
+// Free implements kernel.Device. Commands that are already queued finish with the memory before any later use.
 func (d *Device) Free(b kernel.Buffer) {
 	if b.None() || d.closed {
 		return
 	}
 	m, ok := b.Mem.(*memory)
 	if !ok || m.device != d || m.n < 0 || b.Off != 0 || b.Len != m.n {
-		d.Fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is freed already or that Alloc did not return", b.Off, b.Len))
+		d.Fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is already freed or not from Alloc",
+			b.Off, b.Len))
 		return
 	}
 	d.meter.Add(m.class, -m.size())
@@ -218,7 +224,7 @@ func (d *Device) fault() error {
 	return d.Cancelled()
 }
 
-// Trim implements kernel.Device. The arena keeps nothing by length.
+// Trim implements kernel.Device. The arena has no cache to release.
 func (d *Device) Trim() {}
 
 // Meter implements kernel.Device.
@@ -230,7 +236,7 @@ func (d *Device) Cancel(err error) {
 	d.queue.cancel()
 }
 
-// Close implements kernel.Device: the workers end, whatever they do, and their memory is dropped.
+// Close implements kernel.Device. It terminates the workers, even in the middle of an op, and drops their memory.
 func (d *Device) Close() error {
 	if d.closed {
 		return nil

@@ -21,7 +21,7 @@ func open(t testing.TB, o Options) *Device {
 
 const testBytes = 8 << 20
 
-// TestSuite: every kind of device has the bits of kernel/ref.
+// TestSuite checks that every kind of device matches kernel/ref bit for bit.
 func TestSuite(t *testing.T) {
 	for _, c := range []struct {
 		name    string

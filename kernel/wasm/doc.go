@@ -1,19 +1,19 @@
 // Package wasm is the kernel.Device of a browser tab, and of Node.
 //
-// Tensors lie in the memory of compute workers, which are Workers beside the one in which the Go program runs. They run kernels
-// made from C (kern/, generate.sh): SIMD, and fused by relaxed SIMD where the browser has it, else, slower, by float64. Both
-// give the bits of kernel/ref. Where memory can be shared (a page with COOP and COEP, or Node) there may be many workers: an op
-// is cut into parts, one for each. Elsewhere there is one.
+// Tensors live in the memory of compute workers, which are separate from the Worker that runs the Go program. They run
+// SIMD kernels compiled from C (kern/, generate.sh). Fused multiply-adds use relaxed SIMD if the browser has it, and a
+// slower float64 emulation otherwise. Both match kernel/ref bit for bit. With shared memory (Node, or a page with COOP
+// and COEP), each op is split among several workers. Without it there is one worker.
 //
-// An op of the Device is a command in a queue (queue_js.go): the call returns at once. Go never blocks: Sync and Download
-// wait for a message from the workers, and other goroutines run meanwhile. So does a program that does nothing but compute
-// keep its connections.
+// An op puts a command in a queue (queue_js.go) and returns at once. The Go runtime never blocks: while Sync and
+// Download wait for a message from the workers, other goroutines run. So connections stay alive even in a program that
+// computes all the time.
 //
-// On the JavaScript side web/compute.mjs starts the workers and hands them what Go gives it, web/worker.mjs is such a worker,
-// and web/layout.mjs says where things lie in their memory. Whoever starts the Go program sets
+// On the JavaScript side, web/compute.mjs starts the workers and passes them Go's commands, web/worker.mjs is the
+// worker, and web/layout.mjs defines the memory layout. The code that starts the Go program must run
 //
 //	import {openCompute} from "/kernel/web/compute.mjs";
 //	globalThis.shoalCompute = openCompute;
 //
-// and serves Files under /kernel/. The memory is of one size from the beginning: the arena (arena.go) shares it out.
+// and Files must be served under /kernel/. The memory has a fixed size, and arena.go allocates from it.
 package wasm

@@ -21,9 +21,9 @@ import (
 
 var long = flag.Bool("long", false, "try all ops on every kind of device, for a minute")
 
-// TestHosts runs the tests of this package that need a host for js/wasm, each kind of device where it is found: in Node, in a
-// page that is isolated, and in one that isn't. Kinds beside the first of a host show by their fingerprint that they compute the same; with -long
-// they do each op in all shapes. The tag noasm makes no difference here, so once is enough.
+// TestHosts runs this package's js/wasm tests in Node, in an isolated page and in a plain page. The first kind of
+// device on each host runs the whole suite. For the other kinds the fingerprint stands in for the op tests, unless
+// -long is set. The noasm tag makes no difference here, so the test is left out under it.
 func TestHosts(t *testing.T) {
 	folder := browsertest.Build(t, "shoal/kernel/wasm", true)
 	isolated := func(t *testing.T, args ...string) string { return inChromium(t, folder, false, args) }
@@ -58,7 +58,7 @@ func TestHosts(t *testing.T) {
 	t.Run("node, queue", func(t *testing.T) { node(t, "-test.skip=^TestSuite$") })
 }
 
-// fingerprint is that of this machine's CPU.
+// fingerprint returns the fingerprint of this machine's CPU.
 func fingerprint(t *testing.T) string {
 	t.Helper()
 	d, err := cpu.New(cpu.Config{Threads: 1})
@@ -95,7 +95,7 @@ func inChromium(t *testing.T, folder string, plain bool, args []string) string {
 	return done.Output
 }
 
-// inNode does so in Node.
+// inNode runs tests in Node and returns what they print.
 func inNode(t *testing.T, folder string, relaxed bool, args []string) string {
 	t.Helper()
 	node := browsertest.NeedNode(t)
@@ -107,7 +107,7 @@ func inNode(t *testing.T, folder string, relaxed bool, args []string) string {
 	return string(out)
 }
 
-// relaxedFlag turns relaxed SIMD on or off. Node has it since version 21; before, there is a flag for it.
+// relaxedFlag returns the flags that turn relaxed SIMD on or off. It is always on from Node 21.
 func relaxedFlag(t *testing.T, node string, on bool) []string {
 	t.Helper()
 	out, err := exec.Command(node, "-p", "process.versions.node.split('.')[0]").Output()

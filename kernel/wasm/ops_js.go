@@ -6,8 +6,8 @@ import (
 	"shoal/kernel"
 )
 
-// ops are the ops on checked buffers: each puts a command into the queue. The arguments are those of the method in order, as
-// kern/kern.c wants them.
+// ops implements the ops for buffers that are already checked. Each queues a command with the method's arguments in
+// order, as kern/kern.c expects.
 type ops struct {
 	queue   *queue
 	workers int
@@ -50,16 +50,18 @@ const (
 )
 
 var names = [...]string{
-	matMul: "mat_mul", addRows: "add_rows", sumRows: "sum_rows", add: "add", zero: "zero", copyElements: "copy", gelu: "gelu",
-	geluBackward: "gelu_backward", relu: "relu", reluBackward: "relu_backward", layerNorm: "layer_norm",
-	layerNormColumns: "layer_norm_columns", layerNormBackward: "layer_norm_backward", attention: "attention",
-	attentionBackward: "attention_backward", embedding: "embedding", embeddingBackward: "embedding_backward", meanRows: "mean_rows",
-	meanRowsBackward: "mean_rows_backward", crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
-	quantize: "quantize", quantizeStochastic: "quantize_stochastic", addI32: "add_i32", sumSquares: "sum_squares", adamW: "adam_w",
-	toBF16: "to_bf16", fromBF16: "from_bf16",
+	matMul: "mat_mul", addRows: "add_rows", sumRows: "sum_rows", add: "add", zero: "zero", copyElements: "copy",
+	gelu: "gelu", geluBackward: "gelu_backward", relu: "relu", reluBackward: "relu_backward",
+	layerNorm: "layer_norm", layerNormColumns: "layer_norm_columns", layerNormBackward: "layer_norm_backward",
+	attention: "attention", attentionBackward: "attention_backward",
+	embedding: "embedding", embeddingBackward: "embedding_backward",
+	meanRows: "mean_rows", meanRowsBackward: "mean_rows_backward",
+	crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
+	quantize: "quantize", quantizeStochastic: "quantize_stochastic", addI32: "add_i32", sumSquares: "sum_squares",
+	adamW: "adam_w", toBF16: "to_bf16", fromBF16: "from_bf16",
 }
 
-// opNames are the functions, for JavaScript.
+// opNames returns the function names in a form that JavaScript accepts.
 func opNames() []any {
 	s := make([]any, len(names))
 	for i, n := range names {
@@ -68,7 +70,7 @@ func opNames() []any {
 	return s
 }
 
-// opName is the function of a command.
+// opName returns the function name for a command number.
 func opName(what int) string {
 	if what < firstOp || what >= firstOp+len(names) {
 		return "a command"
@@ -76,11 +78,11 @@ func opName(what int) string {
 	return names[what-firstOp]
 }
 
-// grain is how much work is worth a part of its own, in additions of two buffers' elements: about 10 us.
+// grain is the least work that is worth a separate part, counted in elementwise additions. It takes about 10 us.
 const grain = 1 << 15
 
-// op begins the command of an op that does work such additions. Many workers take up to two parts each: if one has to wait for its
-// core, the others do more.
+// op starts the command for an op; work is its cost, counted in additions. With several workers there are up to two
+// parts per worker, so the others can do more when one has to wait for a core.
 func (o ops) op(number, work int) command {
 	most := 1
 	if o.workers > 1 {
@@ -98,7 +100,7 @@ func (c command) buffers(bs ...kernel.Buffer) command {
 	return c
 }
 
-// ints are sizes, each less than 2^31 wherever there is anything to compute.
+// ints appends sizes. They are below 2^31 whenever there is anything to compute.
 func (c command) ints(vs ...int) command {
 	for _, v := range vs {
 		c = c.with(uint32(int32(min(v, math.MaxInt32))))
@@ -158,7 +160,7 @@ func (o ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols i
 	o.queue.add(o.op(layerNorm, 3*x.Len).buffers(y, mean, rstd, x, gamma, beta).ints(rows, cols))
 }
 
-// LayerNormBackward is two commands: the second may overwrite dy, which the first reads.
+// LayerNormBackward queues two commands: the second may overwrite dy, which the first reads.
 func (o ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
 	for _, op := range []int{layerNormColumns, layerNormBackward} {
 		o.queue.add(o.op(op, 3*x.Len).buffers(dx, dgamma, dbeta, dy, x, mean, rstd, gamma).ints(rows, cols))
@@ -170,7 +172,8 @@ func (o ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 }
 
 func (o ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
-	o.queue.add(o.op(attentionBackward, y.Len*s.T).buffers(dqkv, dy, y, qkv, stats).ints(s.B, s.T, s.H, s.D).bool(s.Causal))
+	o.queue.add(o.op(attentionBackward, y.Len*s.T).buffers(dqkv, dy, y, qkv, stats).
+		ints(s.B, s.T, s.H, s.D).bool(s.Causal))
 }
 
 func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
@@ -203,7 +206,7 @@ func (o ops) Sum(dst, x kernel.Buffer)        { o.queue.add(o.op(sum, 0).buffers
 func (o ops) MaxAbs(dst, x kernel.Buffer)     { o.queue.add(o.op(maxAbs, 0).buffers(dst, x)) }
 func (o ops) SumSquares(dst, x kernel.Buffer) { o.queue.add(o.op(sumSquares, 0).buffers(dst, x)) }
 
-// shiftMost is beyond all shifts that make a difference.
+// shiftMost bounds shifts. Larger ones would give the same result.
 const shiftMost = 1000
 
 func (o ops) Quantize(acc, g kernel.Buffer, shift int) {
@@ -211,7 +214,8 @@ func (o ops) Quantize(acc, g kernel.Buffer, shift int) {
 }
 
 func (o ops) QuantizeStochastic(acc, g kernel.Buffer, shift int, key uint64) {
-	o.queue.add(o.op(quantizeStochastic, 6*g.Len).buffers(acc, g).ints(min(max(shift, -shiftMost), shiftMost)).with(uint32(key), uint32(key>>32)))
+	o.queue.add(o.op(quantizeStochastic, 6*g.Len).buffers(acc, g).ints(min(max(shift, -shiftMost), shiftMost)).
+		with(uint32(key), uint32(key>>32)))
 }
 
 func (o ops) AddI32(acc, x kernel.Buffer) { o.queue.add(o.op(addI32, x.Len).buffers(acc, x)) }

@@ -8,11 +8,11 @@ import (
 	"syscall/js"
 )
 
-// queue hands commands to the compute workers, which do them in order. Short ones are collected and cross over together: when
-// there are some, or when the goroutine that makes them waits for something.
+// queue passes commands to the compute workers, which run them in order. Short commands are batched until the batch is
+// full or the goroutine that issues them blocks.
 //
-// Go learns what is done by fences, commands whose only effect is a message. There is at least one in each half of the ring of
-// commands, so that nobody waits for room in vain.
+// Go learns of progress through fences, commands whose only effect is to send a message. Each half of the command ring
+// has at least one, so a wait for room always ends.
 type queue struct {
 	fail    func(error)
 	compute js.Value
@@ -20,42 +20,42 @@ type queue struct {
 	put     js.Value
 	get     js.Value
 	written js.Value // where commands go
-	bounce  js.Value // through which bytes go
+	bounce  js.Value // staging buffer for uploads and downloads
 	report  js.Func
 
 	slots, chunk int     // commands in the ring, bytes of a chunk
 	chunks       []int64 // the command after which a chunk can be used again
-	next         int     // the chunk whose turn it is
+	next         int     // the next chunk to use
 
-	issued, fenced, done int64         // commands that were made; up to the last fence; known to be done
+	issued, fenced, done int64         // command counts: issued, up to the last fence, known to be done
 	progress             chan struct{} // capacity 1: done has grown, or the workers have died
-	dead                 bool          // no message comes any more
+	dead                 bool          // no more messages will come
 	cancelled            bool
 
-	mu      sync.Mutex // for batch, which the flusher takes too
-	batch   []byte     // commands that have not crossed over
+	mu      sync.Mutex // guards batch, which flushIdle also uses
+	batch   []byte     // commands not yet passed to JavaScript
 	wake    chan struct{}
-	flushed chan struct{} // closed when the flusher has ended
+	flushed chan struct{} // closed when flushIdle has returned
 }
 
 const (
 	commandWords = 32
 	commandBytes = 4 * commandWords
 	batchBytes   = 16 * commandBytes
-	headWords    = 2 // of a command: what, and in how many parts; its arguments follow
+	headWords    = 2 // the command number and the number of parts; arguments follow
 )
 
-// command is what the workers are told, in 32-bit words (web/layout.mjs).
+// command is an instruction for the workers, in 32-bit words (web/layout.mjs).
 type command struct {
 	words [commandWords]uint32
 	n     int
-	long  bool // takes so long that it is to begin at once
+	long  bool // slow enough to send at once instead of batching
 }
 
-// What a command is, other than an op.
+// Command numbers, with their arguments.
 const (
-	fence   = iota // bytes that will be read then: address, length
-	upload         // to (address), from which chunk, bytes
+	fence   = iota // address and length of the bytes to read afterwards
+	upload         // destination address, source chunk, length
 	firstOp        // the first of opNames
 )
 
@@ -68,7 +68,7 @@ func (c command) with(words ...uint32) command {
 	return c
 }
 
-// newQueue takes compute, what openCompute has made. fail takes in faults of the workers.
+// newQueue wraps compute, the result of openCompute. It reports the workers' faults to fail.
 func newQueue(compute js.Value, fail func(error)) *queue {
 	q := &queue{
 		fail:    fail,
@@ -86,7 +86,7 @@ func newQueue(compute js.Value, fail func(error)) *queue {
 		if len(args) > 2 {
 			q.died(args[2].String())
 		} else {
-			q.heard(args[0].Int(), args[1].Int())
+			q.onFence(args[0].Int(), args[1].Int())
 		}
 		return nil
 	})
@@ -95,8 +95,8 @@ func newQueue(compute js.Value, fail func(error)) *queue {
 	return q
 }
 
-// heard takes in that a fence was passed: done commands, modulo 2^32, and 1 + the op that has failed, or 0.
-func (q *queue) heard(done, fault int) {
+// onFence handles a fence's message. done counts finished commands, modulo 2^32. fault is 1 + the failed op, or 0.
+func (q *queue) onFence(done, fault int) {
 	if fault > 0 {
 		q.fail(fmt.Errorf("kernel: %s has failed in a compute worker", opName(fault-1)))
 	}
@@ -104,7 +104,7 @@ func (q *queue) heard(done, fault int) {
 	q.signal()
 }
 
-// died takes in that no message will come any more.
+// died records that a worker has died, so no more messages will come.
 func (q *queue) died(why string) {
 	q.fail(errors.New("kernel: " + why))
 	q.dead = true
@@ -118,7 +118,7 @@ func (q *queue) signal() {
 	}
 }
 
-// add puts c into the queue, when there is room.
+// add queues c, and waits if the ring is then full.
 func (q *queue) add(c command) {
 	q.append(c)
 	if q.issued-q.fenced >= int64(q.slots/2) {
@@ -130,7 +130,7 @@ func (q *queue) add(c command) {
 	}
 }
 
-// fence has the workers tell when they have come here; the n bytes from address on can be read then.
+// fence makes the workers report when they reach this point. The n bytes at address can then be read.
 func (q *queue) fence(address uint32, n int) {
 	q.append(newCommand(fence, 1).with(address, uint32(n)))
 	q.fenced = q.issued
@@ -164,7 +164,7 @@ func (q *queue) flush() {
 	q.batch = q.batch[:0]
 }
 
-// flushIdle hands over what is there whenever the goroutine that makes commands waits. It ends with close.
+// flushIdle flushes the batch whenever the goroutine that issues commands blocks. It returns after close.
 func (q *queue) flushIdle() {
 	defer close(q.flushed)
 	for range q.wake {

@@ -15,7 +15,7 @@ import (
 	"shoal/kernel"
 )
 
-// each runs a test on a device of every kind that there is here.
+// each runs f for every kind of device available here.
 func each(t *testing.T, f func(t *testing.T, o Options)) {
 	for _, o := range []Options{{Bytes: testBytes}, {Bytes: testBytes, Workers: 3}, {Bytes: testBytes, unshared: true}} {
 		t.Run(fmt.Sprintf("workers=%d,unshared=%v", o.Workers, o.unshared), func(t *testing.T) { f(t, o) })
@@ -32,8 +32,8 @@ func ones(d *Device, n int) kernel.Buffer {
 	return b
 }
 
-// TestOrder: more ops than the ring has room for, with uploads in between that overwrite what ops in the queue still
-// read, are done one after the other.
+// TestOrder checks that commands run in order. It issues more ops than the ring holds, mixed with uploads that
+// overwrite the inputs of queued ops.
 func TestOrder(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -68,7 +68,7 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// TestTransfer: bytes of any length and place come back as they were.
+// TestTransfer checks that unaligned data of various lengths survives a round trip.
 func TestTransfer(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -89,7 +89,7 @@ func TestTransfer(t *testing.T) {
 	})
 }
 
-// work puts n products into the queue that take some 10 ms each, and returns a buffer of one element that counts them.
+// work queues n products of about 10 ms each. It returns a one-element buffer that counts the finished ones.
 func work(d *Device, n int) (count kernel.Buffer) {
 	const size = 640
 	a, b, c := ones(d, size*size), ones(d, size*size), d.Alloc(kernel.Other, kernel.F32, size*size)
@@ -105,7 +105,7 @@ func work(d *Device, n int) (count kernel.Buffer) {
 	return count
 }
 
-// TestOthersRun: while one goroutine waits for the device, another one goes on.
+// TestOthersRun checks that other goroutines run while one waits for the device.
 func TestOthersRun(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -139,7 +139,7 @@ func TestOthersRun(t *testing.T) {
 	})
 }
 
-// TestCancel: what is in the queue is not computed any more but for the op that runs, and Sync says why.
+// TestCancel checks that queued ops are skipped after Cancel, and that Sync returns the reason.
 func TestCancel(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -152,7 +152,7 @@ func TestCancel(t *testing.T) {
 			t.Errorf("Sync: %v, want %v", err, reason)
 		}
 		var done [1]float32
-		d.queue.download(kernel.Bytes(done[:]), address(count)) // Download gives nothing any more
+		d.queue.download(kernel.Bytes(done[:]), address(count)) // Download returns no data after Cancel
 		if done[0] > n/2 {
 			t.Errorf("%v of %d ops were computed", done[0], n)
 		}
@@ -162,7 +162,7 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-// TestFull: an Alloc beyond the arena is an error; up to its end all is well; New with more than there can be is one.
+// TestFull checks that Alloc can use the whole arena but no more, and that New rejects impossible sizes.
 func TestFull(t *testing.T) {
 	d := open(t, Options{Bytes: 1 << 20})
 	defer d.Close()
@@ -188,7 +188,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// TestFault: an op that breaks ends no worker and hangs nobody: it becomes an error that names it, and stays.
+// TestFault checks that a trapping op neither kills a worker nor hangs. It becomes a permanent error that names the op.
 func TestFault(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -204,7 +204,7 @@ func TestFault(t *testing.T) {
 	})
 }
 
-// TestNoSIMD, TestNoPage: what is missing is said.
+// TestNoSIMD and TestNoPage check that the error says what is missing.
 func TestNoSIMD(t *testing.T) {
 	api := js.Global().Get("WebAssembly")
 	validate := api.Get("validate")
@@ -226,7 +226,7 @@ func TestNoPage(t *testing.T) {
 	}
 }
 
-// TestOpenAndClose: devices leave no worker behind, no memory, and nothing that JavaScript keeps for Go.
+// TestOpenAndClose checks that devices leak no workers, memory or JavaScript values.
 func TestOpenAndClose(t *testing.T) {
 	const mib = 64
 	one := func() {
@@ -265,9 +265,9 @@ func TestOpenAndClose(t *testing.T) {
 
 // usage is what devices may leave behind.
 type usage struct {
-	workers int // in Node all threads
-	values  int // of JavaScript, referred to from Go
-	mib     int // of the process; in Node only
+	workers int // in Node, all threads
+	values  int // JavaScript values referenced from Go
+	mib     int // the process's resident memory; Node only
 }
 
 func measure() usage {
@@ -287,7 +287,7 @@ func measure() usage {
 	return u
 }
 
-// TestFlat: after warm-up a step takes no more memory of Go or of JavaScript.
+// TestFlat checks that after warm-up, steps don't accumulate JavaScript values or fragment the arena.
 func TestFlat(t *testing.T) {
 	each(t, func(t *testing.T, o Options) {
 		d := open(t, o)
@@ -318,7 +318,7 @@ func TestFlat(t *testing.T) {
 	})
 }
 
-// BenchmarkOp is what an op costs the goroutine that asks for it.
+// BenchmarkOp measures what an op costs the calling goroutine.
 func BenchmarkOp(b *testing.B) {
 	d := open(b, Options{Bytes: testBytes})
 	defer d.Close()
@@ -332,7 +332,7 @@ func BenchmarkOp(b *testing.B) {
 	}
 }
 
-// BenchmarkSync is an op and the way there and back.
+// BenchmarkSync measures an op plus the round trip to the worker.
 func BenchmarkSync(b *testing.B) {
 	for _, o := range []Options{{Bytes: testBytes}, {Bytes: testBytes, unshared: true}} {
 		b.Run(fmt.Sprintf("unshared=%v", o.unshared), func(b *testing.B) {
@@ -349,7 +349,7 @@ func BenchmarkSync(b *testing.B) {
 	}
 }
 
-// BenchmarkTransfer is a mebibyte up and down.
+// BenchmarkTransfer measures uploading and downloading one mebibyte.
 func BenchmarkTransfer(b *testing.B) {
 	d := open(b, Options{Bytes: testBytes})
 	defer d.Close()
@@ -364,7 +364,7 @@ func BenchmarkTransfer(b *testing.B) {
 	}
 }
 
-// BenchmarkParts is what a helper costs: an op in two parts that has hardly anything to do.
+// BenchmarkParts measures a helper's overhead, using a tiny op in two parts.
 func BenchmarkParts(b *testing.B) {
 	for workers := 1; workers <= 2; workers++ {
 		b.Run(fmt.Sprint(workers), func(b *testing.B) {

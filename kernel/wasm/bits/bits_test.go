@@ -36,7 +36,7 @@ func TestFuses(t *testing.T) {
 	}
 }
 
-// The suite of all devices.
+// Runs the suite that all devices must pass.
 func TestSuite(t *testing.T) {
 	for _, s := range setups {
 		t.Run(s.String(), func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestSuite(t *testing.T) {
 	}
 }
 
-// kernels.sum names the sources and modules as they are.
+// kernels.sum must match the current sources and modules.
 func TestSum(t *testing.T) {
 	sums, err := os.ReadFile("../kernels.sum")
 	if err != nil {
@@ -63,12 +63,12 @@ func TestSum(t *testing.T) {
 			t.Fatal(err)
 		}
 		if fmt.Sprintf("%x", sha256.Sum256(b)) != sum {
-			t.Errorf("%s is not that of kernels.sum: run kernel/wasm/generate.sh", name)
+			t.Errorf("%s does not match kernels.sum: run kernel/wasm/generate.sh", name)
 		}
 	}
 }
 
-// pair runs one op on a module and on ref, and compares all that the buffers hold.
+// pair runs one op on a module and on ref, and compares all buffers.
 type pair struct{ dev, want kernel.Device }
 
 func (p pair) same(t *testing.T, name string, data [][]float32, run func(o kernel.Ops, b []kernel.Buffer)) {
@@ -77,7 +77,8 @@ func (p pair) same(t *testing.T, name string, data [][]float32, run func(o kerne
 	for i := range got {
 		for j, x := range got[i] {
 			if y := want[i][j]; math.Float32bits(x) != math.Float32bits(y) && (x == x || y == y) {
-				t.Fatalf("%s: buffer %d, element %d: %v (%#08x), ref %v (%#08x)", name, i, j, x, math.Float32bits(x), y, math.Float32bits(y))
+				t.Fatalf("%s: buffer %d, element %d: %v (%#08x), ref %v (%#08x)",
+					name, i, j, x, math.Float32bits(x), y, math.Float32bits(y))
 			}
 		}
 	}
@@ -102,8 +103,8 @@ func results(t *testing.T, d kernel.Device, data [][]float32, run func(o kernel.
 	return res
 }
 
-// hard are values whose sums and products meet every case of rounding: few bits set, neighbours of powers of two, magnitudes
-// near one another and far apart, subnormals, and now and then zero, infinity or NaN.
+// hard returns values whose sums and products hit every rounding case: few bits set, neighbours of powers of two, close
+// and distant magnitudes, subnormals, and an occasional zero, infinity or NaN.
 func hard(r *rand.Rand, n int) []float32 {
 	x := make([]float32, n)
 	for i := range x {
@@ -127,13 +128,14 @@ func hard(r *rand.Rand, n int) []float32 {
 		}
 		x[i] = math.Float32frombits(r.Uint32()&(1<<31) | uint32(exponent)<<23 | mantissa)
 		if r.IntN(200) == 0 {
-			x[i] = []float32{0, float32(math.Copysign(0, -1)), float32(math.Inf(1)), float32(math.Inf(-1)), float32(math.NaN())}[r.IntN(5)]
+			x[i] = []float32{0, float32(math.Copysign(0, -1)), float32(math.Inf(1)), float32(math.Inf(-1)),
+				float32(math.NaN())}[r.IntN(5)]
 		}
 	}
 	return x
 }
 
-// One multiply-add each, of operands that are hard to round; the third one is often near the product, or its neighbour.
+// Tests single multiply-adds that are hard to round. The addend often almost cancels the product.
 func TestFusedRounding(t *testing.T) {
 	for _, m := range modules {
 		t.Run(m, func(t *testing.T) {
@@ -172,7 +174,9 @@ func TestProducts(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			p := pair{start(t, s).device(), ref.New()}
 			r := rand.New(rand.NewPCG(7, 8))
-			shapes := [][3]int{{130, 9, 514}, {5, 515, 258}, {300, 530, 3}, {1, 1, 1000}, {4, 8, 256}, {257, 1, 70}, {1, 1029, 5}}
+			shapes := [][3]int{
+				{130, 9, 514}, {5, 515, 258}, {300, 530, 3}, {1, 1, 1000}, {4, 8, 256}, {257, 1, 70}, {1, 1029, 5},
+			}
 			for range 15 {
 				shapes = append(shapes, [3]int{r.IntN(150), r.IntN(150), r.IntN(150)})
 			}
@@ -182,7 +186,8 @@ func TestProducts(t *testing.T) {
 				if i%4 < 2 {
 					data = [][]float32{normal(r, m*n), normal(r, m*k), normal(r, k*n)}
 				}
-				p.same(t, fmt.Sprintf("%v %dx%dx%d accumulate=%v", trans, m, n, k, more), data, func(o kernel.Ops, b []kernel.Buffer) {
+				name := fmt.Sprintf("%v %dx%dx%d accumulate=%v", trans, m, n, k, more)
+				p.same(t, name, data, func(o kernel.Ops, b []kernel.Buffer) {
 					o.MatMul(trans, b[0], b[1], b[2], m, n, k, more)
 				})
 			}
@@ -203,22 +208,28 @@ func TestRandomShapes(t *testing.T) {
 				}
 				rows, cols, period := 1+r.IntN(70), 1+r.IntN(300), 1+r.IntN(9)
 				n := rows * cols
-				p.same(t, fmt.Sprintf("norm %dx%d", rows, cols), [][]float32{values(r, n), values(r, rows), values(r, rows), values(r, n),
-					values(r, cols), values(r, cols), values(r, n), values(r, cols), values(r, cols)}, func(o kernel.Ops, b []kernel.Buffer) {
+				p.same(t, fmt.Sprintf("norm %dx%d", rows, cols), [][]float32{
+					values(r, n), values(r, rows), values(r, rows), values(r, n), values(r, cols), values(r, cols),
+					values(r, n), values(r, cols), values(r, cols),
+				}, func(o kernel.Ops, b []kernel.Buffer) {
 					o.LayerNorm(b[0], b[1], b[2], b[3], b[4], b[5], rows, cols)
 					o.LayerNormBackward(b[6], b[7], b[8], b[0], b[3], b[1], b[2], b[4], rows, cols)
 				})
-				p.same(t, fmt.Sprintf("rows %dx%d by %d", rows, cols, period), [][]float32{values(r, n), values(r, n), values(r, period*cols),
-					values(r, n*period), values(r, n)}, func(o kernel.Ops, b []kernel.Buffer) {
+				p.same(t, fmt.Sprintf("rows %dx%d by %d", rows, cols, period), [][]float32{
+					values(r, n), values(r, n), values(r, period*cols), values(r, n*period), values(r, n),
+				}, func(o kernel.Ops, b []kernel.Buffer) {
 					o.AddRows(b[0], b[1], b[2], rows, cols, period)
 					o.SumRows(b[2], b[0], rows, cols, period)
 					o.MeanRows(b[4], b[3], rows, period, cols)
 					o.MeanRowsBackward(b[3], b[4], rows, period, cols)
 				})
-				a := kernel.AttentionShape{B: 1 + r.IntN(3), T: 1 + r.IntN(140), H: 1 + r.IntN(3), D: 1 + r.IntN(40), Causal: i%2 == 1}
+				a := kernel.AttentionShape{
+					B: 1 + r.IntN(3), T: 1 + r.IntN(140), H: 1 + r.IntN(3), D: 1 + r.IntN(40), Causal: i%2 == 1,
+				}
 				n = a.B * a.T * a.H * a.D
-				p.same(t, fmt.Sprintf("attention %+v", a), [][]float32{values(r, n), values(r, a.B*a.H*a.T*2), values(r, 3*n), values(r, n),
-					values(r, 3*n)}, func(o kernel.Ops, b []kernel.Buffer) {
+				p.same(t, fmt.Sprintf("attention %+v", a), [][]float32{
+					values(r, n), values(r, a.B*a.H*a.T*2), values(r, 3*n), values(r, n), values(r, 3*n),
+				}, func(o kernel.Ops, b []kernel.Buffer) {
 					o.Attention(b[0], b[1], b[2], a)
 					o.AttentionBackward(b[4], b[3], b[0], b[2], b[1], a)
 				})
@@ -235,14 +246,16 @@ func normal(r *rand.Rand, n int) []float32 {
 	return x
 }
 
-// With little scratch a group of attention's rows goes through in pieces; with too little for one row, the op fails.
+// With little scratch memory, attention splits each group of rows. With too little for one row, it fails.
 func TestAttentionScratch(t *testing.T) {
 	const pack = 4*(128*256+512*256+4*8) + 64
 	r := rand.New(rand.NewPCG(9, 10))
 	for _, causal := range []bool{false, true} {
 		s := kernel.AttentionShape{B: 2, T: 150, H: 2, D: 9, Causal: causal}
 		n := s.B * s.T * s.H * s.D
-		data := [][]float32{make([]float32, n), make([]float32, s.B*s.H*s.T*2), normal(r, 3*n), normal(r, n), make([]float32, 3*n)}
+		data := [][]float32{
+			make([]float32, n), make([]float32, s.B*s.H*s.T*2), normal(r, 3*n), normal(r, n), make([]float32, 3*n),
+		}
 		run := func(o kernel.Ops, b []kernel.Buffer) {
 			o.Attention(b[0], b[1], b[2], s)
 			o.AttentionBackward(b[4], b[3], b[0], b[2], b[1], s)
@@ -252,7 +265,8 @@ func TestAttentionScratch(t *testing.T) {
 			p.same(t, fmt.Sprintf("%+v, scratch for %d rows", s, rows), data, run)
 		}
 		d := start(t, setup{module: "kernels-relaxed", parts: 1, scratch: pack}).device()
-		y, stats, qkv := d.Alloc(kernel.Other, kernel.F32, n), d.Alloc(kernel.Other, kernel.F32, s.B*s.H*s.T*2), d.Alloc(kernel.Other, kernel.F32, 3*n)
+		y, stats := d.Alloc(kernel.Other, kernel.F32, n), d.Alloc(kernel.Other, kernel.F32, s.B*s.H*s.T*2)
+		qkv := d.Alloc(kernel.Other, kernel.F32, 3*n)
 		d.Attention(y, stats, qkv, s)
 		if err := d.Sync(); err == nil || !strings.Contains(err.Error(), "attention: unreachable") {
 			t.Errorf("attention without scratch: %v", err)
@@ -260,7 +274,7 @@ func TestAttentionScratch(t *testing.T) {
 	}
 }
 
-// BenchmarkMatMul is one worker's speed.
+// BenchmarkMatMul measures one worker's speed.
 func BenchmarkMatMul(b *testing.B) {
 	for _, s := range []struct {
 		trans   kernel.Trans

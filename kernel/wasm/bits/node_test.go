@@ -1,7 +1,7 @@
 //go:build !js
 
-// Package bits tests the WebAssembly kernels by themselves, in Node: all four modules, in one part, in several parts one
-// after the other, and in several at once.
+// Package bits tests the four WebAssembly modules in Node, without the Device around them. Ops run in one part, in
+// several parts in turn, and in several parts at once.
 package bits
 
 import (
@@ -38,20 +38,20 @@ func (s setup) String() string {
 
 const (
 	scratchMin = 1 << 20
-	buffers    = 64<<10 + 4*(scratchMin+64) // where there is room for them, as in run.mjs
+	buffers    = 64<<10 + 4*(scratchMin+64) // address of the first buffer, as in run.mjs
 )
 
-// node is a running run.mjs: a module that computes ops on memory that goes there and back with each.
+// node is a run.mjs process. Each op sends its buffers to the process and gets them back.
 type node struct {
 	name  string
 	parts int
 	in    io.WriteCloser
 	out   *bufio.Reader
-	ns    float64 // what the last op took
+	ns    float64 // duration of the last op
 	times int     // how often an op runs
 }
 
-// start starts one; it ends with the test.
+// start starts a node that ends with the test. It skips the test with -short.
 func start(t testing.TB, s setup) *node {
 	t.Helper()
 	path, err := exec.LookPath("node")
@@ -87,7 +87,7 @@ func start(t testing.TB, s setup) *node {
 	return &node{name: s.String(), parts: s.parts, in: in, out: bufio.NewReaderSize(out, 1<<16), times: 1}
 }
 
-// device computes every op by a node; its memory is the host's.
+// device runs every op on a node and keeps its buffers in host memory.
 type device struct {
 	*host.Heap
 	kernel.Checked
@@ -116,7 +116,7 @@ type reply struct {
 	NS     float64 `json:"ns"`
 }
 
-// exchange sends r with the bytes of its regions, which the answer's replace.
+// exchange sends r with the bytes of its regions, and overwrites them with the bytes of the reply.
 func (n *node) exchange(r request, regions [][]byte) (reply, error) {
 	var a reply
 	head, err := json.Marshal(r)
@@ -124,7 +124,7 @@ func (n *node) exchange(r request, regions [][]byte) (reply, error) {
 		return a, err
 	}
 	w := bufio.NewWriterSize(n.in, 1<<16)
-	_ = binary.Write(w, binary.LittleEndian, uint32(len(head))) // Flush tells
+	_ = binary.Write(w, binary.LittleEndian, uint32(len(head))) // Flush reports any error
 	_, _ = w.Write(head)
 	for _, b := range regions {
 		_, _ = w.Write(b)
@@ -154,7 +154,7 @@ func (n *node) exchange(r request, regions [][]byte) (reply, error) {
 	return a, nil
 }
 
-// run runs op; args are those of its method.
+// run runs op with the arguments of its kernel.Ops method.
 func (o ops) run(op string, args ...any) {
 	r := request{Op: op, Parts: o.parts, Times: o.times}
 	var regions [][]byte
@@ -172,7 +172,7 @@ func (o ops) run(op string, args ...any) {
 			}
 			if _, ok := at[v.Mem]; !ok {
 				b := allBytes(v.Mem)
-				next += 64 + next/64%4*4 // a gap, and another alignment each time
+				next += 64 + next/64%4*4 // leaves a gap and varies the alignment
 				at[v.Mem] = next
 				regions = append(regions, b)
 				r.Regions = append(r.Regions, [2]int{next, len(b)})
@@ -227,7 +227,7 @@ func allBytes(m kernel.Memory) []byte {
 	return kernel.Bytes(host.F32(b))
 }
 
-// ops are kernel.Ops by a module.
+// ops implements kernel.Ops with a module.
 type ops struct {
 	*node
 	heap *host.Heap
@@ -299,7 +299,7 @@ func (o ops) QuantizeStochastic(acc, g kernel.Buffer, shift int, key uint64) {
 	o.run("quantize_stochastic", acc, g, clamp(shift), key)
 }
 
-// clamp makes a word of a shift; beyond +-1000 all do the same.
+// clamp makes shift fit in a word. All shifts beyond +-1000 have the same effect.
 func clamp(shift int) int { return min(max(shift, -1000), 1000) }
 
 func (o ops) AddI32(acc, x kernel.Buffer)     { o.run("add_i32", acc, x) }
@@ -312,7 +312,7 @@ func (o ops) AdamW(p, m, v, q kernel.Buffer, h kernel.AdamW) {
 func (o ops) ToBF16(dst, src kernel.Buffer)   { o.run("to_bf16", dst, src) }
 func (o ops) FromBF16(dst, src kernel.Buffer) { o.run("from_bf16", dst, src) }
 
-// fused says whether the module rounds a fused multiply-add once on this engine.
+// fused reports whether the module rounds a fused multiply-add once on this engine.
 func (n *node) fused(t testing.TB) bool {
 	t.Helper()
 	a, err := n.exchange(request{Op: "fuses", Regions: [][2]int{}}, nil)

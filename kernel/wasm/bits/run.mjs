@@ -1,17 +1,17 @@
-// node run.mjs MODULE WORKERS SCRATCH runs ops for bits_test.go: requests come in on stdin, answers go out on stdout, each a
-// little-endian length, so many bytes of JSON, and bytes. With 0 workers the parts of an op run in turn on this thread, the
-// last one first, else each on its worker, which shares the memory.
+// node run.mjs MODULE WORKERS SCRATCH runs ops for bits_test.go. It reads requests from stdin and writes replies to
+// stdout. Each message is a little-endian length, JSON of that length, and the buffers' bytes. With 0 workers, an op's
+// parts run on this thread, last part first. Otherwise each part runs on its own worker, with shared memory.
 
 import {readFileSync, readSync, writeSync} from "node:fs";
 import {setFlagsFromString} from "node:v8";
 import {Worker, isMainThread, workerData} from "node:worker_threads";
 
-const ARGS = 64; // where an op's arguments lie
-const SCRATCH = 1 << 16; // where the workers' scratch begins,
-const STEP = (1 << 20) + 64; // so far apart, with a gap between them;
-const BUFFERS = SCRATCH + 4 * STEP; // there are up to 4
+const ARGS = 64; // address of an op's arguments
+const SCRATCH = 1 << 16; // address of the first worker's scratch area
+const STEP = (1 << 20) + 64; // distance between scratch areas, including a gap
+const BUFFERS = SCRATCH + 4 * STEP; // buffers follow the 4 scratch areas
 const ROOM = 32 << 20;
-const GAP = 0xa5; // what is in gaps
+const GAP = 0xa5; // fills unused memory
 const idle = new Int32Array(new SharedArrayBuffer(4));
 
 setFlagsFromString("--experimental-wasm-relaxed-simd"); // for Node 20
@@ -25,14 +25,15 @@ function open(module, memory, index, scratch) {
   return exports;
 }
 
-// A worker waits for control[0] to change, runs op control[1] (an index of names) in its part, and counts control[3] up.
+// A worker waits for control[0] to change, runs its part of the op names[control[1]], and increments control[3].
 function work() {
   const {module, memory, index, workers, scratch, control, names} = workerData;
   const exports = open(module, memory, index, scratch);
   Atomics.add(control, 3, 1);
   Atomics.notify(control, 3);
   for (let turn = 0; ; turn++) {
-    while (Atomics.load(control, 0) === turn) Atomics.wait(control, 0, turn); // the last turn's notification may come late
+    // Loop, because the previous turn's notification may arrive late.
+    while (Atomics.load(control, 0) === turn) Atomics.wait(control, 0, turn);
     try {
       exports[names[Atomics.load(control, 1)]](ARGS, index, workers);
     } catch {
@@ -76,7 +77,7 @@ function main() {
     if (Atomics.exchange(control, 2, 0)) throw new Error("a worker has failed");
   }
 
-  // answer runs one request: op with args, on regions ([address, bytes]) that hold the bytes after it, so many times.
+  // answer handles one request. It reads the bytes of each region ([address, length]) and repeats op as requested.
   function answer({op, args, parts, regions, times}) {
     if (!(op in exports)) throw new Error(`no such op: ${op}`);
     if (op === "fuses") return {result: exports.fuses()};
@@ -90,14 +91,14 @@ function main() {
     return {ns};
   }
 
-  // gaps fails if anything was written where nothing is.
+  // gaps throws if anything was written to unused memory.
   function gaps(regions) {
     const areas = Array.from({length: Math.max(workers, 1)}, (_, i) => [SCRATCH + i * STEP, scratch]);
     const unused = [SCRATCH + areas.length * STEP, BUFFERS - SCRATCH - areas.length * STEP];
     const used = [...areas, unused, ...regions].sort((a, b) => a[0] - b[0]);
     let from = 0;
     for (const [at, n] of [...used, [used.at(-1)[0] + used.at(-1)[1] + 4096, 0]]) {
-      for (let i = from; i < at; i++) if (bytes[i] !== GAP) throw new Error(`byte ${i}, which belongs to nobody, was written`);
+      for (let i = from; i < at; i++) if (bytes[i] !== GAP) throw new Error(`unused byte ${i} was written`);
       from = at + n;
     }
   }
@@ -136,7 +137,7 @@ function write(b) {
   for (let at = 0; at < b.length; ) at += soon(() => writeSync(1, b, at, b.length - at));
 }
 
-// soon calls f again while a pipe isn't ready: with workers Node makes its pipes ones that don't wait.
+// soon retries f until the pipe is ready. Node makes its pipes non-blocking when there are workers.
 function soon(f) {
   for (;;) {
     try {

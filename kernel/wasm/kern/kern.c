@@ -1,41 +1,40 @@
-// kern.c: the ops of kernel.Ops for WebAssembly, with the bits of kernel/ref.
+// kern.c: the ops of kernel.Ops for WebAssembly, matching kernel/ref bit for bit.
 //
-// generate.sh makes four modules of it. Each imports env.memory and nothing else:
+// generate.sh compiles it to four modules. Each imports env.memory and nothing else:
 //
-//	kernels-relaxed.wasm            fuses by relaxed SIMD; memory is shared
-//	kernels-relaxed-unshared.wasm   the same for a memory that isn't
-//	kernels-simd.wasm               needs plain SIMD only, and fuses by float64: the same bits, several times slower
+//	kernels-relaxed.wasm            FMA with relaxed SIMD; shared memory
+//	kernels-relaxed-unshared.wasm   the same with unshared memory
+//	kernels-simd.wasm               plain SIMD, with FMA emulated in float64: same bits, several times slower
 //	kernels-simd-unshared.wasm
 //
-// Engines may run a relaxed fused multiply-add unfused. fuses() says whether this one fuses; if it returns 0, the
-// simd module has to be taken.
+// Engines may run a relaxed multiply-add unfused. If fuses() returns 0, this one does, so use the simd module.
 //
-// The caller's part:
+// The caller must follow these rules:
 //
-//   - A memory of any size, with a maximum of at most 65536 pages if it is shared. The modules have no data, no stack and no
-//     static variables in it: every address belongs to the caller, and many instances may share one memory.
-//   - One instance per worker, and once per instance init(scratch, bytes): an area of the worker's own, aligned to 16
-//     bytes. SCRATCH_MIN bytes (the exported function scratch_min() returns them) do for everything but attention over
-//     very long sequences, which takes T up to (bytes - 641 KiB) / 8; a longer T traps.
-//   - Ops are void op(const int32_t *args, int32_t part, int32_t parts), in snake case: mat_mul, add_rows, gelu_backward,
-//     add_i32, adam_w, to_bf16 ... An op is done when each part of 0..parts-1 was run once, in any order, at the same time
-//     or in turn, by any instances. Bits don't depend on parts. The next op may begin only then.
-//   - args lies in the memory, aligned to 4 bytes: the parameters of kernel.Ops' method in order, each as 32-bit words.
+//   - Provide a memory of any size; a shared one may have a maximum of up to 65536 pages. The modules keep no data,
+//     stack or static variables in it. Every address belongs to the caller, and many instances may share one memory.
+//   - Create one instance per worker, and call init(scratch, bytes) once with a private area aligned to 16 bytes.
+//     SCRATCH_MIN bytes, exported as scratch_min(), are enough except for attention over very long sequences.
+//     Attention traps if T exceeds (bytes - 641 KiB) / 8.
+//   - Ops are void op(const int32_t *args, int32_t part, int32_t parts), named in snake case: mat_mul, add_i32, adam_w
+//     and so on. Run each part in 0..parts-1 once, on any instances, in any order or concurrently. Only then may the
+//     next op begin. The result doesn't depend on the number of parts.
+//   - args points into the memory and is aligned to 4 bytes. It holds the parameters of the kernel.Ops method in order,
+//     as 32-bit words:
 //
 //	Buffer          byte address (0 for none), number of elements
-//	int, bool       one word (a shift beyond +-1000 must be clamped to that; it makes no difference)
+//	int, bool       one word (clamp a shift to +-1000, which doesn't change the result)
 //	Trans           one word: 0 NN, 1 NT, 2 TN
-//	float32         its pattern
+//	float32         its bit pattern
 //	uint64          low word, high word
 //	AttentionShape  B, T, H, D, Causal
 //	AdamW           Scale, LR, Decay, Beta1, Beta2, Eps, C1, C2
 //
-//     Three methods take elements of more than one type, and one word more for it: Zero and Copy end in the size of an
-//     element in bytes, 2 or 4; in AdamW the words of q are followed by 0 if it is I32, 1 if F32.
-//   - Arguments are those that kernel.Checked has let through; nothing is checked here. All elements lie at multiples of
-//     their size.
-//   - LayerNormBackward is two ops: layer_norm_columns writes dgamma and dbeta, then layer_norm_backward writes dx, which
-//     may be dy. Both have all arguments.
+//     Three methods accept several element types and take an extra word. For Zero and Copy, the last word is the
+//     element size in bytes, 2 or 4. For AdamW, the words of q are followed by 0 for I32 or 1 for F32.
+//   - Arguments must have passed kernel.Checked; nothing is checked here. Elements must be aligned to their size.
+//   - LayerNormBackward is two ops: layer_norm_columns writes dgamma and dbeta, then layer_norm_backward writes dx,
+//     which may be dy. Both take all the arguments.
 
 #include "vec.h"
 #include "product.h"
@@ -43,7 +42,7 @@
 #define EXPORT(name) __attribute__((export_name(#name)))
 #define OP(name) EXPORT(name) void op_##name(const int32_t *arg, int32_t part, int32_t parts)
 
-// Variables in address space 1 are the instance's own, outside its memory.
+// Variables in address space 1 are private to the instance and live outside its memory.
 #define OWN static __attribute__((address_space(1)))
 
 OWN int32_t own_scratch, own_bytes;
@@ -59,7 +58,7 @@ EXPORT(scratch_min) int32_t scratch_min(void) { return SCRATCH_MIN; }
 
 INLINE float *scratch(void) { return (float *)own_scratch; }
 
-// fuses says whether fma4 rounds once here.
+// fuses reports whether fma4 rounds once here.
 EXPORT(fuses) int32_t fuses(void) {
 	int32_t one = 1;
 	__asm__("" : "+r"(one)); // known only at run time
@@ -75,7 +74,7 @@ typedef struct {
 	int lo, hi;
 } Range;
 
-// share is this part's share of n things, cut at multiples of grain.
+// share returns this part's range of n items, cut at multiples of grain.
 INLINE Range share(int n, int grain, int part, int parts) {
 	int64_t pieces = ((int64_t)n + grain - 1) / grain;
 	int64_t lo = pieces * part / parts * grain, hi = pieces * (part + 1) / parts * grain;
@@ -129,7 +128,7 @@ OP(copy) {
 	__builtin_memcpy((char *)arg[0] + at, (const char *)arg[2] + at, (r.hi - r.lo) * size);
 }
 
-// gelu_exponent is exp(-2u).
+// gelu_exponent returns exp(-2u).
 INLINE V gelu_exponent(V x, V square) {
 	return exp4(wasm_f32x4_neg(mul(x, add(mul(splat(GELU_B), square), splat(GELU_A)))));
 }
@@ -220,7 +219,7 @@ static void sum_columns(float *t, const float *x, int stride, int count, int n) 
 	});
 }
 
-// sum_rows takes dy as rows of period*cols elements, of which the last one may be shorter.
+// sum_rows treats dy as rows of period*cols elements, of which the last one may be shorter.
 OP(sum_rows) {
 	int rows = arg[4], cols = arg[5], period = arg[6], width = period * cols;
 	float *t = out(arg, 0);
@@ -291,9 +290,9 @@ INLINE float sum_row(const float *x, int cols) {
 	return fold_add(l);
 }
 
-// exp_row: e = exp(x - max), whose sum it returns; e may be x, or 0 if only the sum is wanted.
+// exp_row sets e = exp(x - max) and returns its sum. e may be x, or 0 if only the sum is wanted.
 static float exp_row(float *e, const float *x, float max, int cols) {
-	enum { PIECE = 256 }; // goes through twice while it is in the first cache
+	enum { PIECE = 256 }; // small enough to stay in the L1 cache for both passes
 	Lanes sum = lanes_of(0);
 	for (int at = 0; at < cols; at += PIECE) {
 		int count = cols - at < PIECE ? cols - at : PIECE;
@@ -379,8 +378,8 @@ OP(layer_norm_backward) {
 
 // ---- attention
 
-// Rows go through in groups of GROUP, whose chains over positions end together: see kernel/ref. A group makes three to
-// seven products; if the scratch can't hold its scores, it goes through in smaller pieces.
+// Rows are processed in groups of GROUP, whose chains over positions end together (see kernel/ref). Each group takes
+// several matrix products. If its scores don't fit in the scratch area, it is split into smaller pieces.
 enum { GROUP = 64 };
 
 typedef struct {
@@ -401,10 +400,10 @@ INLINE Attention attention_of(const int32_t *shape) {
 	return a;
 }
 
-// group_keys is over how many positions the chains of the group at row t0 run.
+// group_keys returns the number of positions that the chains of the group at row t0 cover.
 INLINE int group_keys(const Attention *a, int t0) { return a->causal && t0 + GROUP < a->t ? t0 + GROUP : a->t; }
 
-// piece is how many rows of a group of `rows` go through at once, each with `floats` in the scratch.
+// piece returns how many of a group's rows fit in the scratch area if each needs `floats` elements.
 INLINE int piece(const Attention *a, int rows, int floats) {
 	int fit = a->room / floats;
 	if (fit < 1) __builtin_trap();
@@ -454,7 +453,8 @@ OP(attention) {
 
 // columns continues the chains of d (keys, D) over rows of m (rows, keys) and x (rows, D): d += m^T x. Positions from
 // `old` on start from 0.
-INLINE void columns(const Attention *a, float *d, const float *m, const float *x, int ldx, int rows, int keys, int old) {
+INLINE void columns(const Attention *a, float *d, const float *m, const float *x, int ldx, int rows,
+                    int keys, int old) {
 	Operand b = {x, 1, ldx};
 	if (old > 0) product(d, a->ld, (Operand){m, 1, keys}, b, old, a->d, rows, 1, scratch());
 	if (old < keys) product(d + old * a->ld, a->ld, (Operand){m + old, 1, keys}, b, keys - old, a->d, rows, 0, scratch());
@@ -469,7 +469,7 @@ OP(attention_backward) {
 		const float *q = in(arg, 6) + at_qkv, *k = q + a.c, *v = k + a.c;
 		const float *dy = in(arg, 2) + at_y, *y = in(arg, 4) + at_y, *stats = in(arg, 8) + i * a.t * 2;
 		float *dq = out(arg, 0) + at_qkv, *dk = dq + a.c, *dv = dk + a.c;
-		int old = 0; // so many positions have begun their chains over rows
+		int old = 0; // positions whose chains over rows have started
 		for (int t0 = 0; t0 < a.t; t0 += GROUP) {
 			int keys = group_keys(&a, t0), end = t0 + GROUP < a.t ? t0 + GROUP : a.t;
 			int step = piece(&a, end - t0, 2 * keys);
@@ -514,7 +514,7 @@ OP(cross_entropy) {
 	Range range = share(arg[8], 1, part, parts);
 	for (int r = range.lo; r < range.hi; r++) {
 		const float *x = in(arg, 4) + r * cols;
-		float *d = arg[2] ? out(arg, 2) + r * cols : 0; // maybe x
+		float *d = arg[2] ? out(arg, 2) + r * cols : 0; // may be x
 		int label = labels[r], known = label >= 0 && label < cols;
 		float own = known ? x[label] : 0;
 		Lanes most = lanes_of(-INFINITE);
@@ -573,7 +573,7 @@ OP(sum_squares) {
 	(void)parts;
 	if (part != 0) return;
 	const int32_t *x = (const int32_t *)arg[2];
-	uint64_t low = 0, high = 0; // of 2^0 and 2^32: too few terms to overflow
+	uint64_t low = 0, high = 0; // weighted 2^0 and 2^32; too few terms to overflow
 	for (int i = 0; i < arg[3]; i++) {
 		uint64_t square = (uint64_t)((int64_t)x[i] * x[i]);
 		low += square & 0xffffffff;
@@ -599,7 +599,7 @@ INLINE Shift shift_of(int shift) {
 	return (Shift){power2(wasm_i32x4_splat(shift / 2)), power2(wasm_i32x4_splat(shift - shift / 2))};
 }
 
-// shifted is g * 2^shift, clamped to +-2^30; NaN stays.
+// shifted returns g * 2^shift, clamped to +-2^30; NaN stays.
 INLINE V shifted(V g, Shift s) {
 	return greatest(least(mul(mul(g, s.a), s.b), splat(0x1p30f)), splat(-0x1p30f));
 }
@@ -609,12 +609,12 @@ OP(quantize) {
 	const float *g = in(arg, 2);
 	Shift s = shift_of(arg[4]);
 	ELEMENTS(i, n, arg[1], {
-		V q = wasm_i32x4_trunc_sat_f32x4(wasm_f32x4_nearest(shifted(load(g + i, n), s))); // 0 of NaN
+		V q = wasm_i32x4_trunc_sat_f32x4(wasm_f32x4_nearest(shifted(load(g + i, n), s))); // NaN gives 0
 		store(acc + i, wasm_i32x4_add(load(acc + i, n), q), n);
 	});
 }
 
-// random_bits are ref.RandomBits for element i under key.
+// random_bits computes ref.RandomBits for element i under key.
 INLINE int random_bits(uint64_t key, int i) {
 	uint64_t z = key + ((uint64_t)i + 1) * 0x9e3779b97f4a7c15;
 	z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9;
@@ -630,8 +630,9 @@ OP(quantize_stochastic) {
 	ELEMENTS(i, n, arg[1], {
 		V v = shifted(load(g + i, n), s);
 		V low = wasm_f32x4_floor(v);
-		V q = wasm_i32x4_trunc_sat_f32x4(low); // 0 of NaN
-		V bits = wasm_i32x4_make(random_bits(key, i), random_bits(key, i + 1), random_bits(key, i + 2), random_bits(key, i + 3));
+		V q = wasm_i32x4_trunc_sat_f32x4(low); // NaN gives 0
+		V bits = wasm_i32x4_make(random_bits(key, i), random_bits(key, i + 1), random_bits(key, i + 2),
+				random_bits(key, i + 3));
 		V up = wasm_f32x4_gt(mul(sub(v, low), splat(0x1p24f)), wasm_f32x4_convert_i32x4(bits)); // -1, or 0
 		store(acc + i, wasm_i32x4_add(load(acc + i, n), wasm_i32x4_sub(q, up)), n);
 	});

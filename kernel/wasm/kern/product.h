@@ -1,23 +1,24 @@
-// product.h: products of matrices in strips of C's tiles.
+// product.h: tiled matrix products.
 //
-// A product is cut into blocks of KC steps and NC columns, those into blocks of MC rows, those into tiles of MR rows and
-// NR columns. Rows of A and columns of B are copied into panels as wide as a tile, one step after the other, so that all
-// ways to store the operands run at one speed: a panel of B stays in the first cache, a block of A in the second. Each
-// element is one chain of fused multiply-adds over k ascending; from block to block it continues from C.
+// A product is split into blocks of KC steps and NC columns, then into blocks of MC rows, then into tiles of MR rows
+// and NR columns. Rows of A and columns of B are packed step by step into panels as wide as a tile, so all operand
+// layouts run equally fast. A panel of B stays in the L1 cache and a block of A in L2. Each element is one chain of
+// fused multiply-adds in order of increasing k, which each block continues from the value in C.
 
 enum { MR = 4, NR = 8, KC = 256, MC = 128, NC = 512 };
 
 // Floats of scratch that a product needs: panels of A and of B, and a tile at C's edge.
 enum { PACK_A = MC * KC, PACK_B = NC * KC, PACK = PACK_A + PACK_B + MR * NR };
 
-// Operand is a matrix whose element (r,p), p counting steps, is x[r*rs + p*ks]; one of rs and ks is 1.
+// Operand is a matrix whose element in row r at step p is x[r*rs + p*ks]. Either rs or ks is 1.
 typedef struct {
 	const float *x;
 	int rs, ks;
 } Operand;
 
-// tile continues the chains of rows by 4*vectors columns of c by k steps of the panels a and b.
-INLINE void tile(const int rows, const int vectors, int k, const float *a, const float *b, float *c, int ldc, int more) {
+// tile runs k steps of the chains of a (rows, 4*vectors) tile of c, using the panels a and b.
+INLINE void tile(const int rows, const int vectors, int k, const float *a, const float *b, float *c,
+                 int ldc, int more) {
 	V acc[MR][2];
 #pragma unroll
 	for (int r = 0; r < rows; r++) {
@@ -58,8 +59,9 @@ static void whole_tile(int rows, int vectors, int k, const float *a, const float
 	}
 }
 
-// edge_tile is whole_tile for cols that are no multiple of 4: by way of a copy, edge.
-static void edge_tile(int rows, int cols, int k, const float *a, const float *b, float *c, int ldc, int more, float *edge) {
+// edge_tile is like whole_tile when cols is not a multiple of 4. It works on a padded copy in edge.
+static void edge_tile(int rows, int cols, int k, const float *a, const float *b, float *c, int ldc,
+                      int more, float *edge) {
 	for (int r = 0; r < rows && more; r++) {
 		EACH_VECTOR(i, n, 0, cols, { store(edge + r * NR + i, load(c + r * ldc + i, n), 4); });
 	}
@@ -70,7 +72,8 @@ static void edge_tile(int rows, int cols, int k, const float *a, const float *b,
 }
 
 // transpose4 copies steps p..p+3 of four rows to dst, whose steps are width apart.
-INLINE void transpose4(float *dst, const int width, const float *r0, const float *r1, const float *r2, const float *r3) {
+INLINE void transpose4(float *dst, const int width, const float *r0, const float *r1,
+                       const float *r2, const float *r3) {
 	V a = wasm_v128_load(r0), b = wasm_v128_load(r1), c = wasm_v128_load(r2), d = wasm_v128_load(r3);
 	V ab0 = wasm_i32x4_shuffle(a, b, 0, 4, 1, 5), ab1 = wasm_i32x4_shuffle(a, b, 2, 6, 3, 7);
 	V cd0 = wasm_i32x4_shuffle(c, d, 0, 4, 1, 5), cd1 = wasm_i32x4_shuffle(c, d, 2, 6, 3, 7);
@@ -80,8 +83,8 @@ INLINE void transpose4(float *dst, const int width, const float *r0, const float
 	wasm_v128_store(dst + 3 * width, wasm_i64x2_shuffle(ab1, cd1, 1, 3));
 }
 
-// pack copies k steps of rows of o to panels of width rows each. What the last one lacks becomes copies of a row or 0: the
-// chains that it goes into are thrown away.
+// pack copies k steps of o's rows to panels of `width` rows. It pads the last panel with zeros or a repeated row; the
+// chains for the padding are discarded.
 INLINE void pack(float *dst, Operand o, int rows, int k, const int width) {
 	for (int at = 0; at < rows; at += width) {
 		int have = rows - at < width ? rows - at : width;
@@ -110,9 +113,9 @@ INLINE void pack(float *dst, Operand o, int rows, int k, const int width) {
 	}
 }
 
-// multiply is product with its operands as single words: as structs they would need a stack.
-static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const float *bx, int brs, int bks, int m, int n,
-	int k, int more, float *scratch) {
+// multiply implements product. It takes the operands as separate words, because structs would need a stack.
+static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const float *bx, int brs,
+                     int bks, int m, int n, int k, int more, float *scratch) {
 	Operand a = {ax, ars, aks}, b = {bx, brs, bks};
 	float *pa = scratch, *pb = pa + PACK_A, *edge = pb + PACK_B;
 	if (k == 0 && !more) {
@@ -140,7 +143,8 @@ static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const
 	}
 }
 
-// product computes C (m,n) = A*B, or C += A*B if more; a holds the rows of A, b the columns of B. Rows of c are ldc apart.
+// product computes C (m,n) = A*B, or C += A*B if `more` is set. a holds the rows of A, b the columns of B, and ldc is
+// the row stride of c.
 INLINE void product(float *c, int ldc, Operand a, Operand b, int m, int n, int k, int more, float *scratch) {
 	multiply(c, ldc, a.x, a.rs, a.ks, b.x, b.rs, b.ks, m, n, k, more, scratch);
 }

@@ -13,11 +13,11 @@ INLINE V sub(V a, V b) { return wasm_f32x4_sub(a, b); }
 INLINE V mul(V a, V b) { return wasm_f32x4_mul(a, b); }
 INLINE V quo(V a, V b) { return wasm_f32x4_div(a, b); }
 
-// least and greatest keep a unless b is less (greater): a NaN in a stays, one in b is passed over.
+// least and greatest keep a unless b is less (greater). So a NaN in a stays, and a NaN in b is ignored.
 INLINE V least(V a, V b) { return wasm_f32x4_pmin(a, b); }
 INLINE V greatest(V a, V b) { return wasm_f32x4_pmax(a, b); }
 
-// load and store move n elements, 1 to 4 (or more, which is 4). load sets the rest to +0.
+// load and store move min(n, 4) elements, where n is at least 1. load sets the rest to +0.
 INLINE V load(const void *at, int n) {
 	const float *p = at;
 	if (n >= 4) return wasm_v128_load(p);
@@ -40,8 +40,8 @@ INLINE void store(void *at, V v, int n) {
 	if (n == 3) wasm_v128_store32_lane(p + 2, v, 2);
 }
 
-// EACH_VECTOR runs its last argument for i = lo, lo+4, ... below hi, with n elements left: 4 as a constant, and at the end
-// maybe fewer.
+// EACH_VECTOR runs its last argument for i = lo, lo+4, ... below hi. n is the number of elements: the constant 4, or
+// fewer in the last vector.
 #define EACH_VECTOR(i, n, lo, hi, ...)                 \
 	do {                                               \
 		int i = (lo), end_ = (hi);                     \
@@ -62,8 +62,8 @@ INLINE V fma4(V a, V b, V c) { return wasm_f32x4_relaxed_madd(a, b, c); }
 
 #else
 
-// The product of two float32 is exact in float64, so only the sum is rounded twice: to float64, then to float32. These
-// take two elements as float64.
+// The product of two float32 values is exact in float64, so only the sum is rounded twice: to float64, then to float32.
+// low2 and high2 widen two elements to float64.
 INLINE V low2(V v) { return wasm_f64x2_promote_low_f32x4(v); }
 INLINE V high2(V v) { return wasm_f64x2_promote_low_f32x4(wasm_i64x2_shuffle(v, v, 1, 1)); }
 
@@ -71,8 +71,8 @@ INLINE V join(V low, V high) {
 	return wasm_i64x2_shuffle(wasm_f32x4_demote_f64x2_zero(low), wasm_f32x4_demote_f64x2_zero(high), 0, 2);
 }
 
-// odd is p + c rounded to odd: an inexact sum takes the neighbour whose last bit is 1. With 53 >= 24 + 2 bits, rounding it
-// once more to float32 is then right (Boldo and Melquiond 2008, "Emulation of FMA and correctly rounded sums").
+// odd returns p + c rounded to odd: an inexact sum takes the neighbour whose last bit is 1. Since 53 >= 24 + 2 bits,
+// rounding that to float32 is correct (Boldo and Melquiond 2008, "Emulation of FMA and correctly rounded sums").
 INLINE V odd(V p, V c) {
 	V s = wasm_f64x2_add(p, c);
 	V bp = wasm_f64x2_sub(s, c);
@@ -85,8 +85,9 @@ INLINE V odd(V p, V c) {
 
 static __attribute__((noinline)) V fma4_odd(V pl, V ph, V c) { return join(odd(pl, low2(c)), odd(ph, high2(c))); }
 
-// doubtful says whether rounding one of the sums s to float32 may be wrong: where it lies halfway between two float32 (its low
-// 29 bits are 1 0...0), or float32 has fewer bits because it is subnormal there. No sum here has an upper half of 0 but 0.
+// doubtful reports whether rounding any of the sums to float32 may go wrong. That can happen if it lies halfway between
+// two float32 values (its low 29 bits are 1 0...0), or is subnormal as a float32. Here the upper 32 bits of a sum are 0
+// only if the sum is 0.
 INLINE int doubtful(V sl, V sh) {
 	V lower = wasm_i32x4_shuffle(sl, sh, 0, 2, 4, 6), upper = wasm_i32x4_shuffle(sl, sh, 1, 3, 5, 7);
 	V halfway = wasm_i32x4_eq(wasm_v128_and(lower, wasm_i32x4_splat(0x1fffffff)), wasm_i32x4_splat(0x10000000));
@@ -118,7 +119,7 @@ INLINE V fma4(V a, V b, V c) {
 
 INLINE V power2(V k) { return wasm_i32x4_shl(wasm_i32x4_add(k, wasm_i32x4_splat(127)), 23); }
 
-// exp4 is ref.Exp.
+// exp4 computes ref.Exp.
 INLINE V exp4(V x) {
 	x = greatest(least(x, splat(EXP_MAX)), splat(EXP_MIN));
 	V t = add(mul(x, splat(LOG2E)), splat(ROUND_BIT));
@@ -146,7 +147,7 @@ INLINE uint32_t bits_of(float f) {
 	return x.u;
 }
 
-// logarithm is ref.Log.
+// logarithm computes ref.Log.
 static float logarithm(float x) {
 	if (!(x >= 0)) return __builtin_nanf("");
 	if (x == 0) return -INFINITE;
@@ -193,8 +194,8 @@ INLINE float fold_max(Lanes l) {
 	return wasm_f32x4_extract_lane(greatest(v, wasm_i32x4_shuffle(v, v, 1, 1, 1, 1)), 0);
 }
 
-// EACH_LANES runs its last argument for a row of cols elements: i goes by vectors of n elements, of lanes j; a row that
-// is no multiple of 16 ends in fewer lanes.
+// EACH_LANES runs its last argument for each vector in a row of cols elements. i is the vector's offset, n its number
+// of elements, and j its index in Lanes. If cols is not a multiple of 16, the last round uses fewer lanes.
 #define EACH_LANES(i, j, n, cols, ...)                                             \
 	do {                                                                           \
 		int i = 0, end_ = (cols);                                                  \
@@ -211,8 +212,8 @@ INLINE float fold_max(Lanes l) {
 		if (i < end_) { enum { j = 3 }; const int n = end_ - i; __VA_ARGS__ }      \
 	} while (0)
 
-// keep sets all but the first n elements of v to fill. The lanes of a sum start from +0 and so never hold -0: adding +0
-// changes none.
+// keep sets all but the first n elements of v to fill. Filling with +0 is safe for sums, because their lanes start from
+// +0 and so never hold -0.
 INLINE V keep(V v, int n, float fill) {
 	if (n < 4) v = wasm_f32x4_replace_lane(v, 3, fill);
 	if (n < 3) v = wasm_f32x4_replace_lane(v, 2, fill);

@@ -1,4 +1,4 @@
-// Runs /go/main.wasm, a Go test whose arguments are in the address, and says what it prints.
+// Runs /go/main.wasm, a Go test, with the arguments in the URL, and reports its output.
 import {openCompute} from "/kernel/web/compute.mjs";
 import "/go/wasm_exec.js";
 
@@ -28,8 +28,8 @@ globalThis.Worker = class extends Worker {
   }
 };
 
-let code; // once the program has ended
-// A timer of Go's that is due after that throws.
+let code; // set once the program has ended
+// A Go timer that fires after the end throws an error.
 addEventListener("error", (e) => { if (code !== undefined) e.preventDefault(); });
 
 try {

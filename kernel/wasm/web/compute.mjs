@@ -1,26 +1,28 @@
-// The compute workers of a peer, seen from the worker in which the peer's Go program runs (or from Node): openCompute starts
-// them, ../device_js.go hands them commands. Nothing here ever blocks, and no view of the workers' memory goes to Go, so that
-// close() lets go of all of it.
+// The interface to a peer's compute workers, used by the worker (or Node process) that runs the Go program. openCompute
+// starts them, and ../device_js.go sends them commands. Nothing here blocks. Go never gets a view of the workers'
+// memory, so close() can release all of it.
 
 import {arena, CANCELLED, CHUNK, CHUNKS, HEAD, MOST, NONE, PAGE, RING, SLOT, SLOTS, STAGE, TICKET} from "./layout.mjs";
 
 const node = globalThis.process?.versions?.node !== undefined;
 
-// Modules of one function, which uses an instruction of SIMD, or of relaxed SIMD.
+// Feature probes: each module has one function that uses a SIMD or a relaxed SIMD instruction.
 const header = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0, 1, 5, 1, 0x60, 0, 1, 0x7b, 3, 2, 1, 0];
 const zero = [0x41, 0, 0xfd, 0x0f]; // i32.const 0, i8x16.splat
 const simd = new Uint8Array([...header, 10, 8, 1, 6, 0, ...zero, 0x0b]);
-const relaxed = new Uint8Array([...header, 10, 19, 1, 17, 0, ...zero, ...zero, ...zero, 0xfd, 0x85, 2, 0x0b]); // f32x4.relaxed_madd
+// This one uses f32x4.relaxed_madd.
+const relaxed = new Uint8Array([...header, 10, 19, 1, 17, 0, ...zero, ...zero, ...zero, 0xfd, 0x85, 2, 0x0b]);
 
-// openCompute starts the workers; it is what Go finds as globalThis.shoalCompute.
-//   workers, bytes  how many, and how much memory for tensors; where memory can't be shared there is one worker
-//   ops             names of the kernels' functions, in the order of the commands' numbers
-//   exact           true: kernels that use no relaxed SIMD, as where there is none
-//   unshared        true: as where memory can't be shared
-//   base            address of the folder with the kernels; the one above this file's if it is left out
-// An error whose name is RangeError says that there isn't so much memory.
+// openCompute starts the workers. Go calls it as globalThis.shoalCompute.
+//   workers   number of workers; always 1 without shared memory
+//   bytes     memory for tensors
+//   ops       names of the kernel functions, in order of command number
+//   exact     act as if relaxed SIMD were unavailable
+//   unshared  act as if shared memory were unavailable
+//   base      URL of the folder with the kernels; defaults to the parent of this file's folder
+// It throws a RangeError if there is not enough memory.
 export async function openCompute({workers, bytes, ops, exact = false, unshared = false, base}) {
-  if (!WebAssembly.validate(simd)) throw new Error("this browser has no WebAssembly SIMD: take a newer one");
+  if (!WebAssembly.validate(simd)) throw new Error("this browser has no WebAssembly SIMD: use a newer one");
   const shared = !unshared && (node || globalThis.crossOriginIsolated === true);
   workers = shared ? Math.min(workers, MOST) : 1;
   const start = arena(workers);
@@ -39,17 +41,18 @@ export async function openCompute({workers, bytes, ops, exact = false, unshared 
   return {
     kind, shared, workers, arena: start, slots: SLOTS, chunk: CHUNK, chunks: CHUNKS,
     commands: c.commands, // where Go writes commands
-    bounce: c.bounce, // through which bytes go up and down
+    bounce: c.bounce, // staging buffer for uploads and downloads
     push: (n) => c.push(n), // hands over the first n commands
-    put: (chunk, n) => c.put(chunk, n), // takes the first n bytes of bounce as those of a chunk, for a later command
-    get: (address, n) => c.get(address, n), // makes bounce's first n bytes those of the memory at address, after a fence for them
+    put: (chunk, n) => c.put(chunk, n), // copies n bytes from bounce to a chunk, for a later upload command
+    get: (address, n) => c.get(address, n), // copies n bytes at address to bounce; needs a fence first
     cancel: () => c.cancel(), // makes ops do nothing from now on
-    listen: (report) => { c.report = report; }, // report(done, fault) at a fence, or report(0, 0, why) when a worker has died
+    // Calls report(done, fault) at a fence, or report(0, 0, why) when a worker has died.
+    listen: (report) => { c.report = report; },
     close: () => c.close(), // ends the workers
   };
 }
 
-// fuses says whether relaxed_madd rounds once here, as the kernels want it: an engine may also round twice.
+// fuses reports whether relaxed_madd rounds once, as the kernels require. Engines are allowed to round twice.
 function fuses(folder) {
   return keep("fuses", async () => {
     const module = await kernels(folder, "relaxed", false);
@@ -58,7 +61,7 @@ function fuses(folder) {
   });
 }
 
-// sharedMemory waits for room: a memory whose workers were ended goes only when they are gone, which takes a moment.
+// sharedMemory retries for a while, because the memory of terminated workers takes a moment to be released.
 async function sharedMemory(pages) {
   for (let pause = 50; ; pause *= 2) {
     try {
@@ -70,10 +73,10 @@ async function sharedMemory(pages) {
   }
 }
 
-// What was fetched is kept: a peer that begins anew must not need the server, which may be gone.
+// Fetched files are cached, so that a peer can restart even if the server is gone.
 const kept = new Map();
 
-// keep is what make made of key the last time that it did not fail.
+// keep returns the cached promise for key, calling make if there is none. Failures are not cached.
 function keep(key, make) {
   if (!kept.has(key)) {
     const made = make();
@@ -100,25 +103,26 @@ async function got(url) {
   return r;
 }
 
-// script is the address of the workers' script: in a browser one in memory, with what it imports in it.
+// script returns the URL of the workers' script. In a browser this is a blob with the imports inlined.
 async function script() {
   const url = new URL("./worker.mjs", import.meta.url);
   if (url.protocol === "file:") return url;
   return keep(url.href, async () => {
-    const [layout, worker] = await Promise.all(["./layout.mjs", "./worker.mjs"].map(async (name) => (await got(new URL(name, import.meta.url))).text()));
+    const source = async (name) => (await got(new URL(name, import.meta.url))).text();
+    const [layout, worker] = await Promise.all(["./layout.mjs", "./worker.mjs"].map(source));
     const whole = layout.replace(/^export /gm, "") + worker.replace(/^import \{[^}]*\} from "\.\/layout\.mjs";$/m, "");
     return URL.createObjectURL(new Blob([whole], {type: "text/javascript"}));
   });
 }
 
-// Workers are what both kinds of memory share.
+// Workers is the base class for both kinds of memory.
 class Workers {
   commands = new Uint8Array(SLOT * SLOTS);
   bounce = new Uint8Array(CHUNK);
   report = null;
   #workers = [];
 
-  // start resolves once all have answered that they are ready.
+  // start resolves once all workers are ready.
   async start(n, setup) {
     const ready = [];
     for (let index = 0; index < n; index++) {
@@ -128,7 +132,7 @@ class Workers {
         w.onmessage = ({data}) => {
           if (data.failed) reject(data.failed);
           else if (data.ready) resolve();
-          else this.said(data);
+          else this.onFence(data);
         };
         w.onerror = (e) => {
           e.preventDefault?.();
@@ -142,8 +146,8 @@ class Workers {
     await Promise.all(ready);
   }
 
-  // said takes in that a fence was passed.
-  said({done, fault}) { this.report?.(done, fault); }
+  // onFence handles a fence's message.
+  onFence({done, fault}) { this.report?.(done, fault); }
 
   post(message, transfer) { this.#workers[0].postMessage(message, transfer); }
 
@@ -187,7 +191,7 @@ class Shared extends Workers {
 // Unshared memory: it belongs to the one worker, and everything goes in messages.
 class Unshared extends Workers {
   #chunks = []; // bytes to go with the next commands
-  #read = null; // what the last fence has brought
+  #read = null; // the bytes that came with the last fence
   #readAt = 0;
 
   push(n) {
@@ -199,10 +203,10 @@ class Unshared extends Workers {
 
   put(chunk, n) { this.#chunks.push([chunk, this.bounce.slice(0, n)]); }
 
-  said(message) {
+  onFence(message) {
     this.#read = message.bytes;
     this.#readAt = message.address;
-    super.said(message);
+    super.onFence(message);
   }
 
   get(address, n) {

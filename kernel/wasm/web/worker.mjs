@@ -1,12 +1,14 @@
-// A compute worker. It never returns to its event loop if memory is shared: worker 0 then takes the commands from the ring, one
-// by one, and the others, its helpers, take parts of each as it does; a command is done when all its parts are. So a helper that
-// comes late, since the machine has other things to do, delays nobody by more than a part.
+// A compute worker. With shared memory it never returns to its event loop. Worker 0 takes commands from the ring one by
+// one, and all workers claim parts of each command until it is done. So a helper that is late on a busy machine delays
+// the others by at most one part.
 
 import {
-  ARGS, ARRIVED, CANCELLED, CHUNK, FAULT, FENCE, FIRST, HEAD, NONE, OP, PARTS, RING, scratch, SLOT, SLOTS, STAGE, TICKET, UPLOAD,
+  ARGS, ARRIVED, CANCELLED, CHUNK, FAULT, FENCE, FIRST, HEAD, NONE, OP, PARTS, RING, scratch, SLOT, SLOTS, STAGE,
+  TICKET, UPLOAD,
 } from "./layout.mjs";
 
-const port = globalThis.process?.versions?.node === undefined ? globalThis : (await import("node:worker_threads")).parentPort;
+const port =
+  globalThis.process?.versions?.node === undefined ? globalThis : (await import("node:worker_threads")).parentPort;
 const listen = (f) => (port.on ? port.on("message", f) : (port.onmessage = (e) => f(e.data)));
 const forget = (f) => (port.off ? port.off("message", f) : (port.onmessage = null));
 
@@ -28,7 +30,7 @@ listen(function first({module, ops, pages, memory, index}) {
   serve?.();
 });
 
-// load is the kernels' functions by number, on memory of this worker's own.
+// load instantiates the kernels with this worker's scratch memory, and returns their functions by number.
 function load(module, ops, memory, index) {
   const {exports} = new WebAssembly.Instance(module, {env: {memory}});
   const {address, length} = scratch(index);
@@ -40,7 +42,7 @@ function missing(name) {
   throw new Error(`the kernels have no ${name}: the files in /kernel/ are of different versions`);
 }
 
-// lead does the commands of the ring.
+// lead runs the commands in the ring.
 function lead(run, words, bytes) {
   for (let seq = 0; ; seq = (seq + 1) | 0) {
     change(words, HEAD, seq);
@@ -72,14 +74,14 @@ function lead(run, words, bytes) {
   }
 }
 
-// help takes parts of every command that has some.
+// help claims parts of every command that has several.
 function help(run, words) {
   for (;;) change(words, TICKET, take(run, words));
 }
 
-// take does parts of the command that runs until all are taken, and returns the ticket that it has seen then. Only while all of a
-// command's parts are not done may its words be read, and a ticket that was taken is such a part; whoever has read something else
-// finds that the ticket has changed.
+// take runs parts of the current command until all are claimed, and returns the last ticket it saw. A command's words
+// stay valid only while a part is unfinished, which a claimed ticket guarantees. If a worker reads stale words before
+// claiming, the ticket has changed too, so its claim fails.
 function take(run, words) {
   for (;;) {
     const ticket = Atomics.load(words, TICKET);
@@ -93,7 +95,7 @@ function take(run, words) {
   }
 }
 
-// part does a part of the command at address. After a fault nothing is computed any more, as after a cancel.
+// part runs one part of the command at address. After a fault or a cancel it does nothing.
 function part(run, words, address, index) {
   if (Atomics.load(words, CANCELLED) !== 0) return;
   const at = address >> 2;
@@ -105,28 +107,28 @@ function part(run, words, address, index) {
   }
 }
 
-// change returns once words[at] is not seen. The next op mostly follows within microseconds, in which falling asleep and waking
-// up again would take longer.
+// change waits until words[at] differs from seen. It spins first, because the next op usually follows within
+// microseconds, sooner than a thread could sleep and wake.
 const SPIN = 4000;
 function change(words, at, seen) {
   for (let i = 0; i < SPIN; i++) if (Atomics.load(words, at) !== seen) return;
-  while (Atomics.load(words, at) === seen) Atomics.wait(words, at, seen); // a call that wakes us may come late
+  while (Atomics.load(words, at) === seen) Atomics.wait(words, at, seen); // a stale notification may wake us
 }
 
-// serveMessages does the commands that come in messages. Between two of them it looks for further messages every few
-// milliseconds, so that one that cancels is heard. A turn ends by a message to itself (Node would deliver a thousand such before
-// any other: there it is an immediate), and nothing is computed in one before which others have come, since engines may deliver one
-// of each in turn.
+// serveMessages runs commands that arrive in messages. It works in turns of a few milliseconds, so that it notices a
+// cancel message. It schedules the next turn with a message to itself. In Node it uses setImmediate instead, because
+// Node would deliver a thousand such messages before any other. A turn that follows an incoming message computes
+// nothing: engines may alternate between the two kinds of message, and a cancel would then wait behind the backlog.
 const TURN = 2; // ms
 function serveMessages(run, words, bytes) {
   const queue = []; // commands, as bytes
-  const chunks = []; // what UPLOADs that are in the queue bring
+  const chunks = []; // data for the queued UPLOAD commands
   let seq = 0;
   const channel = new MessageChannel();
   const again = () => (globalThis.setImmediate ? setImmediate(turn) : channel.port2.postMessage(0));
   channel.port1.onmessage = turn;
-  let working = false; // a turn will come
-  let heard = false; // a message, since the last turn
+  let working = false; // a turn is scheduled
+  let heard = false; // a message has arrived since the last turn
 
   listen((message) => {
     heard = true;
