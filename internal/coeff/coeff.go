@@ -1,7 +1,7 @@
-// Package coeff has the numbers of kernel/cpu's loops in plain Go and of the programs that write its assembly.
+// Package coeff holds the constants shared by the plain Go loops of kernel/cpu and the generators of its assembly.
 package coeff
 
-// Of the exponential and of GELU, as ref.Exp and ref.GELU explain them.
+// Constants of the exponential and of GELU. See ref.Exp and ref.GELU for their meaning.
 const (
 	ExpMax   = 89
 	ExpMin   = -104

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestAVX2FunctionsNeedNoAVX512 finds what a machine that has both can't: a function of the AVX2 path that ends the
-// program on any other, since avo hands out all 32 registers of AVX-512.
+// avo allocates from all 32 AVX-512 registers, so an AVX2 function can use one by accident. It would pass every other
+// test on a machine with AVX-512 and crash on a machine without.
 func TestAVX2FunctionsNeedNoAVX512(t *testing.T) {
 	avx512 := regexp.MustCompile(`\b(Z\d+|K[0-7]|[XY](1[6-9]|2\d|3[01]))\b|AVX512`)
 	for _, file := range []string{"loops_amd64.s", "gemm/tiles_amd64.s"} {
@@ -17,7 +17,7 @@ func TestAVX2FunctionsNeedNoAVX512(t *testing.T) {
 			t.Fatal(err)
 		}
 		avx2 := 0
-		// A function comes with the comment above it, which tells the extensions that avo knows it to need.
+		// Include the comment above each function, where avo lists the extensions it requires.
 		for function := range strings.SplitSeq(string(source), "\n// func ") {
 			name, body, _ := strings.Cut(function, "(")
 			if strings.Contains(name, "512") || !strings.Contains(body, "TEXT") {
@@ -29,7 +29,7 @@ func TestAVX2FunctionsNeedNoAVX512(t *testing.T) {
 			}
 		}
 		if avx2 < 10 {
-			t.Errorf("%s: %d functions that are not for AVX-512; there are more", file, avx2)
+			t.Errorf("%s: found only %d AVX2 functions, want at least 10", file, avx2)
 		}
 	}
 }

@@ -85,12 +85,13 @@ func BenchmarkOps(b *testing.B) {
 	}
 }
 
-// BenchmarkUpdate is what happens to each gradient element of a microbatch, and to each parameter of a step.
+// BenchmarkUpdate measures the ops that run on every gradient element and every parameter.
 func BenchmarkUpdate(b *testing.B) {
 	d := open(b, cpu.Config{Threads: 1})
 	defer d.Close()
 	g, p, m, v := filled(d, block), filled(d, block), filled(d, block), filled(d, block)
-	q, s, h := d.Alloc(kernel.Other, kernel.I32, block), d.Alloc(kernel.Other, kernel.I32, 4), d.Alloc(kernel.Other, kernel.BF16, block)
+	q, s := d.Alloc(kernel.Other, kernel.I32, block), d.Alloc(kernel.Other, kernel.I32, 4)
+	h := d.Alloc(kernel.Other, kernel.BF16, block)
 	d.Zero(q)
 	for _, c := range []struct {
 		name string
@@ -114,7 +115,7 @@ func BenchmarkUpdate(b *testing.B) {
 	}
 }
 
-// filled is a buffer of n normal values.
+// filled returns a buffer of n normal values.
 func filled(d kernel.Device, n int) kernel.Buffer {
 	x := make([]float32, n)
 	ref.FillNormal(x, 1, 0, 1)

@@ -15,7 +15,7 @@ import (
 type Config struct {
 	Threads int    // goroutines that compute; 0 means GOMAXPROCS
 	Path    string // code path: "avx512", "avx2", "neon" or "generic"; "" means the best one here
-	Bytes   int64  // the most that buffers may have at once; 0 means any number
+	Bytes   int64  // limit on the total size of live buffers; 0 means no limit
 }
 
 // Device implements kernel.Device.
@@ -24,7 +24,7 @@ type Device struct {
 	kernel.Checked
 	path  string
 	ops   *ops
-	teams map[int]*team // by how many parts they have; see Each
+	teams map[int]*team // keyed by number of parts; see Each
 }
 
 var _ kernel.Parallel = (*Device)(nil)
@@ -60,7 +60,7 @@ func (d *Device) Close() error {
 	return d.Heap.Close()
 }
 
-// ops are the ops on checked buffers. What it does not override runs as in kernel/ref.
+// ops implements the ops for buffers that are already checked. Ops it does not override come from kernel/ref.
 type ops struct {
 	ref.Ops
 	gemm    *gemm.Kernel
@@ -70,8 +70,8 @@ type ops struct {
 	args    args
 }
 
-// args have a place for the arguments of each op, since one op of a device runs at a time: arguments that its goroutines share
-// would be memory to allocate in every op otherwise.
+// args has a slot for each op's arguments. Workers share the arguments, so without a slot every op would allocate. One
+// slot is enough because a device runs one op at a time.
 type args struct {
 	f32Unary          unary[float32, float32]
 	i32Unary          unary[int32, int32]
@@ -100,7 +100,7 @@ type args struct {
 	adamW             adamW
 }
 
-// run has o's pool do the op that args are for. Then nothing holds the memory that it worked on.
+// run stores args in place and runs the op on o's pool. It then clears place, so the op's buffers are not retained.
 func run[A any, T interface {
 	*A
 	workers.Task
@@ -119,7 +119,7 @@ type scratch struct {
 	square squareSum
 }
 
-// floats is the worker's i-th buffer, of n elements with undefined contents.
+// floats returns the worker's i-th buffer, of n elements with undefined contents.
 func (s *scratch) floats(i, n int) []float32 {
 	if cap(s.f32[i]) < n {
 		s.f32[i] = make([]float32, n)

@@ -20,7 +20,7 @@ func open(t testing.TB, cfg cpu.Config) *cpu.Device {
 	return d
 }
 
-// Every code path on one thread, the best one on more threads than this machine may have.
+// Tests every code path on one thread, and the best path on several threads, even on a machine with fewer cores.
 func TestSuite(t *testing.T) {
 	configs := []cpu.Config{{Threads: 3}, {Threads: 4}}
 	for _, path := range gemm.Paths() {

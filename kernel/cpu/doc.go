@@ -1,9 +1,10 @@
-// Package cpu is the device for processors: the bits of kernel/ref, on all cores.
+// Package cpu is the device for processors. It computes the same bits as kernel/ref, using all cores.
 //
-// Products run on kernel/cpu/gemm, the rest in loops of this package, whose order of operations is that of kernel/ref:
-// assembly for AVX-512 and AVX2 (loops_amd64.s, made by gen through generate.sh), for NEON where plain Go is slowest
-// (loops_arm64.s, by gen/neon), plain Go elsewhere and with the build tag noasm (loops_generic.go, rows_generic.go).
+// Matrix products run in kernel/cpu/gemm. Other ops are loops that keep kernel/ref's order of operations. There is
+// assembly for AVX-512 and AVX2 (loops_amd64.s), and for NEON where plain Go is slowest (loops_arm64.s); generate.sh
+// writes both with scripts/gen/loops. Other platforms and the noasm build tag use plain Go (loops_generic.go,
+// rows_generic.go).
 //
-// A pool of goroutines lives as long as the device; an op is cut into pieces by rows, columns or heads, never along a
-// chain, so the number of threads doesn't change a bit.
+// Each device has a pool of goroutines. An op is split by rows, columns or heads, never within a chain of additions, so
+// the result does not depend on the number of threads.
 package cpu

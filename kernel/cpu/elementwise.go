@@ -12,7 +12,7 @@ const (
 	grainHeavy  = 1 << 11
 )
 
-// unary is an op whose f makes a piece of y from the same piece of x.
+// unary is an elementwise op with one input.
 type unary[Y, X any] struct {
 	f func(y []Y, x []X)
 	y []Y
@@ -21,7 +21,7 @@ type unary[Y, X any] struct {
 
 func (a *unary[Y, X]) Do(_, lo, hi int) { a.f(a.y[lo:hi], a.x[lo:hi]) }
 
-// binary is an op whose f makes a piece of y from the same pieces of a and b.
+// binary is an elementwise op with two inputs.
 type binary struct {
 	f       func(y, a, b []float32)
 	y, a, b []float32

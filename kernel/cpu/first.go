@@ -2,5 +2,5 @@
 
 package cpu
 
-// first is the address of the first of n elements; a slice that has fewer is a panic.
+// first returns the address of x[0]. It panics if x has no room for n elements.
 func first[T float32 | int32 | uint16](x []T, n int) *T { return &x[:n][0] }

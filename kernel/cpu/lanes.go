@@ -6,7 +6,7 @@ import "math"
 
 type lanes [16]float32
 
-// fold is the sum of the lanes by the tree 16 -> 8 -> 4 -> 2 -> 1.
+// fold returns the sum of the lanes by the tree 16 -> 8 -> 4 -> 2 -> 1.
 func (l *lanes) fold() float32 {
 	for j := range 8 {
 		l[j] += l[j+8]
@@ -17,7 +17,7 @@ func (l *lanes) fold() float32 {
 	return (l[0] + l[2]) + (l[1] + l[3])
 }
 
-// sum is ref's laneSum of x.
+// sum returns ref's laneSum of x.
 func sum(x []float32) float32 {
 	var l lanes
 	for len(x) >= 16 {
@@ -32,7 +32,7 @@ func sum(x []float32) float32 {
 	return l.fold()
 }
 
-// sumSquares is ref's laneSum of (x-mean)^2.
+// sumSquares returns ref's laneSum of (x-mean)^2.
 func sumSquares(x []float32, mean float32) float32 {
 	var l lanes
 	for len(x) >= 16 {
@@ -49,7 +49,7 @@ func sumSquares(x []float32, mean float32) float32 {
 	return l.fold()
 }
 
-// dot is ref's laneSum of a*b.
+// dot returns ref's laneSum of a*b.
 func dot(a, b []float32) float32 {
 	var l lanes
 	b = b[:len(a)]
@@ -59,7 +59,7 @@ func dot(a, b []float32) float32 {
 	return l.fold()
 }
 
-// greatest is ref's laneMax: with ties only between +0 and -0, which lane wins matters, so it keeps lanes as well.
+// greatest matches ref's laneMax. It needs lanes too, because the order decides a tie between +0 and -0.
 func greatest(x []float32) float32 {
 	var l lanes
 	for j := range l {

@@ -1,7 +1,7 @@
 package cpu
 
-// loops are the inner loops that have assembly. Each works on a piece of an op on one goroutine; rows are dense unless
-// a distance between rows is given.
+// loops holds the inner loops that have assembly versions. Each runs one piece of an op on one goroutine. Rows are
+// contiguous unless a stride is given.
 type loops struct {
 	add          func(y, a, b []float32)                 // y = a + b; y may be a or b
 	scale        func(y, x []float32, by float32)        // y = x * by; y may be x
@@ -11,29 +11,29 @@ type loops struct {
 	gelu         func(y, x []float32)                    // y may be x
 	geluBackward func(dx, x, dy []float32)               // dx may be dy
 
-	// softmax: for each row, of n + i*grow elements: e = exp(scale*e - max), stats (rows,2) = maximum and sum.
+	// softmax sets e = exp(scale*e - max) in each row, and stores the row's maximum and sum in stats (rows,2).
 	softmax func(e []float32, r ragged, scale float32, stats []float32)
 	// softmaxBackward: e becomes p = exp(scale*e - max) / sum, and ds becomes p * (ds - delta) * scale.
 	softmaxBackward func(e, ds []float32, r ragged, scale float32, stats, delta []float32)
 
-	// divideRows divides each of rows rows of n elements by its sum: by 1/sum as a factor, which stats (rows,2) has second.
+	// divideRows multiplies each row of n elements by 1/sum. The sums are the second column of stats (rows,2).
 	divideRows func(y []float32, rows, ld, n int, stats []float32)
-	// dotRows makes the lanes' sum of a*b of len(dots) rows of n elements.
+	// dotRows sets dots[i] to the lane sum of a*b over the n elements of row i.
 	dotRows func(dots, a, b []float32, ld, n int)
 
-	// layerNorm has len(mean) rows of len(gamma); so has layerNormBackward, whose dx may be dy.
+	// layerNorm and layerNormBackward work on len(mean) rows of len(gamma) elements. dx may be dy.
 	layerNorm         func(y, mean, rstd, x, gamma, beta []float32)
 	layerNormBackward func(dx, dy, x, mean, rstd, gamma []float32)
-	// layerNormBackwardColumns is both this and normColumns.
+	// layerNormBackwardColumns combines layerNormBackward and normColumns.
 	layerNormBackwardColumns func(dx, dgamma, dbeta, dy, x, mean, rstd, gamma []float32)
-	// normColumns makes len(dgamma) columns of dgamma and dbeta from len(mean) rows that are stride apart.
+	// normColumns computes len(dgamma) columns of dgamma and dbeta from len(mean) rows that are stride apart.
 	normColumns func(dgamma, dbeta, dy, x, mean, rstd []float32, stride int)
 
-	maxAbs   func(x []float32) uint32                     // the greatest pattern of |x|, 0 for none
+	maxAbs   func(x []float32) uint32                     // the largest bit pattern of |x|; 0 if empty
 	quantize func(acc []int32, g []float32, a, b float32) // acc += quantum of g*a*b
 	addI32   func(a, x []int32)                           // a += x, wrapping
 	adamW    func(p, m, v []float32, q []int32, h *adamScalars)
-	// sumSquares makes both halves of the sum of x*x, for fewer than 2^32 elements. It may write lanes.
+	// sumSquares returns the 128-bit sum of x*x, for fewer than 2^32 elements. It uses lanes as scratch space.
 	sumSquares func(x []int32, lanes *[16]uint64) (low, high uint64)
 
 	toBF16   func(y []uint16, x []float32)

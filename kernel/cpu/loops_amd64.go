@@ -69,7 +69,7 @@ func layerNorm512(y *float32, mean *float32, rstd *float32, x *float32, gamma *f
 //go:noescape
 func layerNormBackward512(dx *float32, dy *float32, x *float32, mean *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
 
-// layerNormBackwardColumns512 is layerNormBackwardColumnsGeneric: n is cols as a float; rows > 0. The chains of dgamma and dbeta go on.
+// layerNormBackwardColumns512 is layerNormBackwardColumnsGeneric: n is cols as a float; rows > 0. It continues the chains of dgamma and dbeta.
 //
 //go:noescape
 func layerNormBackwardColumns512(dx *float32, dgamma *float32, dbeta *float32, dy *float32, x *float32, mean *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
@@ -99,7 +99,7 @@ func addI32512(a *int32, x *int32, n int)
 //go:noescape
 func sumSquares512(sums *[16]uint64, x *int32, n int)
 
-// adamW512 is adamWGeneric: h are the scalars in the order of adamScalars.
+// adamW512 is adamWGeneric: h holds the scalars in the order of adamScalars.
 //
 //go:noescape
 func adamW512(p *float32, m *float32, v *float32, q *int32, n int, h *float32)
@@ -179,7 +179,7 @@ func layerNorm256(y *float32, mean *float32, rstd *float32, x *float32, gamma *f
 //go:noescape
 func layerNormBackward256(dx *float32, dy *float32, x *float32, mean *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
 
-// layerNormBackwardColumns256 is layerNormBackwardColumnsGeneric: n is cols as a float; rows > 0. The chains of dgamma and dbeta go on.
+// layerNormBackwardColumns256 is layerNormBackwardColumnsGeneric: n is cols as a float; rows > 0. It continues the chains of dgamma and dbeta.
 //
 //go:noescape
 func layerNormBackwardColumns256(dx *float32, dgamma *float32, dbeta *float32, dy *float32, x *float32, mean *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
@@ -209,7 +209,7 @@ func addI32256(a *int32, x *int32, n int)
 //go:noescape
 func sumSquares256(sums *[16]uint64, x *int32, n int)
 
-// adamW256 is adamWGeneric: h are the scalars in the order of adamScalars.
+// adamW256 is adamWGeneric: h holds the scalars in the order of adamScalars.
 //
 //go:noescape
 func adamW256(p *float32, m *float32, v *float32, q *int32, n int, h *float32)

@@ -34,7 +34,7 @@ func geluBackward128(dx *float32, x *float32, dy *float32, n int)
 //go:noescape
 func quantize128(acc *int32, x *float32, n int, a float32, b float32)
 
-// adamW128 is adamWGeneric; h are the scalars in the order of adamScalars. n is a positive multiple of 8.
+// adamW128 is adamWGeneric; h holds the scalars in the order of adamScalars. n is a positive multiple of 8.
 //
 //go:noescape
 func adamW128(p *float32, m *float32, v *float32, q *int32, n int, h *float32)

@@ -6,20 +6,21 @@ import (
 	"shoal/internal/coeff"
 )
 
-// Plain Go for the elementwise loops. GELU works in three passes over blocks that stay in the first cache, so that the
-// exponential, whose chain of operations is long, exists once.
+// Plain Go versions of the elementwise loops. GELU makes three passes over blocks that fit in the L1 cache, so the long
+// code of the exponential is needed only once.
 
 var loopsGeneric = loops{
 	add: addGeneric, scale: scaleGeneric, relu: reluGeneric, reluBackward: reluBackwardGeneric,
 	sumColumns: sumColumnsGeneric, gelu: geluGeneric, geluBackward: geluBackwardGeneric,
-	softmax: softmaxGeneric, softmaxBackward: softmaxBackwardGeneric, divideRows: divideRowsGeneric, dotRows: dotRowsGeneric,
-	layerNorm: layerNormGeneric, layerNormBackward: layerNormBackwardGeneric, layerNormBackwardColumns: layerNormBackwardColumnsGeneric,
-	normColumns: normColumnsGeneric,
-	maxAbs:      maxAbsGeneric, quantize: quantizeGeneric, addI32: addI32Generic, sumSquares: sumSquaresGeneric, adamW: adamWGeneric[int32],
-	toBF16: toBF16Generic, fromBF16: fromBF16Generic,
+	softmax: softmaxGeneric, softmaxBackward: softmaxBackwardGeneric,
+	divideRows: divideRowsGeneric, dotRows: dotRowsGeneric,
+	layerNorm: layerNormGeneric, layerNormBackward: layerNormBackwardGeneric,
+	layerNormBackwardColumns: layerNormBackwardColumnsGeneric, normColumns: normColumnsGeneric,
+	maxAbs: maxAbsGeneric, quantize: quantizeGeneric, addI32: addI32Generic, sumSquares: sumSquaresGeneric,
+	adamW: adamWGeneric[int32], toBF16: toBF16Generic, fromBF16: fromBF16Generic,
 }
 
-// expGeneric is ref.Exp in a loop.
+// expGeneric computes ref.Exp in a loop.
 func expGeneric(e, x []float32, sub float32) {
 	e = e[:len(x)]
 	for i, v := range x {

@@ -9,7 +9,7 @@ import (
 
 type crossEntropy struct {
 	*ops
-	loss, dlogits, logits []float32 // no dlogits if they are not wanted
+	loss, dlogits, logits []float32 // dlogits is nil if no gradient is wanted
 	labels                []int32
 	cols                  int
 }
@@ -71,8 +71,8 @@ type maxAbs struct {
 	x []float32
 }
 
-// MaxAbs takes the largest of the pieces' maxima: a maximum of magnitudes is the same in any order, and the patterns of
-// non-negative floats are ordered like their values, NaN above Inf.
+// MaxAbs takes the largest of the pieces' maxima, which does not depend on their order. It compares bit patterns: for
+// non-negative floats these sort like the values, with NaN above Inf.
 func (o *ops) MaxAbs(dst, x kernel.Buffer) {
 	for w := range o.scratch {
 		o.scratch[w].max = 0

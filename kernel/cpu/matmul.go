@@ -2,7 +2,7 @@ package cpu
 
 import "shoal/kernel"
 
-// multiplyGrain is how many multiply-adds a piece of a product should have: some 10 us of work.
+// multiplyGrain is how many multiply-adds a piece of a product should have: about 10 us of work.
 const multiplyGrain = 1 << 19
 
 // matMul cuts C into a grid of pieces, one gemm call each.
@@ -25,7 +25,8 @@ func (o *ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumul
 		lda = max(m, 1)
 	}
 	down, across := o.grid(m, n, k)
-	run(o, &o.args.matMul, matMul{o, t, f32(c), f32(a), f32(b), m, n, k, accumulate, lda, ldb, down, across}, down*across, 1)
+	run(o, &o.args.matMul, matMul{o, t, f32(c), f32(a), f32(b), m, n, k, accumulate, lda, ldb, down, across},
+		down*across, 1)
 }
 
 func (x *matMul) Do(w, lo, hi int) {
@@ -46,8 +47,8 @@ func (x *matMul) Do(w, lo, hi int) {
 	}
 }
 
-// grid chooses into how many parts rows and columns are cut: about twice as many pieces as workers, near to square,
-// none very small.
+// grid returns how many parts to cut the rows and columns into. It aims for two pieces per worker, each roughly square
+// and not too small.
 func (o *ops) grid(m, n, k int) (down, across int) {
 	down, across = 1, 1
 	if o.pool.Size() == 1 {
@@ -67,5 +68,5 @@ func (o *ops) grid(m, n, k int) (down, across int) {
 	return
 }
 
-// cut is the i-th of parts nearly equal parts of n.
+// cut splits 0..n into nearly equal parts and returns the bounds of part i.
 func cut(n, parts, i int) (lo, hi int) { return n * i / parts, n * (i + 1) / parts }

@@ -18,8 +18,8 @@ func (a *layerNorm) Do(_, lo, hi int) {
 	a.loops.layerNorm(a.y[i:j], a.mean[lo:hi], a.rstd[lo:hi], a.x[i:j], a.gamma, a.beta)
 }
 
-// LayerNormBackward reads rows once if one worker does all of it. Several make dgamma and dbeta by columns first, because dx may take
-// dy's place.
+// LayerNormBackward reads each row once if there is only one worker. Several workers compute dgamma and dbeta by
+// columns first, because dx may overwrite dy.
 func (o *ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
 	dxs, dgs, dbs, dys, xs := f32(dx), f32(dgamma), f32(dbeta), f32(dy), f32(x)
 	ms, rs, gs := f32(mean), f32(rstd), f32(gamma)
@@ -40,7 +40,7 @@ type normColumns struct {
 
 func (a *normColumns) Do(_, lo, hi int) {
 	lo, hi = columns(lo, hi, a.cols)
-	at := min(lo, len(a.dy)) // no rows, no elements
+	at := min(lo, len(a.dy)) // dy is empty if there are no rows
 	a.loops.normColumns(a.dgamma[lo:hi], a.dbeta[lo:hi], a.dy[at:], a.x[at:], a.mean, a.rstd, a.cols)
 }
 

@@ -2,16 +2,16 @@ package cpu
 
 import "shoal/kernel"
 
-// colGrain is how many columns a worker takes at least when an op is cut by columns: one cache line.
+// colGrain is the smallest number of columns that a worker takes: one cache line.
 const colGrain = 16
 
-// byColumns is how an op of rows*cols light elements is split by columns: its items are colGrain of them.
+// byColumns returns the arguments for splitting a cheap (rows, cols) op by columns. Each item is colGrain columns.
 func byColumns(rows, cols int) (total, grain int) {
 	grain = max(grainLight/max(rows, 1), colGrain)
 	return (cols + colGrain - 1) / colGrain, (grain + colGrain - 1) / colGrain
 }
 
-// columns are those of a piece of byColumns.
+// columns converts a range of byColumns items to a range of columns.
 func columns(lo, hi, cols int) (int, int) { return lo * colGrain, min(hi*colGrain, cols) }
 
 type addRows struct {

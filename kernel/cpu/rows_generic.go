@@ -15,7 +15,7 @@ func softmaxBackwardGeneric(e, ds []float32, r ragged, scale float32, stats, del
 	softmaxBackwardBy(expGeneric, e, ds, r, scale, stats, delta)
 }
 
-// exponential is e = exp(x - sub); e may be x.
+// exponential computes e = exp(x - sub); e may be x.
 type exponential func(e, x []float32, sub float32)
 
 func softmaxBy(exp exponential, e []float32, r ragged, scale float32, stats []float32) {

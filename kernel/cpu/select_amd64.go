@@ -33,13 +33,15 @@ type assembly struct {
 var (
 	loops512 = assembly{add512, scale512, relu512, reluBackward512, sumColumns512, gelu512, geluBackward512,
 		softmax512, softmaxBackward512, divideRows512, dotRows512,
-		layerNorm512, layerNormBackward512, layerNormBackwardColumns512, normColumns512, maxAbs512, quantize512, addI32512, sumSquares512, adamW512, toBF16512, fromBF16512}.loops()
+		layerNorm512, layerNormBackward512, layerNormBackwardColumns512, normColumns512,
+		maxAbs512, quantize512, addI32512, sumSquares512, adamW512, toBF16512, fromBF16512}.loops()
 	loops256 = assembly{add256, scale256, relu256, reluBackward256, sumColumns256, gelu256, geluBackward256,
 		softmax256, softmaxBackward256, divideRows256, dotRows256,
-		layerNorm256, layerNormBackward256, layerNormBackwardColumns256, normColumns256, maxAbs256, quantize256, addI32256, sumSquares256, adamW256, toBF16256, fromBF16256}.loops()
+		layerNorm256, layerNormBackward256, layerNormBackwardColumns256, normColumns256,
+		maxAbs256, quantize256, addI32256, sumSquares256, adamW256, toBF16256, fromBF16256}.loops()
 )
 
-// selectLoops picks the inner loops for a code path, which gemm.Select has found to be possible here.
+// selectLoops returns the inner loops for a code path that gemm.Select has accepted.
 func selectLoops(path string) loops {
 	switch path {
 	case "avx512":
@@ -50,7 +52,7 @@ func selectLoops(path string) loops {
 	return loopsGeneric
 }
 
-// loops wraps the assembly: it takes care of empty pieces, and of lengths, which the assembly doesn't check.
+// loops wraps the assembly functions, which can't handle empty pieces and don't check lengths.
 func (a assembly) loops() loops {
 	return loops{
 		add: func(y, x, z []float32) {
@@ -138,8 +140,8 @@ func (a assembly) loops() loops {
 			clear(dgamma)
 			clear(dbeta)
 			if n := rows * cols; n > 0 {
-				a.layerNormBackwardColumns(first(dx, n), first(dgamma, cols), first(dbeta, cols), first(dy, n), first(x, n), &mean[0],
-					first(rstd, rows), &gamma[0], rows, cols, float32(cols))
+				a.layerNormBackwardColumns(first(dx, n), first(dgamma, cols), first(dbeta, cols), first(dy, n),
+					first(x, n), &mean[0], first(rstd, rows), &gamma[0], rows, cols, float32(cols))
 			}
 		},
 		normColumns: func(dgamma, dbeta, dy, x, mean, rstd []float32, stride int) {
@@ -149,7 +151,8 @@ func (a assembly) loops() loops {
 				return
 			}
 			n := (rows-1)*stride + cols
-			a.normColumns(&dgamma[0], first(dbeta, cols), first(dy, n), first(x, n), &mean[0], first(rstd, rows), cols, stride, rows)
+			a.normColumns(&dgamma[0], first(dbeta, cols), first(dy, n), first(x, n), &mean[0], first(rstd, rows), cols,
+				stride, rows)
 		},
 		maxAbs: func(x []float32) uint32 {
 			if len(x) == 0 {
@@ -205,5 +208,5 @@ func (a assembly) loops() loops {
 	}
 }
 
-// span is how many elements of the matrix the rows reach over.
+// span returns the number of elements from the start of the first row to the end of the last.
 func (r ragged) span() int { return (r.rows-1)*r.ld + r.n + (r.rows-1)*r.grow }

@@ -2,7 +2,7 @@
 
 package cpu
 
-// selectLoops picks the inner loops for a code path, which gemm.Select has found to be possible here.
+// selectLoops returns the inner loops for a code path that gemm.Select has accepted.
 func selectLoops(path string) loops {
 	if path == "neon" {
 		return loopsNEON()
@@ -10,7 +10,8 @@ func selectLoops(path string) loops {
 	return loopsGeneric
 }
 
-// loopsNEON has assembly for what is slowest in plain Go. It does whole vectors; plain Go does what is left behind them.
+// loopsNEON uses assembly for the loops that are slowest in plain Go. The assembly handles whole vectors, and plain Go
+// handles the remainder.
 func loopsNEON() loops {
 	l := loopsGeneric
 	l.add = func(y, a, b []float32) {
@@ -70,5 +71,5 @@ func expNEON(e, x []float32, sub float32) {
 	expGeneric(e[n:], x[n:], sub)
 }
 
-// whole is how many of n elements are in whole vectors of 8.
+// whole rounds n down to whole vectors of 8.
 func whole(n int) int { return n &^ 7 }

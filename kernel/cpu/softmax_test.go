@@ -18,7 +18,7 @@ func eachPath(t *testing.T, f func(t *testing.T, l loops)) {
 	}
 }
 
-// differs is the first element whose bits differ, NaN being one number; -1 for none.
+// differs returns the index of the first element whose bits differ, or -1. All NaNs count as equal.
 func differs(got, want []float32) int {
 	for i, x := range got {
 		if math.Float32bits(x) != math.Float32bits(want[i]) && (x == x || want[i] == want[i]) {
@@ -28,8 +28,8 @@ func differs(got, want []float32) int {
 	return -1
 }
 
-// TestSoftmaxRows: rows of every length around what the assembly takes at once, more of them than it takes side by side, with
-// elements behind each row that must stay.
+// TestSoftmaxRows covers every row length near the assembly's vector widths, with more rows than it handles at once.
+// The padding after each row must not change.
 func TestSoftmaxRows(t *testing.T) {
 	const scale = 0.25
 	eachPath(t, func(t *testing.T, l loops) {
@@ -44,7 +44,7 @@ func TestSoftmaxRows(t *testing.T) {
 				case 1:
 					x[i] = float32(math.NaN())
 				case 2:
-					x[i] = float32(math.Copysign(1e-45, float64(r.IntN(2))-0.5)) // scaled it is a zero with a sign
+					x[i] = float32(math.Copysign(1e-45, float64(r.IntN(2))-0.5)) // scales to a signed zero
 				case 3:
 					x[i] = -float32(math.Exp2(r.Float64() * 128)) // far below the exponential's lower limit
 				}
@@ -86,7 +86,7 @@ func TestSoftmaxRows(t *testing.T) {
 	})
 }
 
-// TestSoftmaxOfDevice: what is measured by itself is the loop over rows, on any number of threads.
+// TestSoftmaxOfDevice checks that the benchmark entry points match the row loops when they run on several threads.
 func TestSoftmaxOfDevice(t *testing.T) {
 	const rows, cols, scale = 700, 17, 0.25
 	d, err := New(Config{Threads: 3})
@@ -125,7 +125,7 @@ func TestSoftmaxOfDevice(t *testing.T) {
 	}
 }
 
-// TestExponential: e^x of numbers from all of float32, and of many in the range where it is a number above 0 itself.
+// TestExponential samples e^x across all of float32, and densely where the result is finite and above 0.
 func TestExponential(t *testing.T) {
 	var xs []float32
 	for u := uint32(0); u < math.MaxUint32-99_991; u += 99_991 {
@@ -138,7 +138,7 @@ func TestExponential(t *testing.T) {
 	want := append([]float32(nil), xs...)
 	expGeneric(want, want, 0)
 	eachPath(t, func(t *testing.T, l loops) {
-		for _, n := range []int{16, len(xs)} { // a row's length decides the way that it goes
+		for _, n := range []int{16, len(xs)} { // the row length selects the code path
 			for at := 0; at+n <= len(xs); at += n {
 				got, ds := append([]float32(nil), xs[at:at+n]...), make([]float32, n)
 				l.softmaxBackward(got, ds, ragged{rows: 1, ld: n, n: n}, 1, []float32{0, 1}, []float32{0})
@@ -155,14 +155,15 @@ func BenchmarkSoftmax(b *testing.B) {
 		rows, n := s[0], s[1]
 		for _, path := range gemm.Paths() {
 			l := selectLoops(path)
-			e, ds, stats, delta := make([]float32, rows*apart(n)), make([]float32, rows*apart(n)), make([]float32, 2*rows), make([]float32, rows)
+			e, ds := make([]float32, rows*rowStride(n)), make([]float32, rows*rowStride(n))
+			stats, delta := make([]float32, 2*rows), make([]float32, rows)
 			for i := range e {
 				e[i], ds[i] = float32(i%5), float32(i%7)
 			}
 			for i := range delta {
 				delta[i] = 1
 			}
-			shape := ragged{rows: rows, ld: apart(n), n: n}
+			shape := ragged{rows: rows, ld: rowStride(n), n: n}
 			per := func(b *testing.B) {
 				b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(rows), "ns/row")
 			}

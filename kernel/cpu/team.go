@@ -5,13 +5,13 @@ import (
 	"shoal/kernel/cpu/internal/workers"
 )
 
-// team is a device's cores shared out to parts that compute at the same time, each at something else.
+// team divides a device's cores into parts that run different work at the same time.
 type team struct {
-	pool  *workers.Pool // leads the parts: one goroutine for each
+	pool  *workers.Pool // one goroutine to drive each part
 	parts []*Device
 
-	f     func(kernel.Device, int) // of the call of Each that runs
-	first int                      // what item 0 is for f
+	f     func(kernel.Device, int) // from the current call of Each
+	first int                      // the index that f gets for item 0
 }
 
 func (t *team) Do(worker, lo, hi int) {
@@ -20,8 +20,8 @@ func (t *team) Do(worker, lo, hi int) {
 	}
 }
 
-// Each implements kernel.Parallel. Small ops gain little from a second core, so as many calls as there are cores run at the same time.
-// Where fewer are left, each has several cores.
+// Each implements kernel.Parallel. Small ops gain little from a second core, so it runs one call per core. When there
+// are fewer calls left than cores, each call gets several cores.
 func (d *Device) Each(n, most int, f func(kernel.Device, int)) {
 	for i := 0; i < n; {
 		parts := divisor(d.ops.pool.Size(), min(n-i, most))
@@ -38,7 +38,7 @@ func (d *Device) Each(n, most int, f func(kernel.Device, int)) {
 	}
 }
 
-// divisor is the largest divisor of n that is at most most, and 1 at least.
+// divisor returns the largest divisor of n that does not exceed most, or 1 if there is none.
 func divisor(n, most int) int {
 	for d := min(n, most); d > 1; d-- {
 		if n%d == 0 {
@@ -48,7 +48,7 @@ func divisor(n, most int) int {
 	return 1
 }
 
-// team is the device in so many parts.
+// team returns the device divided into the given number of parts.
 func (d *Device) team(parts int) *team {
 	if t := d.teams[parts]; t != nil {
 		return t

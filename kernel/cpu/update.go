@@ -22,14 +22,14 @@ func (o *ops) Quantize(acc, g kernel.Buffer, shift int) {
 
 func (q *quantize) Do(_, lo, hi int) { q.loops.quantize(q.acc[lo:hi], q.g[lo:hi], q.a, q.b) }
 
-// powers are two factors whose product is 2^shift.
+// powers returns two factors whose product is 2^shift.
 func powers(shift int) (a, b float32) {
 	shift = min(max(shift, -252), 254)
 	return math.Float32frombits(uint32(shift/2+127) << 23), math.Float32frombits(uint32(shift-shift/2+127) << 23)
 }
 
-// quantizeGeneric is ref.Quantum in a loop. Adding 1.5 * 2^52 rounds a float64 to an integer, which is then the low half
-// of its pattern.
+// quantizeGeneric computes ref.Quantum in a loop. Adding 1.5 * 2^52 rounds a float64 to an integer, which is then the
+// low half of its bit pattern.
 func quantizeGeneric(acc []int32, g []float32, a, b float32) {
 	acc = acc[:len(g)]
 	for i, x := range g {
@@ -91,10 +91,10 @@ type squares struct {
 	x []int32
 }
 
-// squareSum is what a worker has of a sum of squares.
+// squareSum is one worker's partial sum of squares.
 type squareSum struct {
 	low, high uint64
-	lanes     [16]uint64 // of a loop that adds several at once
+	lanes     [16]uint64 // scratch space for the vector loop
 }
 
 func (s *squareSum) add(low, high uint64) {
@@ -138,7 +138,7 @@ type adamW struct {
 	*ops
 	p, m, v []float32
 	q       []int32
-	sums    []float32 // in place of q, if the gradient is float
+	sums    []float32 // replaces q if the gradient is float32
 	h       adamScalars
 }
 
@@ -161,7 +161,7 @@ func (a *adamW) Do(_, lo, hi int) {
 	a.loops.adamW(a.p[lo:hi], a.m[lo:hi], a.v[lo:hi], a.q[lo:hi], &a.h)
 }
 
-// adamWGeneric is ref.AdamW in a loop.
+// adamWGeneric computes ref.AdamW in a loop.
 func adamWGeneric[T int32 | float32](p, m, v []float32, q []T, h *adamScalars) {
 	m, v, q = m[:len(p)], v[:len(p)], q[:len(p)]
 	scale, b1, a1, b2, a2, decay, lr, c1, c2, eps := h[0], h[1], h[2], h[3], h[4], h[5], h[6], h[7], h[8], h[9]

@@ -8,7 +8,7 @@ import (
 	"shoal/kernel"
 )
 
-// Kernel multiplies matrices by one code path. It holds no state: goroutines may share it.
+// Kernel multiplies matrices using one code path. It holds no state, so goroutines may share it.
 type Kernel struct {
 	name    string
 	run     func(p product, s *Scratch)
@@ -18,10 +18,10 @@ type Kernel struct {
 
 var kernelGeneric = &Kernel{"generic", runGeneric, spinGeneric, 8 * 2}
 
-// Name is the code path: "avx512", "avx2", "neon" or "generic".
+// Name returns the code path: "avx512", "avx2", "neon" or "generic".
 func (k *Kernel) Name() string { return k.name }
 
-// Scratch holds the packing buffers of one goroutine. The zero Scratch is ready; it grows to what it needs once.
+// Scratch holds the packing buffers of one goroutine. The zero value is ready to use and grows as needed.
 type Scratch struct {
 	generic genericScratch
 	tiled   tiledScratch
@@ -36,8 +36,8 @@ func Paths() []string {
 	return names
 }
 
-// Select returns the kernel of the named code path, or the best one if path is empty. A path that can't run here is an
-// error that says which can.
+// Select returns the kernel of the named code path, or the best one if path is empty. If the path can't run here, the
+// error lists those that can.
 func Select(path string) (*Kernel, error) {
 	for _, k := range kernels() {
 		if path == "" || path == k.name {
@@ -56,10 +56,9 @@ type product struct {
 	accumulate              bool
 }
 
-// Gemm computes C (m,n) = A*B, or C += A*B if accumulate; kk is the inner dimension. t says how A and B are stored; ldc,
-// lda and ldb are the distances in elements between the rows of the stored matrices. c must not overlap a or b. With
-// kk = 0, C becomes 0 or stays. Nothing outside the m*n elements of C is written. Like an index out of range, a slice
-// too short for its shape is a panic.
+// Gemm computes C (m,n) = A*B, or C += A*B if accumulate is set; kk is the inner dimension. t says how A and B are
+// stored; ldc, lda and ldb are the row strides of the stored matrices, in elements. c must not overlap a or b. If kk is
+// 0, A*B is 0. Gemm writes only the m*n elements of C. It panics if a slice is too short for its shape.
 func (k *Kernel) Gemm(t kernel.Trans, c []float32, ldc int, a []float32, lda int, b []float32, ldb int, m, n, kk int,
 	accumulate bool, s *Scratch) {
 	if m <= 0 || n <= 0 {
@@ -87,7 +86,8 @@ func (k *Kernel) Gemm(t kernel.Trans, c []float32, ldc int, a []float32, lda int
 	k.run(p, s)
 }
 
-// check panics unless rows >= 1 of cols >= 1 elements, ld apart, lie inside a slice of have elements. The assembly relies on it.
+// check panics unless a (rows, cols) matrix with row stride ld fits in a slice of length have. rows and cols must be at
+// least 1. The assembly relies on this check.
 func check(name string, have, ld, rows, cols int) {
 	over, last := bits.Mul64(uint64(rows-1), uint64(ld))
 	if ld < cols || have < cols || over > 0 || last > uint64(have-cols) {

@@ -15,7 +15,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// bigFMA is a*b + c rounded once to float32, by exact arithmetic. It is slow and obviously right.
+// bigFMA returns a*b + c rounded once to float32, using exact arithmetic. It is slow and obviously right.
 func bigFMA(a, b, c float32) float32 {
 	for _, v := range []float32{a, b, c} {
 		if f := float64(v); math.IsNaN(f) || math.IsInf(f, 0) {
@@ -33,7 +33,7 @@ func bigFMA(a, b, c float32) float32 {
 	return r
 }
 
-// chain computes a product as its definition says, one element after the other.
+// chain computes a product straight from the definition, one element at a time.
 func chain(fma func(a, b, c float32) float32, p product) {
 	for i := range p.m {
 		for j := range p.n {
@@ -49,7 +49,7 @@ func chain(fma func(a, b, c float32) float32, p product) {
 	}
 }
 
-// same says whether two results are the same bits, or both NaN: a NaN's payload is not part of the contract.
+// same reports whether two results are the same bits, or both NaN: a NaN's payload is not part of the contract.
 func same(a, b float32) bool {
 	return math.Float32bits(a) == math.Float32bits(b) || a != a && b != b
 }
@@ -97,8 +97,8 @@ func (s shape) String() string {
 	return fmt.Sprintf("%v %dx%dx%d pad %d accumulate %v", s.trans, s.m, s.n, s.k, s.pad, s.acc)
 }
 
-// run fills matrices for s, multiplies by every path and by the chain, and compares all bits of C, those between its
-// rows and around it included.
+// run fills matrices for s and compares every code path with chain, bit for bit. It also checks that the memory around
+// C and between its rows is untouched.
 func (s shape) run(t *testing.T, r *rand.Rand, f filler, fma func(a, b, c float32) float32) {
 	t.Helper()
 	aRows, aCols, bRows, bCols := s.m, s.k, s.k, s.n
@@ -130,7 +130,7 @@ func (s shape) run(t *testing.T, r *rand.Rand, f filler, fma func(a, b, c float3
 	for _, k := range kernels() {
 		got := append([]float32(nil), old...)
 		for i := range got {
-			if !s.acc && math.Float32bits(got[i])&1 == 0 { // what C held must not matter
+			if !s.acc && math.Float32bits(got[i])&1 == 0 { // C's old contents must not matter
 				got[i] = float32(math.NaN())
 			}
 		}
@@ -207,7 +207,7 @@ func TestBlocks(t *testing.T) {
 	} {
 		s.run(t, r, fillers[0], ref.FMA)
 	}
-	for rows := 1; rows <= 12; rows++ { // of the last tile
+	for rows := 1; rows <= 12; rows++ { // height of the last tile
 		for i, trans := range transes {
 			for _, n := range []int{40, 96} {
 				shape{trans, 240 + rows, n + rows, 4 + i, rows, i == 0}.run(t, r, fillers[0], ref.FMA)
@@ -292,11 +292,11 @@ func TestShortSlicesPanic(t *testing.T) {
 	}
 }
 
-// TestPeak holds the rates of all paths to what a core of today may have.
+// TestPeak checks that every path reports a plausible rate for a modern core.
 func TestPeak(t *testing.T) {
 	for _, k := range kernels() {
 		rate := 0.0
-		for range 5 { // a busy machine has other things to do in most of them
+		for range 5 { // take the best, since a busy machine disturbs most measurements
 			rate = max(rate, k.Peak(time.Millisecond))
 		}
 		if !(rate > 1e8 && rate < 1e12) {

@@ -6,18 +6,19 @@ import (
 	"shoal/kernel/ref"
 )
 
-// This file is the plain Go path: the twin that the assembly is tested against, and the only path where there is no
-// assembly. Its reference is the chain of ref.FMA over k ascending.
+// This file is the plain Go path. The assembly is tested against it, and platforms without assembly use it. Its
+// reference is a chain of ref.FMA in order of increasing k.
 //
 // [Note: fused multiply-add by float64]
 //
 // The product of two float32 values is exact in float64 (48 of 53 bits), so s = float64(a)*float64(b) + float64(c) is
-// rounded once, and float32(s) a second time. The second rounding can go wrong only if s lies exactly between two
-// neighbouring float32 values, since every such midpoint is itself a float64: then the first rounding may have hidden on
-// which side the exact sum lies. The midpoints of normal results have a 1 and 28 zeros as their low 29 bits; they are
-// recognised and sent to ref.FMA. Subnormal results have other midpoints; but if every product is 0 or at least
-// safeProduct, all terms are multiples of 2^-149, the smallest float32, and a subnormal sum of them is exact. Packing
-// finds the smallest factors, so that one comparison per tile decides between the fast loop and ref.FMA for every step.
+// rounded once, and float32(s) a second time. The second rounding can only go wrong if s is the midpoint of two
+// neighbouring float32 values. The first rounding may then have hidden which side the exact sum is on.
+//
+// For normal results, the low 29 bits of a midpoint are a 1 followed by 28 zeros. We detect these and use ref.FMA.
+// Subnormal results have different midpoints. But if every product is 0 or at least safeProduct, all terms are
+// multiples of 2^-149, the smallest float32, so a subnormal sum is exact. Packing finds the smallest factors, and one
+// comparison per tile then chooses between the fast loop and ref.FMA.
 
 const (
 	genericKC = 256 // steps of k per block
@@ -30,10 +31,11 @@ const (
 	safeProduct = 0x1p-101
 )
 
-// genericScratch holds packed panels: a[p*genericMR+i], b[panel][p*genericNR+j], widened to float64, edges 0.
+// genericScratch holds packed panels, widened to float64 and padded with zeros: a[p*genericMR+i] and
+// b[panel][p*genericNR+j].
 type genericScratch struct {
 	a, b   []float64
-	smallB []float64 // per panel of b: the smallest magnitude that is not 0
+	smallB []float64 // the smallest nonzero magnitude in each panel of b
 }
 
 func runGeneric(p product, scratch *Scratch) {
@@ -49,7 +51,7 @@ func runGeneric(p product, scratch *Scratch) {
 	}
 }
 
-// genericBlock continues the chains of columns jc..jc+nc by kc steps from pc on.
+// genericBlock continues the chains of columns jc..jc+nc by kc steps starting at pc.
 func genericBlock(p *product, s *genericScratch, jc, nc, pc, kc int) {
 	load := p.accumulate || pc > 0
 	for j := 0; j < nc; j += genericNR {
@@ -86,8 +88,8 @@ func genericBlock(p *product, s *genericScratch, jc, nc, pc, kc int) {
 	}
 }
 
-// widen packs len(dst)/width groups of n <= width elements, src[at+step*p+stride*i], and fills up with 0. It returns the
-// smallest magnitude that is not 0, +Inf if there is none.
+// widen packs len(dst)/width groups of n <= width elements, src[at+step*p+stride*i], and pads each with zeros. It
+// returns the smallest nonzero magnitude, or +Inf if there is none.
 func widen(dst []float64, src []float32, at, step, stride, n, width int) float64 {
 	small := math.Inf(1)
 	for d := 0; d < len(dst); d += width {
@@ -129,12 +131,12 @@ func fastTile(c *[genericMR][genericNR]float64, a, b []float64) {
 	c[1] = [genericNR]float64{c10, c11, c12, c13}
 }
 
-// tied says whether s lies in the middle between two normal float32 values.
+// tied reports whether s lies halfway between two normal float32 values.
 func tied(s float64) bool { return math.Float64bits(s)<<tieShift == tieBits }
 
 func round(s float64) float64 { return float64(float32(s)) }
 
-// exactTile is fastTile for factors so small that a result may be subnormal and inexact.
+// exactTile is like fastTile for factors so small that a result may be subnormal and inexact.
 func exactTile(c *[genericMR][genericNR]float64, a, b []float64) {
 	for len(a) >= genericMR && len(b) >= genericNR {
 		for i := range c {

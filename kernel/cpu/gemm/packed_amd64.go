@@ -4,13 +4,15 @@ package gemm
 
 const vector = 8 // elements in a register of AVX2
 
-// packA copies a (rows,cols) for packed tiles of at most most rows: 8, or 16 if a is stored by columns.
+// packA copies a (rows,cols) into the layout of packed tiles. most is the maximum tile height: up to 8, or up to 16 if
+// a is column-major.
 func packA(s *tiledScratch, a operand, rows, cols, most int) operand {
-	// Whole vectors are copied. What they have more than the tile's rows the next column overwrites; the last one needs room for it.
+	// We copy whole vectors, which may be longer than the tile is high. The next column overwrites the excess, but the
+	// last column needs extra room.
 	packed := operand{x: grow(s.a, rows*(cols+vector)), rs: cols + vector}
 	s.a = packed.x
-	// If A is stored by columns they may be so far apart that the first cache keeps few of them until the next tile takes its part of
-	// the same lines.
+	// If A is column-major, its columns may be so far apart that few stay in L1 until the next tile reads the same
+	// cache lines. So copy only a few columns at a time.
 	run := cols
 	if a.cs != 1 {
 		run = 32

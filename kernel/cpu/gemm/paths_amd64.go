@@ -15,8 +15,8 @@ var avx512 = tileSet{
 		rows512x8x32, rows512x9x32, rows512x10x32, rows512x11x32, rows512x12x32},
 	inCols: []tileFunc{cols512x1x32, cols512x2x32, cols512x3x32, cols512x4x32, cols512x5x32, cols512x6x32, cols512x7x32,
 		cols512x8x32, cols512x9x32, cols512x10x32, cols512x11x32, cols512x12x32},
-	packed: []tileFunc{panel512x1x32, panel512x2x32, panel512x3x32, panel512x4x32, panel512x5x32, panel512x6x32, panel512x7x32,
-		panel512x8x32, panel512x9x32, panel512x10x32, panel512x11x32, panel512x12x32},
+	packed: []tileFunc{panel512x1x32, panel512x2x32, panel512x3x32, panel512x4x32, panel512x5x32, panel512x6x32,
+		panel512x7x32, panel512x8x32, panel512x9x32, panel512x10x32, panel512x11x32, panel512x12x32},
 	packA:       packA,
 	partialWide: true,
 }
@@ -34,8 +34,8 @@ var (
 	kernelAVX2   = &Kernel{"avx2", avx2.run, spin256, 12 * 8 * 2}
 )
 
-// kernels are those that can run here, best first. x/sys/cpu reports AVX only if the operating system saves the
-// registers too.
+// kernels returns the kernels that can run here, best first. x/sys/cpu reports AVX only if the operating system also
+// saves the registers.
 func kernels() []*Kernel {
 	var list []*Kernel
 	if cpu.X86.HasAVX512F && cpu.X86.HasAVX2 {

@@ -23,5 +23,5 @@ func copy16(dst *float32, dstStride int, src *float32, srcStride int, rows, bloc
 	}
 }
 
-// kernels are those that can run here, best first. Every arm64 processor has NEON.
+// kernels returns the kernels that can run here, best first. Every arm64 processor has NEON.
 func kernels() []*Kernel { return []*Kernel{kernelNEON, kernelGeneric} }

@@ -2,9 +2,9 @@ package gemm
 
 import "time"
 
-// Peak measures, for about d, how many floating-point operations a second this path's fused multiply-adds (2 each) can
-// do on one core: all operands are in registers, and no result is waited for. Of "generic" they are a multiplication
-// and an addition in plain Go.
+// Peak measures this path's peak floating-point operations per second on one core, for about d. It runs independent
+// fused multiply-adds on registers and counts each as two operations. The "generic" path uses a multiplication and an
+// addition in plain Go.
 func (k *Kernel) Peak(d time.Duration) float64 {
 	const rounds = 1 << 14
 	k.spin(rounds) // wakes the core
@@ -17,16 +17,16 @@ func (k *Kernel) Peak(d time.Duration) float64 {
 	return float64(n) * float64(k.spinOps) / time.Since(start).Seconds()
 }
 
-// spinGeneric has eight chains.
+// spinGeneric runs eight independent chains for n steps.
 func spinGeneric(n int) {
 	var a, b, c, d, e, f, g, h float32
-	x, y := kept, kept+1
+	x, y := sink, sink+1
 	for range n {
 		a, b, c, d = a*x+y, b*x+y, c*x+y, d*x+y
 		e, f, g, h = e*x+y, f*x+y, g*x+y, h*x+y
 	}
-	kept = (a + b + c + d + e + f + g + h) * 0
+	sink = (a + b + c + d + e + f + g + h) * 0
 }
 
-// kept makes the compiler believe that spinGeneric's results are wanted.
-var kept float32
+// sink stops the compiler from optimising spinGeneric away.
+var sink float32

@@ -4,48 +4,48 @@ package gemm
 
 // This file cuts a product into tiles for the assembly. Its reference is generic.go.
 
-// tileFunc continues the chains of one tile of C by k steps, from 0 or, if load, from what C holds. c has cols columns
-// and rows ldc apart; b has cols columns and rows brs apart; A's element (i,p) is a[i*ars+p*acs].
+// tileFunc runs k steps of the chains of one tile of C. It starts from C's contents if load is set, otherwise from 0. c
+// and b have cols columns and row strides ldc and brs. Element (i,p) of A is a[i*ars+p*acs].
 type tileFunc func(k int, a *float32, ars, acs int, b *float32, brs int, c *float32, ldc, cols int, load bool)
 
 // tileSet is the assembly of one instruction set.
 type tileSet struct {
-	vector       int        // columns of a narrow tile: a vector register of AVX-512 and AVX2, two of NEON
+	vector       int        // columns of a narrow tile: one register on AVX-512 and AVX2, two on NEON
 	wide, narrow []tileFunc // tiles of 2*vector and of vector columns; entry i has i+1 rows
-	// As wide, and faster: inRows and inCols for an A that is stored by rows or by columns, if all columns of B are there, packed for a
-	// packed B and what packA returns. Each may be nil; A is not packed where inRows are used.
+	// Faster variants of wide; each may be nil. inRows and inCols take a row-major or column-major A and need a
+	// full-width panel of B. packed takes a packed B and the result of packA. A is not packed when inRows applies.
 	inRows, inCols, packed []tileFunc
 	packA                  func(s *tiledScratch, a operand, rows, cols, most int) operand
 	partialWide            bool // wide tiles also take fewer than 2*vector columns
-	whole                  bool // no tile takes fewer columns than it has: fewer are copied to where there is room for all
+	whole                  bool // tiles only work at full width, so a narrower remainder needs a padded copy
 }
 
-// A product is cut into blocks of at most tiledKC steps, all about as long, those into blocks of tiledNC columns, those into blocks of tiledMC rows,
-// those into panels as wide as a tile, those into tiles. Within a block of rows a panel of B stays in the first cache and
-// the rows of A in the second.
+// A product is split at five levels, outermost first: roughly equal blocks of at most tiledKC steps, blocks of tiledNC
+// columns, blocks of tiledMC rows, panels one tile wide, and tiles. Within a block of rows, a panel of B stays in the
+// L1 cache and the rows of A stay in L2.
 const (
 	tiledKC = 384
 	tiledNC = 1024
 	tiledMC = 240
-	// packRows is from how many rows of C on it pays to copy B into consecutive cache lines.
+	// Copying B into consecutive cache lines pays off once C has packRows rows.
 	packRows = 96
-	// A is used in place, unless its rows are a multiple of copyStride (a page) apart, so that they compete for the same
-	// sets of the first cache, and the copy serves at least copyCols columns.
+	// Rows of A that are a multiple of copyStride (a page) apart compete for the same L1 cache sets. In that case A is
+	// copied, provided the copy serves at least copyCols columns.
 	copyCols   = 256
 	copyStride = 1024
-	// packCols and leastRows are from how many columns and rows of C on it pays to pack both for packed tiles.
+	// Packing both A and B pays off once C has packCols columns and leastRows rows.
 	packCols  = 96
 	leastRows = 32
 )
 
 type tiledScratch struct {
-	a []float32 // a block of A, stored as A is or tile by tile
+	a []float32 // a block of A, in A's layout or tile by tile
 	b []float32 // a block of B as panels, one after the other: each (steps, columns of a tile)
-	c []float32 // the columns of C in a block of rows that are too few for a tile
+	c []float32 // a padded copy of the leftover columns of C, for one block of rows
 }
 
-// operand is a matrix whose element (i,p) is x[i*rs+p*cs]. If cs is 0 it lies there tile by tile, each as (columns, rows of the tile), and the
-// tile that begins with row i begins at x[i*rs].
+// operand is a matrix whose element (i,p) is x[i*rs+p*cs]. If cs is 0, the matrix is stored tile by tile instead. Each
+// tile is column-major, and the tile whose first row is i starts at x[i*rs].
 type operand struct {
 	x      []float32
 	rs, cs int
@@ -64,7 +64,7 @@ func (t *tileSet) run(p product, scratch *Scratch) {
 	}
 }
 
-// block continues the chains of columns jc..jc+nc by kc steps from pc on.
+// block continues the chains of columns jc..jc+nc by kc steps starting at pc.
 func (t *tileSet) block(p *product, s *tiledScratch, pc, kc, jc, nc int) {
 	inPlace := t.inCols
 	if p.acs == 1 {
@@ -113,7 +113,7 @@ func (t *tileSet) block(p *product, s *tiledScratch, pc, kc, jc, nc int) {
 	}
 }
 
-// padded is tilePanel on a copy of c that has the width of whole tiles. What the further columns hold doesn't matter.
+// padded runs tilePanel on a copy of c padded to a full tile's width. The contents of the padding don't matter.
 func (s *tiledScratch) padded(tiles []tileFunc, width, kc int, a, b, c operand, rows, cols int, load bool) {
 	s.c = grow(s.c, tiledMC*width)
 	wide := operand{s.c, width, 1}
@@ -124,7 +124,7 @@ func (s *tiledScratch) padded(tiles []tileFunc, width, kc int, a, b, c operand, 
 	copyRows(c, wide, rows, cols)
 }
 
-// copyA copies a (rows,cols) to where its rows are not a multiple of copyStride apart.
+// copyA returns a copy of a (rows,cols) whose stride is not a multiple of copyStride.
 func (s *tiledScratch) copyA(a operand, rows, cols int) operand {
 	s.a = grow(s.a, max(tiledMC*oddLines(tiledKC), tiledKC*oddLines(tiledMC)))
 	if a.cs == 1 {
@@ -137,13 +137,13 @@ func (s *tiledScratch) copyA(a operand, rows, cols int) operand {
 	return operand{s.a, 1, ld}
 }
 
-// oddLines is a distance between rows of n elements at which they use all sets of a cache alike.
+// oddLines returns a stride that spreads rows of n elements evenly over the cache sets.
 func oddLines(n int) int {
 	const line = 16 // elements
 	return ((n+line-1)/line | 1) * line
 }
 
-// widest picks the tiles for the next of cols columns, and how many columns they have.
+// widest returns the tiles to use next when cols columns remain, and their width.
 func (t *tileSet) widest(cols int) ([]tileFunc, int) {
 	if cols >= 2*t.vector || t.partialWide && cols > t.vector {
 		return t.wide, 2 * t.vector
@@ -166,8 +166,8 @@ func tilePanel(tiles []tileFunc, kc int, a, b, c operand, rows, cols int, load b
 	}
 }
 
-// tileRows cuts rows into count tiles of at most most rows: the first taller ones have low+1, the others low. They are nearly alike, because
-// very low tiles are slow.
+// tileRows splits rows into count tiles, none higher than most. Tiles with an index below taller have low+1 rows, and
+// the rest have low. The heights are nearly equal because very short tiles are slow.
 func tileRows(rows, most int) (count, low, taller int) {
 	count = (rows + most - 1) / most
 	return count, rows / count, rows % count
@@ -195,8 +195,7 @@ func copyRows(dst, src operand, rows, cols int) {
 	}
 }
 
-// packTransposed copies the transpose of src, rows of cols elements that are stride apart, to dst, cols rows that are
-// width apart.
+// packTransposed writes the transpose of src (rows, cols) to dst. stride and width are their row strides.
 func packTransposed(dst []float32, width int, src []float32, stride, rows, cols int) {
 	rows8, cols8 := rows&^7, cols&^7
 	if cols8 > 0 {

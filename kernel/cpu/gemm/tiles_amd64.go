@@ -144,182 +144,182 @@ func tile512x15x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *
 //go:noescape
 func tile512x16x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x1x32 is tile512x1x32 with ars = 1, acs = 1 and brs = 32, whatever they are.
+// panel512x1x32 is tile512x1x32 with ars = 1, acs = 1 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x1x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x1x32 is tile512x1x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x1x32 is tile512x1x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x1x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x1x32 is tile512x1x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x1x32 is tile512x1x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x1x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x2x32 is tile512x2x32 with ars = 1, acs = 2 and brs = 32, whatever they are.
+// panel512x2x32 is tile512x2x32 with ars = 1, acs = 2 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x2x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x2x32 is tile512x2x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x2x32 is tile512x2x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x2x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x2x32 is tile512x2x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x2x32 is tile512x2x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x2x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x3x32 is tile512x3x32 with ars = 1, acs = 3 and brs = 32, whatever they are.
+// panel512x3x32 is tile512x3x32 with ars = 1, acs = 3 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x3x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x3x32 is tile512x3x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x3x32 is tile512x3x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x3x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x3x32 is tile512x3x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x3x32 is tile512x3x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x3x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x4x32 is tile512x4x32 with ars = 1, acs = 4 and brs = 32, whatever they are.
+// panel512x4x32 is tile512x4x32 with ars = 1, acs = 4 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x4x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x4x32 is tile512x4x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x4x32 is tile512x4x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x4x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x4x32 is tile512x4x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x4x32 is tile512x4x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x4x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x5x32 is tile512x5x32 with ars = 1, acs = 5 and brs = 32, whatever they are.
+// panel512x5x32 is tile512x5x32 with ars = 1, acs = 5 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x5x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x5x32 is tile512x5x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x5x32 is tile512x5x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x5x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x5x32 is tile512x5x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x5x32 is tile512x5x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x5x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x6x32 is tile512x6x32 with ars = 1, acs = 6 and brs = 32, whatever they are.
+// panel512x6x32 is tile512x6x32 with ars = 1, acs = 6 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x6x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x6x32 is tile512x6x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x6x32 is tile512x6x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x6x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x6x32 is tile512x6x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x6x32 is tile512x6x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x6x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x7x32 is tile512x7x32 with ars = 1, acs = 7 and brs = 32, whatever they are.
+// panel512x7x32 is tile512x7x32 with ars = 1, acs = 7 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x7x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x7x32 is tile512x7x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x7x32 is tile512x7x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x7x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x7x32 is tile512x7x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x7x32 is tile512x7x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x7x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x8x32 is tile512x8x32 with ars = 1, acs = 8 and brs = 32, whatever they are.
+// panel512x8x32 is tile512x8x32 with ars = 1, acs = 8 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x8x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x8x32 is tile512x8x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x8x32 is tile512x8x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x8x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x8x32 is tile512x8x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x8x32 is tile512x8x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x8x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x9x32 is tile512x9x32 with ars = 1, acs = 9 and brs = 32, whatever they are.
+// panel512x9x32 is tile512x9x32 with ars = 1, acs = 9 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x9x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x9x32 is tile512x9x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x9x32 is tile512x9x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x9x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x9x32 is tile512x9x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x9x32 is tile512x9x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x9x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x10x32 is tile512x10x32 with ars = 1, acs = 10 and brs = 32, whatever they are.
+// panel512x10x32 is tile512x10x32 with ars = 1, acs = 10 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x10x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x10x32 is tile512x10x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x10x32 is tile512x10x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x10x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x10x32 is tile512x10x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x10x32 is tile512x10x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x10x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x11x32 is tile512x11x32 with ars = 1, acs = 11 and brs = 32, whatever they are.
+// panel512x11x32 is tile512x11x32 with ars = 1, acs = 11 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x11x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x11x32 is tile512x11x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x11x32 is tile512x11x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x11x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x11x32 is tile512x11x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x11x32 is tile512x11x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x11x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel512x12x32 is tile512x12x32 with ars = 1, acs = 12 and brs = 32, whatever they are.
+// panel512x12x32 is tile512x12x32 with ars = 1, acs = 12 and brs = 32 assumed.
 //
 //go:noescape
 func panel512x12x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// rows512x12x32 is tile512x12x32 with acs = 1, whatever it is, for a B of 32 columns.
+// rows512x12x32 is tile512x12x32 with acs = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func rows512x12x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// cols512x12x32 is tile512x12x32 with ars = 1, whatever it is, for a B of 32 columns.
+// cols512x12x32 is tile512x12x32 with ars = 1 assumed, for a B of 32 columns.
 //
 //go:noescape
 func cols512x12x32(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
@@ -384,32 +384,32 @@ func tile256x5x8(k int, a *float32, ars int, acs int, b *float32, brs int, c *fl
 //go:noescape
 func tile256x6x8(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x1x16 is tile256x1x16 with ars = 1, acs = 1 and brs = 16, whatever they are.
+// panel256x1x16 is tile256x1x16 with ars = 1, acs = 1 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x1x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x2x16 is tile256x2x16 with ars = 1, acs = 2 and brs = 16, whatever they are.
+// panel256x2x16 is tile256x2x16 with ars = 1, acs = 2 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x2x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x3x16 is tile256x3x16 with ars = 1, acs = 3 and brs = 16, whatever they are.
+// panel256x3x16 is tile256x3x16 with ars = 1, acs = 3 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x3x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x4x16 is tile256x4x16 with ars = 1, acs = 4 and brs = 16, whatever they are.
+// panel256x4x16 is tile256x4x16 with ars = 1, acs = 4 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x4x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x5x16 is tile256x5x16 with ars = 1, acs = 5 and brs = 16, whatever they are.
+// panel256x5x16 is tile256x5x16 with ars = 1, acs = 5 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x5x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)
 
-// panel256x6x16 is tile256x6x16 with ars = 1, acs = 6 and brs = 16, whatever they are.
+// panel256x6x16 is tile256x6x16 with ars = 1, acs = 6 and brs = 16 assumed.
 //
 //go:noescape
 func panel256x6x16(k int, a *float32, ars int, acs int, b *float32, brs int, c *float32, ldc int, cols int, load bool)

@@ -13607,7 +13607,7 @@ TEXT ·copy16(SB), NOSPLIT, $0-48
 	MOVQ blocks+40(FP), DI
 	SHLQ $0x06, DI
 
-	// Rows that are far apart no processor fetches by itself.
+	// Hardware prefetchers don't follow rows that are far apart.
 	LEAQ (BX)(BX*8), R8
 
 row:

@@ -36,7 +36,7 @@ func (c *constants) emit() {
 	}
 }
 
-// masks is 16 words of ones, then 16 of zeros: 16 words from 16-n on are the mask of n elements.
+// masks emits 16 words of ones and 16 of zeros. The 16 words starting at 16-n are the mask for n elements.
 func masks() {
 	GLOBL(masksName, RODATA|NOPTR)
 	for j := range 32 {
@@ -48,6 +48,6 @@ func masks() {
 	}
 }
 
-// f is the float32 constant x, i the int32 constant n.
+// f and i return the address of a float32 or int32 constant.
 func f(x float64) Mem { return table.bits(math.Float32bits(float32(x))) }
 func i(n int32) Mem   { return table.bits(uint32(n)) }

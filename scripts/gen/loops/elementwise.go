@@ -9,16 +9,16 @@ import (
 	"shoal/internal/coeff"
 )
 
-// expOf is e^x.
+// expOf returns e^x.
 func (s *set) expOf(x vector, lo, hi func() vector) vector {
 	return s.exp(s.above(s.below(x, hi()), lo()), false)
 }
 
-// expFalling is e^x of what is not above 0.
+// expFalling returns e^x for x <= 0.
 func (s *set) expFalling(x vector, lo func() vector) vector { return s.exp(s.above(x, lo()), true) }
 
-// exp is e^x of what is within the limits, and if falling not above 0. With AVX-512, which multiplies by any 2^n, it is also right below
-// the lower limit but for some numbers below -2^47, of which it makes +Inf. x is used up.
+// exp returns e^x and overwrites x. x must be within the limits, and at most 0 if falling. AVX-512 can multiply by any
+// 2^n, so it is also right below the lower limit, except that some x below -2^47 give +Inf.
 func (s *set) exp(x vector, falling bool) vector {
 	n, timesPow2 := s.nearest(s.mul(x, f(coeff.Log2e)), falling)
 	r := s.sub(s.minusProduct(x, n, f(coeff.Ln2Hi)), s.mul(n, f(coeff.Ln2Lo)))
@@ -34,14 +34,16 @@ func (s *set) exp(x vector, falling bool) vector {
 	return timesPow2(s.plus(s.plus(q, r), f(1)))
 }
 
-// limits are the bounds of the exponential's argument.
+// limits returns the bounds of the exponential's argument.
 func (s *set) limits() (lo, hi func() vector) {
 	return s.number(f(coeff.ExpMin)), s.number(f(coeff.ExpMax))
 }
 
-// nearest is n = x rounded to the nearest even integer, and multiplies by 2^n. AVX-512 has an instruction for each: the first
-// may give -0 where plain Go has +0, which changes no product and no sum here; the second rounds once, as Go's second factor.
-// AVX2 multiplies twice, as Go does: if n is not above 0, the second factor can be the same for all.
+// nearest returns n, x rounded to an integer with ties to even, and a function that multiplies by 2^n.
+//
+// AVX-512 has an instruction for each. Its rounding may give -0 where Go gives +0, which changes no result here. Its
+// scaling rounds once, like Go's second multiplication. AVX2 multiplies twice, as Go does; if n <= 0, the second factor
+// can be a constant.
 func (s *set) nearest(x vector, falling bool) (n vector, timesPow2 func(y vector) vector) {
 	if s.zmm {
 		const evenQuiet = 8
@@ -67,7 +69,7 @@ func (s *set) nearest(x vector, falling bool) (n vector, timesPow2 func(y vector
 	}
 }
 
-// pow2 is 2^(k+up), where k is what the lower 9 bits say: above them are rests of coeff.RoundBit.
+// pow2 returns 2^(k+up). Only the low 9 bits of k count; the higher bits are left over from coeff.RoundBit.
 func (s *set) pow2(k vector, up int32) vector {
 	return s.each(VPADDD, s.shift(VPSLLD, 23, k), i((127+up)<<23))
 }
@@ -80,7 +82,7 @@ func (s *set) shift(op func(...Op), bits uint64, x vector) vector {
 	return v
 }
 
-// minusU2 is -2u of GELU, and x^2.
+// minusU2 returns GELU's -2u, and x^2.
 func (s *set) minusU2(x vector) (v, sq vector) {
 	sq = s.mul(x, x)
 	return s.negate(s.mul(x, s.plus(s.mul(sq, f(coeff.GeluB)), f(coeff.GeluA)))), sq
@@ -125,7 +127,7 @@ func (s *set) gelu() {
 		x := s.loads(vectors, s.at(p[1]), m)
 		v, _ := s.minusU2(x)
 		e := s.plus(s.expOf(v, lo, hi), f(1))
-		if !s.zmm { // which has too few registers to keep it
+		if !s.zmm { // AVX2 has too few registers to keep x
 			x = s.loads(vectors, s.at(p[1]), m)
 		}
 		s.store(s.div(x, e), s.at(p[0]), m)
@@ -143,7 +145,7 @@ func (s *set) geluBackward() {
 		v, sq := s.minusU2(x)
 		e := s.expOf(v, lo, hi)
 		sigmoid := s.div(one(), s.plus(e, one()))
-		if !s.zmm { // which has too few registers to keep them
+		if !s.zmm { // AVX2 has too few registers to keep x and sq
 			x = within()
 			sq = s.mul(x, x)
 		}

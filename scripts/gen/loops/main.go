@@ -1,4 +1,4 @@
-// Command gen writes the assembly of kernel/cpu for AVX-512 and AVX2: operation by operation what loops_generic.go does,
+// Command loops writes the AVX-512 and AVX2 assembly of kernel/cpu. It follows loops_generic.go operation by operation,
 // 16 elements at a time. kernel/cpu/generate.sh runs it.
 package main
 

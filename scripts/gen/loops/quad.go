@@ -6,17 +6,17 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// quad is four rows of 17 to 20 elements side by side, as attention over 4 x 4 patches and a class has them. Five registers hold
-// them, in this order: the first 16 elements of each row, and the tails of all, four lanes for each row. Their exponentials are five
-// then, not eight. It needs AVX-512.
+// quad handles four rows of 17 to 20 elements at once, as in attention over 4 x 4 patches and a class token. Four
+// registers hold the first 16 elements of each row, and a fifth holds all the tails, in four lanes each. This takes
+// five exponentials instead of eight. It needs AVX-512.
 type quad struct {
 	s     *set
-	tails [4]reg.OpmaskVirtual // the lanes of each row's tail; those of the first row are also where it meets the row's lanes
+	tails [4]reg.OpmaskVirtual // lanes of each row's tail; tails[0] also merges a tail into its row
 	ld3   reg.GPVirtual
 }
 
-// quads calls body for four rows at a time, as many as there are, if rows are alike and of such a length. The others are left:
-// without any the function returns.
+// quads emits a loop over groups of four rows, used if all rows have the same length of 17 to 20. Remaining rows fall
+// through to the code that follows. If none remain, the generated function returns.
 func (s *set) quads(rows, n, grow reg.GPVirtual, body func(q *quad)) {
 	if !s.zmm {
 		return
@@ -55,12 +55,14 @@ func (s *set) quads(rows, n, grow reg.GPVirtual, body func(q *quad)) {
 	Label("single")
 }
 
-// rows are where the rows begin, the first at p.
+// rows returns the addresses of the four rows, starting at p.
 func (q *quad) rows(p, ld reg.GPVirtual) [4]Mem {
-	return [4]Mem{{Base: p}, {Base: p, Index: ld, Scale: 1}, {Base: p, Index: ld, Scale: 2}, {Base: p, Index: q.ld3, Scale: 1}}
+	return [4]Mem{
+		{Base: p}, {Base: p, Index: ld, Scale: 1}, {Base: p, Index: ld, Scale: 2}, {Base: p, Index: q.ld3, Scale: 1},
+	}
 }
 
-func (q *quad) goOn(ld reg.GPVirtual, pointers ...reg.GPVirtual) {
+func (q *quad) advance(ld reg.GPVirtual, pointers ...reg.GPVirtual) {
 	for _, p := range pointers {
 		LEAQ(Mem{Base: p, Index: ld, Scale: 4}, p)
 	}
@@ -97,14 +99,14 @@ func (q *quad) withTails(v, x vector, op func(tail, v reg.VecVirtual, lanes reg.
 	}
 }
 
-// quarters takes two quarters of a, then two of b, by their numbers, two bits each.
+// quarters returns two quarters of a followed by two of b. numbers selects each with two bits.
 func (q *quad) quarters(numbers uint64, a, b reg.VecVirtual) reg.VecVirtual {
 	v := ZMM()
 	VSHUFF32X4(Imm(numbers), b, a, v)
 	return v
 }
 
-// fold4 is fold of four vectors at once. The first lane of each quarter has a result.
+// fold4 folds four vectors at once. The results are in the first lane of each quarter.
 func (s *set) fold4(v vector, op func(high, low, to Op)) reg.VecVirtual {
 	halve := func(low, high uint64, a, b reg.VecVirtual) reg.VecVirtual {
 		l, h := ZMM(), ZMM()
@@ -113,7 +115,8 @@ func (s *set) fold4(v vector, op func(high, low, to Op)) reg.VecVirtual {
 		op(h, l, l)
 		return l
 	}
-	x := halve(0b10_00_10_00, 0b11_01_11_01, halve(0b01_00_01_00, 0b11_10_11_10, v[0], v[1]), halve(0b01_00_01_00, 0b11_10_11_10, v[2], v[3]))
+	x := halve(0b10_00_10_00, 0b11_01_11_01, halve(0b01_00_01_00, 0b11_10_11_10, v[0], v[1]),
+		halve(0b01_00_01_00, 0b11_10_11_10, v[2], v[3]))
 	for _, order := range []uint64{0b1110, 0b01} {
 		high := ZMM()
 		VPERMILPS(Imm(order), x, high)
@@ -122,7 +125,7 @@ func (s *set) fold4(v vector, op func(high, low, to Op)) reg.VecVirtual {
 	return x
 }
 
-// spread makes of the first lanes of x's quarters an operand for all elements: one number for each row.
+// spread broadcasts the first lane of each quarter of x to all elements of the corresponding row.
 func (q *quad) spread(x reg.VecVirtual) vector {
 	all := ZMM()
 	VPERMILPS(Imm(0), x, all)
@@ -133,7 +136,7 @@ func (q *quad) spread(x reg.VecVirtual) vector {
 	return append(v, all)
 }
 
-// each is spread of four numbers in memory, the first at p, so many bytes apart.
+// each is like spread for four numbers in memory. They start at p, and apart is their stride in bytes.
 func (q *quad) each(p Mem, apart int) vector {
 	var v vector
 	for i := range 4 {
@@ -142,7 +145,7 @@ func (q *quad) each(p Mem, apart int) vector {
 	return append(v, q.quarterly(p, apart))
 }
 
-// quarterly has one of four numbers in memory in the lanes of each tail.
+// quarterly broadcasts each of four numbers in memory to the lanes of one tail.
 func (q *quad) quarterly(p Mem, apart int) reg.VecVirtual {
 	v := ZMM()
 	VBROADCASTSS_Z(p, q.tails[0], v)
@@ -152,7 +155,7 @@ func (q *quad) quarterly(p Mem, apart int) reg.VecVirtual {
 	return v
 }
 
-// storeStats writes each row's maximum and sum, which the first lanes of the quarters have.
+// storeStats writes each row's maximum and sum, taken from the first lane of its quarter.
 func (q *quad) storeStats(maxima vector, sums reg.VecVirtual, stats reg.GPVirtual) {
 	pairs := ZMM()
 	VUNPCKLPS(sums, maxima[4], pairs)

@@ -9,8 +9,8 @@ import (
 )
 
 func (s *set) divideRows() {
-	p := s.begin("divideRows", "(y *float32, ld, rows, n int, stats *float32)", "each row times 1/sum, the second of its stats; rows > 0.",
-		"y", "ld", "rows", "n", "stats")
+	p := s.begin("divideRows", "(y *float32, ld, rows, n int, stats *float32)",
+		"each row times 1/sum, the second of its stats; rows > 0.", "y", "ld", "rows", "n", "stats")
 	y, ld, rows, n, stats := p[0], p[1], p[2], p[3], p[4]
 	SHLQ(Imm(2), ld)
 	s.times(rows, func() {
@@ -38,7 +38,8 @@ func (s *set) dotRows() {
 	s.end()
 }
 
-// A row's sums are chains that wait for each other; so four rows go side by side. Meanwhile the next four are fetched.
+// Each addition in a row's sum waits for the previous one, so layerNorm interleaves four rows. It prefetches the next
+// four.
 func (s *set) layerNorm() {
 	p := s.begin("layerNorm", "(y, mean, rstd, x, gamma, beta *float32, rows, cols int, n float32)",
 		"n is cols as a float; rows > 0.", "y", "mean", "rstd", "x", "gamma", "beta", "rows", "cols")
@@ -98,7 +99,7 @@ func (s *set) layerNorm() {
 	s.end()
 }
 
-// matrix has rows of cols elements, up to four of which are worked on side by side.
+// matrix addresses up to four rows of cols elements at once.
 type matrix struct {
 	s             *set
 	cols, ld, ld3 reg.GPVirtual // ld and ld3 are one and three rows in bytes
@@ -112,12 +113,14 @@ func (s *set) matrix(cols reg.GPVirtual) matrix {
 	return m
 }
 
-// row is where p points to, i rows on.
+// row returns the address i rows after p.
 func (m *matrix) row(p reg.GPVirtual, i int) Mem {
-	return []Mem{{Base: p}, {Base: p, Index: m.ld, Scale: 1}, {Base: p, Index: m.ld, Scale: 2}, {Base: p, Index: m.ld3, Scale: 1}}[i]
+	return []Mem{
+		{Base: p}, {Base: p, Index: m.ld, Scale: 1}, {Base: p, Index: m.ld, Scale: 2}, {Base: p, Index: m.ld3, Scale: 1},
+	}[i]
 }
 
-// along is the set's row with pointers that go along.
+// along is like set.row, but also advances the pointers along the row and resets them afterwards.
 func (m *matrix) along(body func(m *mask), pointers ...reg.GPVirtual) {
 	m.s.row(m.cols, func(k *mask) {
 		body(k)
@@ -132,20 +135,21 @@ func (m *matrix) along(body func(m *mask), pointers ...reg.GPVirtual) {
 	}
 }
 
-// groups calls body for so many rows at a time, then for one at a time; rows must be positive and are used up.
-func (s *set) groups(rows reg.GPVirtual, many int, body func(r int)) {
+// groups emits a loop that handles unroll rows per iteration, then one for single rows. The register rows must be
+// positive and is overwritten.
+func (s *set) groups(rows reg.GPVirtual, unroll int, body func(r int)) {
 	s.labels++
 	group, single, one, done := fmt.Sprintf("group%d", s.labels), fmt.Sprintf("single%d", s.labels),
 		fmt.Sprintf("one%d", s.labels), fmt.Sprintf("done%d", s.labels)
-	if many > 1 {
-		SUBQ(Imm(uint64(many)), rows)
+	if unroll > 1 {
+		SUBQ(Imm(uint64(unroll)), rows)
 		JLT(LabelRef(single))
 		Label(group)
-		body(many)
-		SUBQ(Imm(uint64(many)), rows)
+		body(unroll)
+		SUBQ(Imm(uint64(unroll)), rows)
 		JGE(LabelRef(group))
 		Label(single)
-		ADDQ(Imm(uint64(many)), rows)
+		ADDQ(Imm(uint64(unroll)), rows)
 		JZ(LabelRef(done))
 	}
 	Label(one)
@@ -155,13 +159,14 @@ func (s *set) groups(rows reg.GPVirtual, many int, body func(r int)) {
 	Label(done)
 }
 
-// blocks calls body for so many rows at a time, and for those that are left; it uses block up. rows must be positive and are used up.
-func (s *set) blocks(rows reg.GPVirtual, many int, body func(block reg.GPVirtual)) {
+// blocks emits a loop over blocks of up to unroll rows. body receives the block's size in a register that it may
+// overwrite. The register rows must be positive and is overwritten.
+func (s *set) blocks(rows reg.GPVirtual, unroll int, body func(block reg.GPVirtual)) {
 	s.labels++
 	loop := fmt.Sprintf("block%d", s.labels)
 	Label(loop)
 	block := GP64()
-	MOVQ(I32(int32(many)), block)
+	MOVQ(I32(int32(unroll)), block)
 	CMPQ(rows, block)
 	CMOVQLT(rows, block)
 	SUBQ(block, rows)
@@ -177,7 +182,7 @@ func (s *set) several(r int, make func() vector) (list []vector) {
 	return list
 }
 
-// forward goes on by r rows: the statistics by an element each, the matrices by cols.
+// forward advances the pointers by r rows: one element per row for the statistics, and cols for the matrices.
 func (s *set) forward(r int, cols, mean, rstd reg.GPVirtual, matrices ...reg.GPVirtual) {
 	ADDQ(Imm(uint64(4*r)), mean)
 	ADDQ(Imm(uint64(4*r)), rstd)
@@ -190,14 +195,15 @@ func (s *set) forward(r int, cols, mean, rstd reg.GPVirtual, matrices ...reg.GPV
 
 const layerNormEps = 1e-5
 
-// layerNormBackward goes over several rows at a time: between a row's sums and what needs them there is a wait. With columns it
-// also does what normColumns does, on the way.
+// layerNormBackward handles several rows at a time, to hide the latency of each row's sums. If columns is set, it also
+// does the work of normColumns.
 func (s *set) layerNormBackward(columns bool) {
 	name, signature, doc := "layerNormBackward", "(dx, dy, x, mean, rstd, gamma *float32, rows, cols int, n float32)",
 		"n is cols as a float; rows > 0."
 	if columns {
-		name, signature = "layerNormBackwardColumns", "(dx, dgamma, dbeta, dy, x, mean, rstd, gamma *float32, rows, cols int, n float32)"
-		doc += " The chains of dgamma and dbeta go on."
+		name = "layerNormBackwardColumns"
+		signature = "(dx, dgamma, dbeta, dy, x, mean, rstd, gamma *float32, rows, cols int, n float32)"
+		doc += " It continues the chains of dgamma and dbeta."
 	}
 	p := s.begin(name, signature, doc, "dx", "dy", "x", "mean", "rstd", "gamma", "rows", "cols")
 	dx, dy, x, mean, rstd, gamma, rows, cols := p[0], p[1], p[2], p[3], p[4], p[5], p[6], p[7]
@@ -207,13 +213,13 @@ func (s *set) layerNormBackward(columns bool) {
 	}
 	mat := s.matrix(cols)
 	of, along := mat.row, mat.along
-	// AVX2 has registers for the sums of one row only, and that if it does one register of a vector after the other.
+	// AVX2 has enough registers for only one row's sums, and only by handling a vector's two halves in turn.
 	most, sideBySide := 2, 1
 	if s.zmm {
 		most, sideBySide = 4, 4
 	}
 	s.groups(rows, most, func(r int) {
-		// statistics are read twice, since meanwhile their registers serve for other things.
+		// The statistics are loaded twice, to free their registers in between.
 		mus, rss := make([]vector, r), make([]vector, r)
 		statistics := func(from, to int) {
 			for i := from; i < to; i++ {
@@ -277,11 +283,11 @@ func (s *set) normColumns() {
 		"dgamma", "dbeta", "dy", "x", "mean", "rstd", "cols", "stride")
 	dgamma, dbeta, dy, x, mean, rstd, cols, stride := p[0], p[1], p[2], p[3], p[4], p[5], p[6], p[7]
 	SHLQ(Imm(2), stride)
-	many := 2 // vectors of columns, so that not each addition waits for the one before
+	unroll := 2 // independent vectors of columns, to hide the latency of additions
 	if !s.zmm {
-		many = 1 // that are two registers
+		unroll = 1 // one vector is already two registers
 	}
-	s.rowBy(cols, many, func(vectors int, m *mask) {
+	s.rowBy(cols, unroll, func(vectors int, m *mask) {
 		g, b := s.several(vectors, s.zeros), s.several(vectors, s.zeros)
 		row, left, offset := GP64(), GP64(), GP64()
 		XORQ(row, row)

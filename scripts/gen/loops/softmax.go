@@ -29,9 +29,9 @@ func (s *set) softmax() {
 		q.withTails(total, x, func(x, total reg.VecVirtual, k reg.OpmaskVirtual) { VADDPS(x, total, k, total) })
 		q.storeStats(maxima, s.fold4(total, sum), stats)
 		ADDQ(Imm(8*4), stats)
-		q.goOn(ld, e)
+		q.advance(ld, e)
 	})
-	// The maximum of one row is waited for while those of the next ones are looked for.
+	// Find the maxima of several rows first, to hide the latency of each.
 	s.blocks(rows, 4, func(block reg.GPVirtual) {
 		row, length, max, left := GP64(), GP64(), GP64(), GP64()
 		MOVQ(e, row)
@@ -56,10 +56,10 @@ func (s *set) softmax() {
 		s.times(block, func() {
 			max, total := s.number(Mem{Base: stats}), s.zeros()
 			s.rowWide(n, 8, func(vectors int, m *mask) {
-				x := s.mul(s.loads(vectors, s.at(e), m), scale()) // again, since to store and to load it would take longer
+				x := s.mul(s.loads(vectors, s.at(e), m), scale()) // recomputing is faster than storing and loading
 				x = s.sub(x, max())
 				if s.zmm {
-					x = s.exp(x, true) // farBelow stands in for the limit
+					x = s.exp(x, true) // farBelow makes up for the missing lower clamp
 				} else {
 					x = s.expFalling(x, lo)
 				}
@@ -95,7 +95,7 @@ func (s *set) softmaxBackward() {
 		q.store(s.mul(d, scale), ds, ld)
 		ADDQ(Imm(8*4), stats)
 		ADDQ(Imm(4*4), delta)
-		q.goOn(ld, e, ds)
+		q.advance(ld, e, ds)
 	})
 	s.times(rows, func() {
 		scale, invs := s.number(paramAddr("scale")), s.inverse(Mem{Base: stats, Disp: 4})
@@ -116,8 +116,8 @@ func (s *set) softmaxBackward() {
 	s.end()
 }
 
-// farBelow repairs a row of AVX-512 with numbers so far below the maximum that exp made +Inf of them: none is +Inf by itself. It makes
-// them 0 and sums up again.
+// farBelow repairs an AVX-512 row in which exp gave +Inf for scores far below the maximum. No correct result is +Inf,
+// so it sets those elements to 0 and sums the row again.
 func (s *set) farBelow(e, n reg.GPVirtual, total vector) {
 	zero, inf, infinite := s.constant(f(0)), s.constant(f(math.Inf(1))), K()
 	VCMPPS(Imm(notBelow), inf[0], total[0], infinite)
@@ -133,7 +133,7 @@ func (s *set) farBelow(e, n reg.GPVirtual, total vector) {
 	Label("finite")
 }
 
-// inverse is 1/x in all lanes.
+// inverse returns 1/x in all lanes.
 func (s *set) inverse(x Mem) vector {
 	inv := XMM()
 	VMOVSS(f(1), inv)

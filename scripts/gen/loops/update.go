@@ -57,8 +57,8 @@ func (s *set) addI32() {
 	s.end()
 }
 
-// Squares of two neighbours add up to at most 2^63. Eight sums of those wrap; the sums of their upper halves don't, for
-// fewer than 2^32 elements. Both together say what the sums would be without wrapping.
+// The squares of two neighbours add up to at most 2^63. sumSquares keeps eight wrapping sums of these pairs, and eight
+// sums of their upper halves, which can't wrap below 2^32 elements. Together they determine the exact sum.
 func (s *set) sumSquares() {
 	p := s.begin("sumSquares", "(sums *[16]uint64, x *int32, n int)",
 		"sums of x*x in 8 lanes, wrapping, and the sums of the upper halves of what was added to them.", "sums", "x", "n")
@@ -79,8 +79,8 @@ func (s *set) sumSquares() {
 }
 
 func (s *set) toBF16() {
-	p := s.begin("toBF16", "(y *uint16, x *float32, n int)", "y = x rounded to nearest even, NaN as 0x7fc0; n > 0 is a multiple of 16.",
-		"y", "x", "n")
+	p := s.begin("toBF16", "(y *uint16, x *float32, n int)",
+		"y = x rounded to nearest even, NaN as 0x7fc0; n > 0 is a multiple of 16.", "y", "x", "n")
 	nan := s.constant(i(0x7fc0 << 16))
 	s.wholes(p[2], func() {
 		x := s.load(s.at(p[1]), nil)
@@ -101,7 +101,8 @@ func (s *set) toBF16() {
 }
 
 func (s *set) fromBF16() {
-	p := s.begin("fromBF16", "(y *float32, x *uint16, n int)", "y = x as float32; n > 0 is a multiple of 16.", "y", "x", "n")
+	p := s.begin("fromBF16", "(y *float32, x *uint16, n int)", "y = x as float32; n > 0 is a multiple of 16.",
+		"y", "x", "n")
 	s.wholes(p[2], func() {
 		x := s.vec()
 		for h := range x {
@@ -114,8 +115,8 @@ func (s *set) fromBF16() {
 }
 
 func (s *set) adamW() {
-	r := s.begin("adamW", "(p, m, v *float32, q *int32, n int, h *float32)", "h are the scalars in the order of adamScalars.",
-		"p", "m", "v", "q", "n", "h")
+	r := s.begin("adamW", "(p, m, v *float32, q *int32, n int, h *float32)",
+		"h holds the scalars in the order of adamScalars.", "p", "m", "v", "q", "n", "h")
 	p, m, v, q, h := r[0], r[1], r[2], r[3], r[5]
 	scalar := func(i int) vector { return s.spread(Mem{Base: h, Disp: 4 * i}) }
 	s.row(r[4], func(k *mask) {

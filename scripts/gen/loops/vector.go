@@ -9,9 +9,9 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// vector is 16 float32: one register of AVX-512 or two of AVX2. They are also the 16 lanes of a row reduction. What works on
-// its registers one by one takes more of them, too: so many vectors side by side. With AVX2 it also takes one, the first 8 lanes:
-// all that a short rest of a row needs. A number that is in all lanes is one register.
+// vector is normally 16 float32, the lanes of a row reduction: one AVX-512 register or two AVX2 registers. Elementwise
+// methods also accept more registers, to interleave several vectors. A short AVX2 tail uses a single register for the
+// first 8 lanes, and a broadcast number is always a single register.
 type vector []reg.VecVirtual
 
 // set is an instruction set.
@@ -20,7 +20,7 @@ type set struct {
 	zmm    bool
 	labels int // numbers the loops of a function
 
-	j, left reg.GPVirtual // byte offset in a row, and elements left, of the innermost loop
+	j, left reg.GPVirtual // the innermost loop's byte offset in the row, and its remaining elements
 }
 
 // mask says which elements of the last, partial vector exist: nil means all.
@@ -36,7 +36,7 @@ func (s *set) vec() vector {
 	return vector{YMM(), YMM()}
 }
 
-// registers are n new ones.
+// registers returns n new registers.
 func (s *set) registers(n int) (v vector) {
 	for range n {
 		v = append(v, s.vec()[0])
@@ -44,7 +44,7 @@ func (s *set) registers(n int) (v vector) {
 	return v
 }
 
-// bytes is the size of a register.
+// bytes returns the size of a register.
 func (s *set) bytes() int {
 	if s.zmm {
 		return 64
@@ -52,8 +52,8 @@ func (s *set) bytes() int {
 	return 32
 }
 
-// half is the part of operand b, a vector or a constant of the table, that belongs to the h-th register of a vector. A shorter
-// vector serves again for each of those that are side by side.
+// half returns the part of operand b that goes with register h of a vector. b is a vector or a table constant. A
+// shorter vector is repeated.
 func half(b any, h int) Op {
 	switch b := b.(type) {
 	case vector:
@@ -82,7 +82,7 @@ func (s *set) plus(a vector, b any) vector { return s.each(VADDPS, a, b) }
 func (s *set) sub(a vector, b any) vector  { return s.each(VSUBPS, a, b) }
 func (s *set) div(a vector, b any) vector  { return s.each(VDIVPS, a, b) }
 
-// minusProduct makes x - a*b of x, where a*b is exact: then it is the same in one rounding.
+// minusProduct sets x to x - a*b. a*b must be exact, so that fusing doesn't change the result.
 func (s *set) minusProduct(x, a vector, b any) vector {
 	for h := range x {
 		VFNMADD231PS(half(b, h), a[h], x[h])
@@ -90,13 +90,13 @@ func (s *set) minusProduct(x, a vector, b any) vector {
 	return x
 }
 
-// above is "if x < lo { x = lo }", below "if x > hi { x = hi }", greater "if x > m { m = x }". Where there is no order,
-// VMAXPS and VMINPS return their second source: so NaN in x stays in the first two and is passed over in the third.
+// above computes "if x < lo { x = lo }", below "if x > hi { x = hi }", and greater "if x > m { m = x }". On NaN, VMAXPS
+// and VMINPS return their second source. So above and below keep a NaN in x, and greater ignores it.
 func (s *set) above(x, lo vector) vector  { return s.each(VMAXPS, lo, x) }
 func (s *set) below(x, hi vector) vector  { return s.each(VMINPS, hi, x) }
 func (s *set) greater(m, x vector) vector { return s.each(VMAXPS, x, m) }
 
-// addTo is acc += x, for each of the vectors that x has side by side; move is dst = src.
+// addTo adds each of the vectors in x to acc.
 func (s *set) addTo(acc, x vector) {
 	for h := range x {
 		to := acc[h%len(acc)]
@@ -120,7 +120,7 @@ func (s *set) negate(x vector) vector {
 // load reads a vector; elements that the mask excludes are 0 and not touched in memory.
 func (s *set) load(from Mem, m *mask) vector { return s.loads(1, from, m) }
 
-// loads reads so many vectors.
+// loads reads several consecutive vectors.
 func (s *set) loads(vectors int, from Mem, m *mask) (v vector) {
 	for h := range vectors * s.width(m) {
 		v = append(v, s.loadPart(from, m, h)...)
@@ -128,7 +128,7 @@ func (s *set) loads(vectors int, from Mem, m *mask) (v vector) {
 	return v
 }
 
-// loadPart reads the h-th register of vectors.
+// loadPart reads register h of the vectors at from.
 func (s *set) loadPart(from Mem, m *mask, h int) vector {
 	from, v := from.Offset(s.bytes()*h), s.registers(1)
 	switch {
@@ -151,7 +151,7 @@ func (s *set) store(v vector, to Mem, m *mask) {
 	}
 }
 
-// storePart writes x's first register as the h-th one of vectors.
+// storePart writes x[0] as register h of the vectors at to.
 func (s *set) storePart(x vector, to Mem, m *mask, h int) {
 	to = to.Offset(s.bytes() * h)
 	switch {
@@ -164,8 +164,9 @@ func (s *set) storePart(x vector, to Mem, m *mask, h int) {
 	}
 }
 
-// storeRest writes the s.left bytes that a row ends with, but for those of a register before: some processors take a dozen cycles for a
-// masked store of AVX2, and one each for a half, a quarter and a single element. All of x is written only if it is the first register.
+// storeRest writes the part of a row's last s.left bytes that an earlier register has not written. It stores 4, 2 and 1
+// elements separately, at one cycle each, because a masked AVX2 store takes a dozen cycles on some processors. Only the
+// first register can be written whole.
 func (s *set) storeRest(x reg.VecVirtual, to Mem, first bool) {
 	s.labels++
 	label := func(name string) string { return fmt.Sprintf("%s%d", name, s.labels) }
@@ -198,7 +199,7 @@ func (s *set) storeRest(x reg.VecVirtual, to Mem, first bool) {
 	Label(done)
 }
 
-// keep is x where the mask has elements, other elsewhere.
+// keep returns x where the mask has elements, other elsewhere.
 func (s *set) keep(x, other vector, m *mask) vector {
 	if m == nil {
 		return x
@@ -214,7 +215,7 @@ func (s *set) keep(x, other vector, m *mask) vector {
 	return v
 }
 
-// exists is x where the mask has elements, 0 elsewhere.
+// exists returns x where the mask has elements, 0 elsewhere.
 func (s *set) exists(x vector, m *mask) (v vector) {
 	for h := range x {
 		v = append(v, s.existsPart(x[h:], m, h)...)
@@ -222,7 +223,7 @@ func (s *set) exists(x vector, m *mask) (v vector) {
 	return v
 }
 
-// existsPart is exists of x's first register, the h-th one of a vector.
+// existsPart is like exists for x[0], which is register h of a vector.
 func (s *set) existsPart(x vector, m *mask, h int) vector {
 	if m == nil {
 		return x[:1]
@@ -236,7 +237,7 @@ func (s *set) existsPart(x vector, m *mask, h int) vector {
 	return v
 }
 
-// Comparisons, as VCMPPS numbers them. Only unordered, notBelow and notBelowOrEqual are true of NaN.
+// VCMPPS predicates. Only unordered, notBelow and notBelowOrEqual are true for NaN.
 const (
 	equal           = 0
 	unordered       = 3
@@ -246,7 +247,7 @@ const (
 	above           = 30
 )
 
-// where is x where a compares so with b, other elsewhere.
+// where returns x in the lanes where the comparison of a with b holds, and other in the rest.
 func (s *set) where(a vector, compare uint64, b, x, other vector) vector {
 	v := s.registers(len(a))
 	for h := range v {
@@ -263,7 +264,7 @@ func (s *set) where(a vector, compare uint64, b, x, other vector) vector {
 	return v
 }
 
-// constant keeps a constant in a register. zeros is a new accumulator.
+// constant loads a constant into a register.
 func (s *set) constant(m Mem) vector {
 	v := s.registers(1)
 	VMOVUPS(m, v[0])
@@ -283,7 +284,8 @@ func (s *set) spread(from Op) vector {
 	return v
 }
 
-// number is the float32 at m in all lanes, for use in a loop: AVX-512 keeps it in a register, AVX2, which has few, reads it each time.
+// number broadcasts the float32 at m for use in a loop. AVX-512 keeps it in a register; AVX2 has few, and reloads it
+// each time.
 func (s *set) number(m Mem) func() vector {
 	read := func() vector { return s.spread(m) }
 	if s.zmm {
@@ -333,7 +335,7 @@ func (s *set) end() {
 	RET()
 }
 
-// param is a float32 parameter in all lanes.
+// param returns a float32 parameter in all lanes.
 func (s *set) param(name string) vector { return s.spread(paramAddr(name)) }
 
 func paramAddr(name string) Mem {
@@ -350,14 +352,14 @@ func (s *set) row(n reg.GPVirtual, body func(m *mask)) {
 	s.rowBy(n, 1, func(_ int, m *mask) { body(m) })
 }
 
-// rowBy is row, but with so many vectors in a call of body as long as there are as many whole ones, then with one.
-func (s *set) rowBy(n reg.GPVirtual, many int, body func(vectors int, m *mask)) {
+// rowBy is like row, but unrolled. body first gets unroll vectors at a time, then half as many, down to one.
+func (s *set) rowBy(n reg.GPVirtual, unroll int, body func(vectors int, m *mask)) {
 	s.labels++
 	label := func(name string) string { return fmt.Sprintf("%s%d", name, s.labels) }
 	done, tail := label("done"), label("tail")
 	XORQ(s.j, s.j)
 	MOVQ(n, s.left)
-	for vectors := many; vectors > 0; vectors /= 2 {
+	for vectors := unroll; vectors > 0; vectors /= 2 {
 		loop, next := label(fmt.Sprintf("vectors%d", vectors)+"x"), tail
 		if vectors > 1 {
 			next = label(fmt.Sprintf("fewer%dx", vectors))
@@ -366,7 +368,7 @@ func (s *set) rowBy(n reg.GPVirtual, many int, body func(vectors int, m *mask)) 
 		JLT(LabelRef(next))
 		Label(loop)
 		body(vectors, nil)
-		ADDQ(U32(uint32(64*vectors)), s.j) // Imm would take 16 bits for 256 and more, and ADDQ does not
+		ADDQ(U32(uint32(64*vectors)), s.j) // Imm picks 16 bits from 256 up, which ADDQ doesn't accept
 		SUBQ(Imm(uint64(16*vectors)), s.left)
 		JGE(LabelRef(loop))
 		Label(next)
@@ -385,13 +387,13 @@ func (s *set) rowBy(n reg.GPVirtual, many int, body func(vectors int, m *mask)) 
 	Label(done)
 }
 
-// rowWide is rowBy for exponentials, which are long chains: several at once, so that they need not wait for themselves. AVX2 has
-// registers for two vectors.
-func (s *set) rowWide(n reg.GPVirtual, many int, body func(vectors int, m *mask)) {
+// rowWide is like rowBy, for exponentials. These are long dependency chains, so it interleaves several. AVX2 has enough
+// registers for only two vectors.
+func (s *set) rowWide(n reg.GPVirtual, unroll int, body func(vectors int, m *mask)) {
 	if !s.zmm {
-		many = 2
+		unroll = 2
 	}
-	s.rowBy(n, many, body)
+	s.rowBy(n, unroll, body)
 }
 
 // wholes calls body for each vector of n elements, a positive multiple of 16.
@@ -406,7 +408,7 @@ func (s *set) wholes(n reg.GPVirtual, body func()) {
 	JNZ(LabelRef(loop))
 }
 
-// mask covers s.left elements, which fit into so many registers, and makes s.left their bytes.
+// mask returns a mask for s.left elements in the given number of registers. It converts s.left to bytes.
 func (s *set) mask(registers int) *mask {
 	at := GP64()
 	LEAQ(NewDataAddr(NewStaticSymbol(masksName), 64), at)
@@ -425,7 +427,7 @@ func (s *set) mask(registers int) *mask {
 	return m
 }
 
-// width is how many registers a vector has, under a mask if there is one.
+// width returns how many registers a vector has, under a mask if there is one.
 func (s *set) width(m *mask) int {
 	if m != nil && !s.zmm {
 		return len(m.halves)
@@ -433,10 +435,10 @@ func (s *set) width(m *mask) int {
 	return len(s.vec())
 }
 
-// at is the current vector of the row that p points to.
+// at returns the current vector of the row that p points to.
 func (s *set) at(p reg.GPVirtual) Mem { return Mem{Base: p, Index: s.j, Scale: 1} }
 
-// times calls body count times; count is used up. count must be positive.
+// times emits a loop that runs body count times. count must be positive and is overwritten.
 func (s *set) times(count reg.GPVirtual, body func()) {
 	s.labels++
 	loop := fmt.Sprintf("rows%d", s.labels)

@@ -1,5 +1,5 @@
-// Command gen writes the assembly of kernel/cpu/gemm: tiles by AVX-512 and AVX2 with FMA, a transposition and a copy.
-// kernel/cpu/generate.sh runs it.
+// Command tiles writes the amd64 assembly of kernel/cpu/gemm: tiles for AVX-512 and AVX2 with FMA, a transposition and
+// copies. kernel/cpu/generate.sh runs it.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 const (
 	// With two vectors per row a loaded element of A serves two multiplications; 24 accumulators of 32 registers.
 	wideRows512 = 12
-	// With one vector per row, as many rows as an attention block of 16 positions has.
+	// With one vector per row, a tile covers an attention block of 16 positions.
 	narrowRows512 = 16
 	rows256       = 6 // 12 accumulators of 16 registers
 )
@@ -54,12 +54,12 @@ const tileSignature = "func(k int, a *float32, ars, acs int, b *float32, brs int
 // tile is what the tiles of both instruction sets share: parameters, pointers and the order of the loop.
 type tile struct {
 	rows, vecs int
-	bytes      int // of a vector
+	bytes      int // per vector
 	acc        [][]reg.VecVirtual
 
 	a          []reg.GPVirtual // one pointer for each four rows of A
-	down       walk            // by A's rows
-	acs, acs5  reg.GPVirtual   // once and five times the distance of A's columns
+	down       walk            // A's row stride
+	acs, acs5  reg.GPVirtual   // A's column stride, times 1 and times 5
 	b, brs     reg.GPVirtual
 	c, ldc, k  reg.GPVirtual
 	vec        func() reg.VecVirtual
@@ -90,7 +90,7 @@ func (t *tile) begin(name, doc string) {
 	t.c, t.ldc = load("c", false), load("ldc", true)
 }
 
-// pointers sets those to the rows of A.
+// pointers sets up the pointers to the rows of A.
 func (t *tile) pointers() {
 	t.down = walkBy(load("ars", true))
 	t.a = []reg.GPVirtual{load("a", false)}
@@ -101,7 +101,7 @@ func (t *tile) pointers() {
 	}
 }
 
-// rowA is the address of A's element in row i of the tile at the current step.
+// rowA returns the address of A's element in row i of the tile at the current step.
 func (t *tile) rowA(i int) Mem { return t.down.from(t.a[i/4], i%4, 0) }
 
 // eachC calls f for every vector of the tile of C, row by row.
@@ -118,7 +118,7 @@ func (t *tile) eachC(f func(i, j int, at Mem)) {
 	}
 }
 
-// ahead has the tile below this one fetched, which comes next: its old values would be waited for, or its stores.
+// ahead prefetches the next tile of C, below this one, so that its loads and stores don't stall.
 func (t *tile) ahead() {
 	row := GP64()
 	IMUL3Q(Imm(uint64(t.rows)), t.ldc, row)
@@ -133,17 +133,17 @@ func (t *tile) ahead() {
 	}
 }
 
-// aheadA has fetched what this tile needs of A twenty steps later, and the tile below eight steps later, if A is stored by columns:
-// they may be pages apart, where no processor expects the next one to be.
+// aheadA prefetches a column-major A: twenty steps ahead for this tile, and eight for the tile below. Columns may be
+// pages apart, which hardware prefetchers don't follow.
 func (t *tile) aheadA() {
-	const least = 6 // rows; a lower tile has nothing below it that is worth it
+	const least = 6 // rows; prefetching doesn't pay off for shorter tiles
 	if t.rows >= least {
 		PREFETCHT0(Mem{Base: t.a[0], Index: t.acs5, Scale: 4, Disp: 4*t.rows - 4})
 		PREFETCHT1(Mem{Base: t.a[0], Index: t.acs, Scale: 8, Disp: 4 * t.rows})
 	}
 }
 
-// start emits what comes before the steps of k: old values, or 0.
+// start emits code that initialises the accumulators from C, or to 0.
 func (t *tile) start() {
 	for range t.rows {
 		var row []reg.VecVirtual
@@ -191,7 +191,7 @@ func (t *tile) body() {
 	t.end()
 }
 
-// tile512 is a tile of 16*vecs columns, the last 16 of which may be partly masked.
+// tile512 emits a tile of 16*vecs columns, the last 16 of which may be partly masked.
 func tile512(rows, vecs int) {
 	t := &tile{rows: rows, vecs: vecs, bytes: 64}
 	t.begin(fmt.Sprintf("tile512x%dx%d", rows, 16*vecs), fmt.Sprintf("cols <= %d columns, by AVX-512", 16*vecs))
@@ -214,7 +214,7 @@ func tile512(rows, vecs int) {
 	t.body()
 }
 
-// masked makes t one of AVX-512, and loads the masks of its columns.
+// masked sets t up for AVX-512 and loads its column masks.
 func (t *tile) masked() []reg.OpmaskVirtual {
 	mask := GP64()
 	Load(Param("cols"), reg.RCX)
@@ -235,7 +235,7 @@ func (t *tile) masked() []reg.OpmaskVirtual {
 	return masks
 }
 
-// iota8 is the constant 0..7, from which AVX2 makes its masks.
+// iota8 emits the constant 0..7, from which AVX2 makes its masks.
 func iota8() {
 	GLOBL("iota8", RODATA|NOPTR)
 	for i := range 8 {
@@ -243,7 +243,7 @@ func iota8() {
 	}
 }
 
-// whole256 is a tile of AVX2 whose vectors are whole.
+// whole256 returns an AVX2 tile without masks.
 func whole256(rows, vecs int) *tile {
 	return &tile{rows: rows, vecs: vecs, bytes: 32,
 		vec:    func() reg.VecVirtual { return YMM() },
@@ -253,7 +253,7 @@ func whole256(rows, vecs int) *tile {
 	}
 }
 
-// tile256 is a tile of 16 whole columns (vecs 2) or of 1 to 8 columns (vecs 1).
+// tile256 emits a tile of 16 whole columns (vecs 2) or of 1 to 8 columns (vecs 1).
 func tile256(rows, vecs int) {
 	t := whole256(rows, vecs)
 	doc := "16 columns, by AVX2 and FMA"
@@ -282,19 +282,19 @@ func tile256(rows, vecs int) {
 	t.body()
 }
 
-// panel256 is tile256 of 16 columns for packed operands.
+// panel256 emits a 16-column variant of tile256 for packed operands.
 func panel256(rows int) {
 	t := whole256(rows, 2)
-	t.constant("panel256", "ars = 1, acs = %d and brs = 16, whatever they are", rows)
+	t.constant("panel256", "ars = 1, acs = %d and brs = 16 assumed", rows)
 	t.packed(t.multiply)
 }
 
-// panel512 is tile512 of up to 32 columns for packed operands. Every third element of A is read by the multiplications themselves: with
-// more of them the first cache is what limits a core of Intel's, with fewer its instructions, above all while another thread has half of
-// its turns.
+// panel512 emits a variant of tile512 for packed operands, with up to 32 columns. Every third element of A is a memory
+// operand of the multiplications. With more, an Intel core is limited by its L1 cache. With fewer, it is limited by
+// instruction throughput, especially when it is shared with another hyperthread.
 func panel512(rows int) {
 	t := &tile{rows: rows, vecs: 2, bytes: 64}
-	t.constant("panel512", "ars = 1, acs = %d and brs = 32, whatever they are", rows)
+	t.constant("panel512", "ars = 1, acs = %d and brs = 32 assumed", rows)
 	t.masked()
 	third := 0
 	t.packed(func(a Mem, b, row []reg.VecVirtual) {
@@ -306,10 +306,10 @@ func panel512(rows int) {
 	})
 }
 
-// packed emits the rest of a function for packed operands. multiply does what t.multiply does.
+// packed emits the rest of a function for packed operands. multiply stands in for t.multiply.
 func (t *tile) packed(multiply func(a Mem, b, row []reg.VecVirtual)) {
 	a, b := load("a", false), load("b", false)
-	step := t.vecs * t.bytes // of B
+	step := t.vecs * t.bytes // bytes of B per step
 	t.unrolled(func(p, j int) Mem { return Mem{Base: b, Disp: step*p + j*t.bytes} },
 		func(i, p int, b, row []reg.VecVirtual) { multiply(Mem{Base: a, Disp: 4 * (t.rows*p + i)}, b, row) },
 		func(n int) {
@@ -318,10 +318,10 @@ func (t *tile) packed(multiply func(a Mem, b, row []reg.VecVirtual)) {
 		})
 }
 
-// rows512 is tile512 of 32 columns, all of which B has, for an A that is stored by rows. C may have fewer.
+// rows512 emits a variant of tile512 for a row-major A. B must have all 32 columns; C may have fewer.
 func rows512(rows int) {
 	t := &tile{rows: rows, vecs: 2, bytes: 64}
-	t.constant("rows512", "acs = 1, whatever it is, for a B of 32 columns")
+	t.constant("rows512", "acs = 1 assumed, for a B of 32 columns")
 	t.masked()
 	t.pointers()
 	b := load("b", false)
@@ -338,10 +338,10 @@ func rows512(rows int) {
 	})
 }
 
-// cols512 is rows512 for an A that is stored by columns.
+// cols512 is like rows512 for a column-major A.
 func cols512(rows int) {
 	t := &tile{rows: rows, vecs: 2, bytes: 64}
-	t.constant("cols512", "ars = 1, whatever it is, for a B of 32 columns")
+	t.constant("cols512", "ars = 1 assumed, for a B of 32 columns")
 	t.masked()
 	a, b := load("a", false), load("b", false)
 	left, right := walkBy(load("acs", true)), walkBy(load("brs", true))
@@ -360,7 +360,7 @@ func cols512(rows int) {
 	})
 }
 
-// walk is a distance that is walked by up to four steps without an addition.
+// walk holds a stride in a form that can address four steps without an addition.
 type walk struct{ stride, stride3 reg.GPVirtual }
 
 func walkBy(stride reg.GPVirtual) walk {
@@ -369,7 +369,7 @@ func walkBy(stride reg.GPVirtual) walk {
 	return w
 }
 
-// from is the address p < 4 steps and so many bytes from base.
+// from returns the address base + p*stride + bytes, for p < 4.
 func (w walk) from(base reg.Register, p, bytes int) Mem {
 	at := Mem{Base: base, Disp: bytes}
 	switch p {
@@ -386,8 +386,7 @@ func (w walk) move(base reg.Register, n int) {
 	LEAQ(Mem{Base: base, Index: w.stride, Scale: uint8(n)}, base)
 }
 
-// constant opens a function that takes some strides as constants: that leaves the processor time for a third more
-// multiplications.
+// constant opens a function that treats some strides as constants, which makes it about a third faster.
 func (t *tile) constant(name, strides string, args ...any) {
 	size := fmt.Sprintf("x%dx%d", t.rows, t.vecs*t.bytes/4)
 	TEXT(name+size, NOSPLIT, tileSignature)
@@ -395,7 +394,7 @@ func (t *tile) constant(name, strides string, args ...any) {
 	Doc(name + size + " is tile" + name[len(name)-3:] + size + " with " + fmt.Sprintf(strides, args...) + ".")
 }
 
-// multiply adds to a row of the tile the products of an element of A and a row of B.
+// multiply adds an element of A times a row of B to a row of the tile.
 func (t *tile) multiply(a Mem, b, row []reg.VecVirtual) {
 	v := t.vec()
 	VBROADCASTSS(a, v)
@@ -404,8 +403,8 @@ func (t *tile) multiply(a Mem, b, row []reg.VecVirtual) {
 	}
 }
 
-// multiplyAt is multiply by instructions that read the element themselves, where its address is a pointer alone: with a distance they
-// would be two for an Intel core.
+// multiplyAt is like multiply, but uses the element as a memory operand if its address has no index. With an index,
+// Intel cores would split each instruction in two.
 func (t *tile) multiplyAt(a Mem, b, row []reg.VecVirtual) {
 	if a.Index != nil {
 		t.multiply(a, b, row)
@@ -416,8 +415,8 @@ func (t *tile) multiplyAt(a Mem, b, row []reg.VecVirtual) {
 	}
 }
 
-// unrolled emits the rest of a function. In the p-th step from where A and B are, vector j of B is at right(p, j), and multiply adds the
-// products of row i. next moves on by n steps.
+// unrolled emits the rest of a function. At p steps past the current position, vector j of B is at right(p, j), and
+// multiply adds the products of row i. next advances by n steps.
 func (t *tile) unrolled(right func(p, j int) Mem, multiply func(i, p int, b, row []reg.VecVirtual), next func(n int)) {
 	const unroll = 4
 	t.k, t.c, t.ldc = load("k", false), load("c", false), load("ldc", true)
@@ -454,7 +453,8 @@ func (t *tile) unrolled(right func(p, j int) Mem, multiply func(i, p int, b, row
 // spin does nothing but multiply and add, on as many accumulators as the largest tile has.
 func spin(name string, accumulators int, vec func() reg.VecVirtual, clear func(v reg.VecVirtual)) {
 	TEXT(name, NOSPLIT, "func(n int)")
-	Doc(fmt.Sprintf("%s does n times %d fused multiply-adds of whole registers. n must be at least 1.", name, accumulators))
+	Doc(fmt.Sprintf("%s does n times %d fused multiply-adds of whole registers. n must be at least 1.",
+		name, accumulators))
 	n := load("n", false)
 	factor := vec()
 	clear(factor)
@@ -504,7 +504,7 @@ func copy16() {
 	rows, blocks := load("rows", false), load("blocks", false)
 	SHLQ(Imm(6), blocks) // bytes of a row
 	distance := GP64()
-	Comment("Rows that are far apart no processor fetches by itself.")
+	Comment("Hardware prefetchers don't follow rows that are far apart.")
 	LEAQ(Mem{Base: srcStride, Index: srcStride, Scale: 8}, distance)
 	at, next := GP64(), GP64()
 	Label("row")

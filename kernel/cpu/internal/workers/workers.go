@@ -1,5 +1,5 @@
-// Package workers shares out the pieces of an op to goroutines. It is a package of its own since the race detector, which would slow
-// down the rest of kernel/cpu for nothing, must see how they wait for each other.
+// Package workers runs the pieces of an op on a pool of goroutines. It is a separate package so that the race detector
+// can check its synchronisation without slowing down the rest of kernel/cpu.
 package workers
 
 import (
@@ -9,56 +9,57 @@ import (
 	"time"
 )
 
-// Pool runs pieces of an op on several goroutines: the caller's own and helpers that live until Stop. Pieces are taken
-// one by one, so a helper that wakes late (the machine is busy) delays nobody: the caller does its share.
+// Pool runs the pieces of an op on the caller's goroutine and on helper goroutines that live until Stop. Workers claim
+// pieces one at a time, so a helper that wakes late causes no delay: the others do its share.
 type Pool struct {
 	size     int // goroutines, the caller included
 	patience time.Duration
 	helpers  []*helper
 	running  sync.WaitGroup
-	round    atomic.Int64 // how many ops were split; below 0 it ends the helpers
+	round    atomic.Int64 // counts the ops split so far; a negative value stops the helpers
 
-	// The op. Who has taken a piece may read these, and they stay until it is done; see share.
+	// The current op. A worker may read these fields once it has claimed a piece; see share.
 	task   Task
 	total  int
-	piece  int     // items of a piece
+	piece  int     // items per piece
 	shares []share // by worker
 	undone atomic.Int64
-	done   chan struct{} // capacity 1: gets one when undone is 0, and may have one of an op before
+	done   chan struct{} // capacity 1; signalled when undone reaches 0, and may hold a stale signal
 }
 
-// Task is an op with its arguments, of which a pool does piece by piece: items lo to hi. worker < size tells which scratch
-// memory it may use.
+// Task is an op with its arguments. Do computes items lo to hi. worker is less than the pool's size and selects the
+// scratch memory to use.
 type Task interface{ Do(worker, lo, hi int) }
 
-// TaskFunc is a Task that is a function.
+// TaskFunc adapts a function to Task.
 type TaskFunc func(worker, lo, hi int)
 
 // Do implements Task.
 func (f TaskFunc) Do(worker, lo, hi int) { f(worker, lo, hi) }
 
-// patience is how long whoever waits for another one looks again and again before it sleeps: to wake a thread takes about
-// as long as a small op, and in a step one op follows another.
+// patience is how long a waiting goroutine spins before it sleeps. Waking a thread takes about as long as a small op,
+// and the ops of a step follow each other closely.
 const patience = 100 * time.Microsecond
 
-// helper is a goroutine that works, looks for the next op for a while, and sleeps.
+// helper is a goroutine that works, spins briefly for the next op, and then sleeps.
 type helper struct {
 	sleeps atomic.Bool
-	wake   chan struct{} // capacity 1: has one after sleeps was taken back
+	wake   chan struct{} // capacity 1; Pool.wake signals it after clearing sleeps
 }
 
-// share is what a worker begins with. In op after op it is the same part of a batch, which is still in that core's cache.
+// share is the range of pieces that a worker starts with. It covers the same part of a batch in every op, so the data
+// is still in that core's cache.
 //
-// Both numbers are one word, so that whoever takes a piece takes it of the op that runs, however long before it has come to
-// look: after an op none is left, and the next one's are there only once all else about it is known.
+// Both ends of the range are in one word, so even a very late worker can only claim a piece of the current op. After an
+// op no pieces are left, and the next op's pieces are published only once its other fields are set.
 type share struct {
-	left atomic.Uint64 // number of the next piece, and in the upper half that behind the last one
-	_    [7]uint64     // a cache line of its own
+	left atomic.Uint64 // low half: the next piece; high half: the end of the range
+	_    [7]uint64     // pads to a cache line
 }
 
 func (s *share) set(next, end int) { s.left.Store(uint64(end)<<32 | uint64(next)) }
 
-// take is the number of the next piece, if any is left.
+// take claims the next piece, if any is left.
 func (s *share) take() (int, bool) {
 	left := s.left.Add(1) - 1
 	return int(uint32(left)), uint32(left) < uint32(left>>32)
@@ -68,7 +69,7 @@ func (s *share) take() (int, bool) {
 func New(size int) *Pool {
 	p := &Pool{size: size, patience: patience, shares: make([]share, size), done: make(chan struct{}, 1)}
 	if runtime.GOMAXPROCS(0) < size {
-		p.patience = 0 // looking would take a core from those who work
+		p.patience = 0 // spinning would take a core from a busy worker
 	}
 	for w := 1; w < size; w++ {
 		h := &helper{wake: make(chan struct{}, 1)}
@@ -82,9 +83,9 @@ func New(size int) *Pool {
 	return p
 }
 
-// next waits for another round than last.
+// next waits until the round differs from last, and returns it.
 func (h *helper) next(p *Pool, last int64) int64 {
-	if p.look(func() bool { return p.round.Load() != last }) {
+	if p.spin(func() bool { return p.round.Load() != last }) {
 		return p.round.Load()
 	}
 	h.sleeps.Store(true)
@@ -94,9 +95,9 @@ func (h *helper) next(p *Pool, last int64) int64 {
 	return p.round.Load()
 }
 
-// look waits for a moment until there is something.
-func (p *Pool) look(there func() bool) bool {
-	for start := time.Now(); !there(); {
+// spin polls ready for up to p.patience, and reports whether it became true.
+func (p *Pool) spin(ready func() bool) bool {
+	for start := time.Now(); !ready(); {
 		if time.Since(start) >= p.patience {
 			return false
 		}
@@ -104,7 +105,7 @@ func (p *Pool) look(there func() bool) bool {
 	return true
 }
 
-// wake wakes n helpers, as far as they sleep.
+// wake wakes the first n helpers if they are asleep.
 func (p *Pool) wake(n int) {
 	for _, h := range p.helpers[:min(n, len(p.helpers))] {
 		if h.sleeps.CompareAndSwap(true, false) {
@@ -113,7 +114,7 @@ func (p *Pool) wake(n int) {
 	}
 }
 
-// Size is the number of goroutines, the caller's included.
+// Size returns the number of goroutines, the caller's included.
 func (p *Pool) Size() int { return p.size }
 
 // Stop ends the helpers and waits for them.
@@ -124,7 +125,7 @@ func (p *Pool) Stop() {
 	p.running.Wait()
 }
 
-// Split does pieces of 0..total of at least about grain each, and returns when all are done.
+// Split runs t on 0..total in pieces of roughly grain items or more, and returns when all are done.
 func (p *Pool) Split(total, grain int, t Task) {
 	pieces := min(total/max(grain, 1), 4*p.size)
 	if p.size == 1 || pieces < 2 {
@@ -142,14 +143,14 @@ func (p *Pool) Split(total, grain int, t Task) {
 	p.round.Add(1)
 	p.wake(pieces - 1)
 	p.work(0)
-	if !p.look(func() bool { return p.undone.Load() == 0 }) {
+	if !p.spin(func() bool { return p.undone.Load() == 0 }) {
 		for p.undone.Load() > 0 {
 			<-p.done
 		}
 	}
 }
 
-// work does pieces until none is left: first the worker's own share, then what others have not begun.
+// work runs pieces until none is left. It starts with the worker's own share, then steals from the others.
 func (p *Pool) work(worker int) {
 	for i := range p.shares {
 		s := &p.shares[(worker+i)%p.size]

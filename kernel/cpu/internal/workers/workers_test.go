@@ -61,8 +61,8 @@ func (a *addAll) Do(_, lo, hi int) {
 	}
 }
 
-// Helpers come when they like here: in the midst of an op, long after the one that they were woken for, while the next one is
-// prepared. What they do is always a part of the op that runs.
+// Here helpers arrive at arbitrary times: in the middle of an op, long after it, or while the next one is being set up.
+// They must only ever work on the current op.
 func TestHelpersThatComeLate(t *testing.T) {
 	c := &Pool{size: 3, shares: make([]share, 3), done: make(chan struct{}, 1)}
 	var over atomic.Bool

@@ -1,5 +1,5 @@
-// Package a64 writes Go assembly for arm64 as text, with the Go declarations of its functions. avo, which the generators
-// for amd64 use, doesn't know arm64; and Go's assembler knows few of its vector instructions.
+// Package a64 writes Go assembly for arm64 as text, along with the Go declarations of its functions. It exists because
+// avo doesn't support arm64, and Go's assembler knows few arm64 vector instructions.
 package a64
 
 import (
@@ -18,7 +18,7 @@ type File struct {
 	asm, declar bytes.Buffer
 }
 
-// New begins a file of a package; its name has no ending.
+// New starts a file in package pkg. name has no extension.
 func New(name, pkg string) *File {
 	f := &File{name: name}
 	f.asm.WriteString(header + "#include \"textflag.h\"\n")
@@ -35,19 +35,20 @@ func (f *File) Save(folder string) error {
 	return os.WriteFile(at+".go", f.declar.Bytes(), 0o644)
 }
 
-// Param is a parameter, and the register that it is loaded into: R of a pointer, int or bool, F of a float32, "" for none.
+// Param is a parameter and the register to load it into: an R register for a pointer, int or bool, an F register for a
+// float32, or "" for none.
 type Param struct{ Name, Type, Reg string }
 
-// In is a parameter.
+// In returns a Param.
 func In(name, typ, reg string) Param { return Param{name, typ, reg} }
 
-// how each type is loaded, and its size, which its offset is a multiple of.
+// types gives each type's load instruction and size. The size is also its alignment.
 var types = map[string]struct {
 	load string
 	size int
 }{"int": {"MOVD", 8}, "*float32": {"MOVD", 8}, "*int32": {"MOVD", 8}, "bool": {"MOVBU", 1}, "float32": {"FMOVS", 4}}
 
-// Func begins a function without a result, and loads its parameters. doc goes on from the name.
+// Func starts a function without a result and loads its parameters. Its comment is name followed by doc.
 func (f *File) Func(name, doc string, params ...Param) {
 	var list []string
 	var loads bytes.Buffer
@@ -75,13 +76,13 @@ func (f *File) Op(format string, args ...any) { fmt.Fprintf(&f.asm, "\t"+format+
 // Label names the place of the next instruction.
 func (f *File) Label(name string) { fmt.Fprintf(&f.asm, "%s:\n", name) }
 
-// CountDown takes by from reg, and goes on at the label unless 0 is left.
+// CountDown decrements reg by the given amount, and jumps to label unless the result is 0.
 func (f *File) CountDown(reg string, by int, label string) {
 	f.Op("SUB $%d, %s", by, reg)
 	f.Op("CBNZ %s, %s", reg, label)
 }
 
-// Bytes turns distances in float32 into distances in bytes.
+// Bytes converts strides from float32 elements to bytes.
 func (f *File) Bytes(regs ...string) {
 	for _, r := range regs {
 		f.Op("LSL $2, %s", r)

@@ -9,7 +9,7 @@ type Code struct {
 	second string // the form of m, "" if there is none
 }
 
-// The codes, as the Arm Architecture Reference Manual has them.
+// Encodings from the Arm Architecture Reference Manual.
 var (
 	FADD    = Code{"FADD", 0x4e20d400, "S4"}
 	FSUB    = Code{"FSUB", 0x4ea0d400, "S4"}

@@ -8,14 +8,14 @@ import (
 	"shoal/scripts/gen/internal/a64"
 )
 
-// vector is 8 elements in two values, which stand for registers until the loop is written. Two chains of operations side
-// by side keep an in-order processor busy, too.
+// vector is 8 elements in two virtual registers. Two independent chains of operations keep even an in-order processor
+// busy.
 type vector [2]value
 
 type value int
 
-// loop is a function whose loop does the same to each 8 of n elements. Registers from V0 on are fixed, for what the loop
-// only reads; values get the rest when it is known how long each is needed.
+// loop is a function that processes n elements, 8 at a time. The lowest registers, starting at V0, are fixed and hold
+// loop invariants. The rest are assigned to values once their lifetimes are known.
 type loop struct {
 	f     *a64.File
 	fixed int
@@ -23,7 +23,7 @@ type loop struct {
 	body  []instruction
 }
 
-// instruction is one of the loop's body. write gets the registers of the results, then those of the sources.
+// instruction is one instruction of the loop body. write receives the result registers, then the source registers.
 type instruction struct {
 	results, sources []value
 	write            func(regs []int)
@@ -51,16 +51,16 @@ func begin(f *a64.File, name, doc string, params ...a64.Param) *loop {
 	return l
 }
 
-// all is the fixed register v for both halves.
+// all returns a vector that uses the fixed register v for both halves.
 func all(v int) vector { return vector{value(v), value(v)} }
 
-// constant has x in all lanes.
+// constant returns a vector with x in all lanes.
 func (l *loop) constant(x float64) vector {
 	l.f.Op("MOVD $%#08x, R19 // %g", math.Float32bits(float32(x)), x)
 	return l.spread("R19")
 }
 
-// integer has n in all lanes.
+// integer returns a vector with n in all lanes.
 func (l *loop) integer(n int) vector {
 	l.f.Op("MOVD $%d, R19", n)
 	return l.spread("R19")
@@ -72,7 +72,7 @@ func (l *loop) spread(reg string) vector {
 	return all(l.fixed - 1)
 }
 
-// scalars are n float32 at reg, each in all lanes.
+// scalars loads n float32 values from the address in reg, and broadcasts each to a vector.
 func (l *loop) scalars(reg string, n int) []vector {
 	var s []vector
 	for range n {
@@ -88,7 +88,7 @@ func (l *loop) fresh() vector {
 	return vector{l.next - 2, l.next - 1}
 }
 
-// do applies a code to the halves of vectors.
+// do applies an instruction to both halves of the vectors.
 func (l *loop) do(c a64.Code, x vector, y ...vector) vector {
 	to := l.fresh()
 	for h := range to {
@@ -116,18 +116,22 @@ func (l *loop) load(reg string) vector {
 	return to
 }
 
-// take is load, and goes on to the next vector; so does store.
+// take is like load, but also advances reg to the next vector, as store does.
 func (l *loop) take(reg string) vector {
 	to := l.fresh()
-	l.body = append(l.body, instruction{to[:], nil, func(r []int) { l.f.Op("FLDPQ.P 32(%s), (F%d, F%d)", reg, r[0], r[1]) }})
+	l.body = append(l.body, instruction{to[:], nil, func(r []int) {
+		l.f.Op("FLDPQ.P 32(%s), (F%d, F%d)", reg, r[0], r[1])
+	}})
 	return to
 }
 
 func (l *loop) store(v vector, reg string) {
-	l.body = append(l.body, instruction{nil, v[:], func(r []int) { l.f.Op("FSTPQ.P (F%d, F%d), 32(%s)", r[0], r[1], reg) }})
+	l.body = append(l.body, instruction{nil, v[:], func(r []int) {
+		l.f.Op("FSTPQ.P (F%d, F%d), 32(%s)", r[0], r[1], reg)
+	}})
 }
 
-// end writes the loop, for as many elements as the register n says.
+// end allocates registers and writes the loop. Register n holds the number of elements.
 func (l *loop) end(n string) {
 	last := map[value]int{} // where each value is needed for the last time
 	for i, in := range l.body {

@@ -1,5 +1,5 @@
-// Command neon writes the arm64 assembly of kernel/cpu: operation by operation what loops_generic.go does, 8 elements at
-// a time. kernel/cpu/generate.sh runs it with the folder to write to.
+// Command neon writes the arm64 assembly of kernel/cpu. It follows loops_generic.go operation by operation, 8 elements
+// at a time. kernel/cpu/generate.sh runs it with the output folder.
 package main
 
 import (

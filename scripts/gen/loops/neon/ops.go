@@ -5,7 +5,7 @@ import (
 	"shoal/scripts/gen/internal/a64"
 )
 
-// floats are parameters, all pointers to float32, and n behind them.
+// floats returns *float32 parameters with the given names, followed by n.
 func floats(names ...string) []a64.Param {
 	var p []a64.Param
 	for _, name := range names {
@@ -35,14 +35,15 @@ type exponential struct {
 
 func newExponential(l *loop) *exponential {
 	e := &exponential{loop: l, lo: l.constant(coeff.ExpMin), hi: l.constant(coeff.ExpMax), log2e: l.constant(coeff.Log2e),
-		roundBit: l.constant(coeff.RoundBit), ln2Hi: l.constant(coeff.Ln2Hi), ln2Lo: l.constant(coeff.Ln2Lo), one: l.constant(1), bias: l.integer(127)}
+		roundBit: l.constant(coeff.RoundBit), ln2Hi: l.constant(coeff.Ln2Hi), ln2Lo: l.constant(coeff.Ln2Lo),
+		one: l.constant(1), bias: l.integer(127)}
 	for i, c := range []float64{coeff.Exp6, coeff.Exp5, coeff.Exp4, coeff.Exp3, coeff.Exp2} {
 		e.poly[i] = l.constant(c)
 	}
 	return e
 }
 
-// of is e^x.
+// of returns e^x.
 func (e *exponential) of(x vector) vector {
 	x = e.clamp(x, e.lo, e.hi)
 	t := e.plus(e.mul(x, e.log2e), e.roundBit)
@@ -59,7 +60,7 @@ func (e *exponential) of(x vector) vector {
 	return e.mul(e.mul(y, e.pow2(half)), e.pow2(rest))
 }
 
-// pow2 is 2^k of integers.
+// pow2 returns 2^k for integers k.
 func (e *exponential) pow2(k vector) vector { return e.do(a64.SHL23, e.do(a64.ADD, k, e.bias)) }
 
 func exp(f *a64.File) {
@@ -69,7 +70,7 @@ func exp(f *a64.File) {
 	l.end("R2")
 }
 
-// minusU2 is -2u of GELU; sq is x*x.
+// minusU2 returns GELU's -2u; sq is x*x.
 func (l *loop) minusU2(x, sq, a, b vector) vector {
 	return l.do(a64.FNEG, l.mul(x, l.plus(l.mul(b, sq), a)))
 }
@@ -107,7 +108,7 @@ func quantize(f *a64.File) {
 }
 
 func adamW(f *a64.File) {
-	l := begin(f, "adamW", "is adamWGeneric; h are the scalars in the order of adamScalars.",
+	l := begin(f, "adamW", "is adamWGeneric; h holds the scalars in the order of adamScalars.",
 		a64.In("p", "*float32", ""), a64.In("m", "*float32", ""), a64.In("v", "*float32", ""),
 		a64.In("q", "*int32", ""), a64.In("n", "int", ""), a64.In("h", "*float32", ""))
 	const p, m, v, q, n = "R0", "R1", "R2", "R3", "R4"

@@ -1,5 +1,5 @@
-// Command neon writes the arm64 assembly of kernel/cpu/gemm: tiles by NEON, and a transposition. Every register has a
-// fixed place. kernel/cpu/generate.sh runs it with the folder to write to.
+// Command neon writes the arm64 assembly of kernel/cpu/gemm: NEON tiles and a transposition. Registers are assigned by
+// hand. kernel/cpu/generate.sh runs it with the output folder.
 package main
 
 import (
@@ -11,7 +11,7 @@ import (
 
 const (
 	wideRows   = 6 // with four vectors per row: 24 accumulators of 32 registers, 4 for B, 4 for A
-	narrowRows = 8 // with two vectors per row: 16 chains, which hide a latency of 4 cycles of four units
+	narrowRows = 8 // with two vectors per row: 16 chains, which hide a latency of 4 cycles on four units
 )
 
 // writer writes functions.
@@ -35,7 +35,7 @@ func main() {
 	}
 }
 
-// pairs calls f for each two of n vectors, with their distance from the first one in bytes.
+// pairs calls f for each pair among n vectors, with its index and byte offset.
 func pairs(n int, f func(i, disp int)) {
 	for i := 0; i < n; i += 2 {
 		f(i, 16*i)

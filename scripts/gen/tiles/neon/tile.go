@@ -13,7 +13,7 @@ const (
 	b, brs   = "R4", "R5"
 	c, ldc   = "R6", "R7"
 	old      = "R9"  // whether to begin from what C holds
-	at       = "R20" // the current step's distance from the first in A's rows
+	at       = "R20" // offset of the current step within A's rows
 )
 
 var rowsA = []string{"R1", "R10", "R11", "R12", "R13", "R14", "R15", "R19"}
@@ -22,10 +22,10 @@ var rowsA = []string{"R1", "R10", "R11", "R12", "R13", "R14", "R15", "R19"}
 const (
 	vectorB  = 24
 	elementA = 28
-	ahead    = 4 // so many rows' elements of A are loaded before they are used
+	ahead    = 4 // how many elements of A are loaded ahead of their use
 )
 
-// tile is a tile of rows <= 8 rows of vecs vectors: 2 or 4.
+// tile emits a tile of up to 8 rows, each with vecs (2 or 4) vectors.
 func (w writer) tile(rows, vecs int) {
 	w.Func(fmt.Sprintf("tile128x%dx%d", rows, 4*vecs),
 		fmt.Sprintf("continues the chains of a tile of %d rows and %d columns, by NEON.", rows, 4*vecs),
@@ -65,7 +65,7 @@ func (w writer) begin(rows, vecs int) {
 	w.Label("start")
 }
 
-// eachRow calls f for each row of C; the register c goes along.
+// eachRow calls f for each row of C, advancing the register c.
 func (w writer) eachRow(rows int, f func(i int)) {
 	for i := range rows {
 		f(i)

@@ -29,7 +29,7 @@ func (w writer) transpose8() {
 	w.Op("RET")
 }
 
-// transpose4 makes of four vectors, the rows of a matrix, its columns in out..out+3. V16 to V19 are used.
+// transpose4 transposes four row vectors into the registers out..out+3. It overwrites V16 to V19.
 func (w writer) transpose4(rows [4]int, out int) {
 	for i := 0; i < 4; i += 2 { // pairs of rows: even columns, odd columns
 		w.Op("VTRN1 V%d.S4, V%d.S4, V%d.S4", rows[i+1], rows[i], 16+i)
