@@ -2,11 +2,11 @@ package kernel
 
 import "unsafe"
 
-// Floats is View of float32.
+// Floats is shorthand for View[float32].
 func Floats(b []byte) []float32 { return View[float32](b) }
 
-// View views little-endian bytes as elements without a copy. len(b) must be a multiple of an element's size, and b aligned as
-// Go's allocator aligns what is at least that long.
+// View reinterprets little-endian bytes as elements without copying. len(b) must be a multiple of the element size, and
+// b must be aligned the way Go's allocator would align it.
 func View[T float32 | int32 | uint16](b []byte) []T {
 	if len(b) == 0 {
 		return nil

@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// Checked is the front that every backend shares: it implements Ops by checking each call against the contract (type,
-// length, ownership, overlap) and passing it to Raw only if it is sound. So Raw may trust its arguments.
+// Checked is the front end shared by all backends. It checks each call against the contract of Ops (type, length,
+// ownership, overlap) and passes only valid calls to Raw, so Raw can trust its arguments.
 type Checked struct {
 	Raw  Ops
 	Host Host
 }
 
-// Host is what Checked needs of a device.
+// Host is the part of a device that Checked needs.
 type Host interface {
-	// Owns says whether b, which is not the zero Buffer, is memory of this device and not freed.
+	// Owns reports whether b is live memory of this device. b is never the zero Buffer.
 	Owns(b Buffer) bool
 	// Fail records a fault; the device keeps the first.
 	Fail(err error)
-	// Cancelled is not nil once ops are to do nothing any more.
+	// Cancelled returns an error once the device is cancelled. From then on, ops do nothing.
 	Cancelled() error
 }
 
@@ -36,7 +36,7 @@ const (
 	absent               // an optional buffer that was not given
 )
 
-// arg is one buffer of a call and what the contract asks of it.
+// arg is a buffer argument together with the contract's requirements for it.
 type arg struct {
 	name string
 	b    Buffer
@@ -51,15 +51,16 @@ type dims struct {
 	v     [5]int
 }
 
-// in, inPlace and out are F32 arguments of n elements.
+// in, inPlace and out describe F32 arguments of n elements.
 func in(name string, b Buffer, n int) arg      { return arg{name, b, F32, n, read} }
 func inPlace(name string, b Buffer, n int) arg { return arg{name, b, F32, n, alias} }
 func out(name string, b Buffer, n int) arg     { return arg{name, b, F32, n, write} }
 
-// typed is a with another element type.
+// typed returns a copy of a with element type t.
 func (a arg) typed(t DType) arg { a.t = t; return a }
 
-// area is the product of sizes, or -1 (which no buffer's length equals) if one is negative or the product overflows.
+// area returns the product of the sizes. If a size is negative or the product overflows, it returns -1, which matches
+// no buffer's length.
 func area(v ...int) int {
 	if slices.Contains(v, 0) {
 		v = nil
@@ -75,7 +76,7 @@ func area(v ...int) int {
 	return int(p)
 }
 
-// ok reports the first fault of a call to the host.
+// ok reports whether the call should run. If an argument is invalid, it passes the first fault to the host.
 func (c *Checked) ok(op string, d dims, args ...arg) bool {
 	if c.Host.Cancelled() != nil {
 		return false
@@ -100,7 +101,7 @@ func (c *Checked) fault(args []arg, i int) string {
 	case a.how == absent:
 		return ""
 	case a.b.Mem == nil:
-		return fmt.Sprintf("is no buffer, want %v of length %d", a.t, a.n)
+		return fmt.Sprintf("is missing, want %v of length %d", a.t, a.n)
 	case !c.Host.Owns(a.b):
 		return "is freed, or belongs to another device"
 	case a.b.Mem.DType() != a.t || a.b.Len != a.n || a.n < 0:
@@ -138,8 +139,8 @@ func (d dims) String() string {
 func rowsCols(rows, cols int) dims { return dims{"rows cols", [5]int{rows, cols}} }
 func lengths(n int) dims           { return dims{"n", [5]int{n}} }
 
-// CheckTransfer says whether b can take or give size bytes in one piece; if not, it reports that to h. op is the method's
-// name, Upload or Download.
+// CheckTransfer reports whether b is a valid buffer of exactly size bytes. If not, it records a fault with h. op is the
+// method's name, Upload or Download.
 func CheckTransfer(h Host, op string, b Buffer, size int) bool {
 	switch {
 	case b.None() || !h.Owns(b):

@@ -129,7 +129,7 @@ func (c *Checked) AttentionBackward(dqkv, dy, y, qkv, stats Buffer, s AttentionS
 	}
 }
 
-// wholeRows says whether table is a number of rows of cols elements.
+// wholeRows reports whether the length of table is a multiple of cols.
 func (c *Checked) wholeRows(op string, table Buffer, rows, cols int) bool {
 	if cols < 0 || (cols == 0 && table.Len != 0) || (cols > 0 && table.Len%cols != 0) {
 		c.refuse(op, rowsCols(rows, cols), "the table's length is not a multiple of cols")

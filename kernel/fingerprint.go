@@ -8,9 +8,9 @@ import (
 	"math"
 )
 
-// Fingerprint runs a fixed set of calls of every op on d and returns a short hash of the results, 16 hex digits.
-// Devices with the same fingerprint compute the same bits (up to the sign and payload of NaN, which are not hashed), so
-// a run that promises exactness admits peers by it. It takes some tens of milliseconds and leaves no memory behind.
+// Fingerprint runs every op on d with fixed inputs and returns a hash of the results, as 16 hex digits. Devices with
+// the same fingerprint compute the same bits, apart from the sign and payload of NaN. A run that promises exact results
+// uses it to admit peers. It takes tens of milliseconds and frees all the memory it allocates.
 func Fingerprint(d Device) (string, error) {
 	p := &probe{d: d, h: sha256.New()}
 	p.products()
@@ -25,8 +25,8 @@ func Fingerprint(d Device) (string, error) {
 	return hex.EncodeToString(p.h.Sum(nil)[:8]), nil
 }
 
-// UpdateFingerprint is the same of AdamW alone: peers that hold the same shard must agree on that, whatever else they compute
-// with.
+// UpdateFingerprint is like Fingerprint but covers only AdamW. Peers that hold the same shard must agree on AdamW even
+// if their other ops differ.
 func UpdateFingerprint(d Device) (string, error) {
 	p := &probe{d: d, h: sha256.New()}
 	const n = 1003
@@ -36,7 +36,9 @@ func UpdateFingerprint(d Device) (string, error) {
 			sum = p.ints(n, -1<<30, 1<<30)
 		}
 		d.ReLU(v, v)
-		d.AdamW(params, m, v, sum, AdamW{Scale: 0x1p-20, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6})
+		d.AdamW(params, m, v, sum, AdamW{
+			Scale: 0x1p-20, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6,
+		})
 		p.take(params, m, v)
 	}
 	if err := d.Sync(); err != nil {
@@ -69,7 +71,8 @@ func (p *probe) alloc(t DType, n int) Buffer {
 
 func (p *probe) out(n int) Buffer { return p.alloc(F32, n) }
 
-// floats are n values: mostly a few units large, some tiny, subnormal, zero or large, to catch flushed subnormals.
+// floats returns n values. Most are of order 1; some are large, zero, tiny or subnormal, to catch devices that flush
+// subnormals.
 func (p *probe) floats(n int) Buffer {
 	x := make([]float32, n)
 	for i := range x {
@@ -91,7 +94,7 @@ func (p *probe) floats(n int) Buffer {
 	return b
 }
 
-// ints are n values in [lo, hi).
+// ints returns n values in [lo, hi).
 func (p *probe) ints(n, lo, hi int) Buffer {
 	x := make([]int32, n)
 	for i := range x {
@@ -106,7 +109,7 @@ func (p *probe) ints(n, lo, hi int) Buffer {
 func (p *probe) take(results ...Buffer) {
 	for _, b := range results {
 		if b.None() {
-			continue // Alloc failed: Sync says so
+			continue // Alloc failed, and Sync will report it
 		}
 		raw := make([]byte, b.Len*b.Mem.DType().Size())
 		if p.d.Download(raw, b) == nil && b.Mem.DType() == F32 {
@@ -120,7 +123,7 @@ func (p *probe) take(results ...Buffer) {
 	p.live = p.live[:0]
 }
 
-// canonicalNaN gives every NaN among little-endian float32 the same pattern.
+// canonicalNaN gives every NaN in raw, a sequence of little-endian float32, the same bit pattern.
 func canonicalNaN(raw []byte) {
 	for i := 0; i+4 <= len(raw); i += 4 {
 		u := uint32(raw[i]) | uint32(raw[i+1])<<8 | uint32(raw[i+2])<<16 | uint32(raw[i+3])<<24
@@ -163,7 +166,8 @@ func (p *probe) elementwise() {
 
 func (p *probe) rows() {
 	const rows, cols, period = 51, 37, 17
-	x, dy, table, gamma, beta := p.floats(rows*cols), p.floats(rows*cols), p.floats(period*cols), p.floats(cols), p.floats(cols)
+	x, dy, table := p.floats(rows*cols), p.floats(rows*cols), p.floats(period*cols)
+	gamma, beta := p.floats(cols), p.floats(cols)
 	ids := p.ints(rows, -1, period+1)
 	y, dtable, mean, rstd := p.out(rows*cols), p.out(period*cols), p.out(rows), p.out(rows)
 	dx, dgamma, dbeta, norm := p.out(rows*cols), p.out(cols), p.out(cols), p.out(rows*cols)
@@ -219,6 +223,8 @@ func (p *probe) update() {
 	v = p.out(n)
 	p.d.Zero(v)
 	p.d.QuantizeStochastic(random, g, 11, 0x5a17)
-	p.d.AdamW(params, m, v, g, AdamW{Scale: 0x1p-4, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6})
+	p.d.AdamW(params, m, v, g, AdamW{
+		Scale: 0x1p-4, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6,
+	})
 	p.take(random, params, m, v)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ErrMemory is a device's fault when Alloc finds no room.
+// ErrMemory is the error that a device reports when Alloc runs out of memory.
 var ErrMemory = errors.New("not enough memory")
 
 // DType is the element type of a buffer.
@@ -17,7 +17,7 @@ const (
 	I32               // two's complement int32: token ids, labels, fixed-point gradients
 )
 
-// Size is the number of bytes of one element.
+// Size returns the number of bytes of one element.
 func (t DType) Size() int {
 	if t == BF16 {
 		return 2
@@ -37,24 +37,24 @@ func (t DType) String() string {
 	return fmt.Sprintf("DType(%d)", uint8(t))
 }
 
-// Memory is where an allocation of a device lies. It means something to that device only.
+// Memory is a handle to an allocation. Only the device that made it can interpret it.
 type Memory interface {
 	DType() DType
 	Len() int // elements
 }
 
-// Buffer is a window on a device's memory: Len elements from element Off on. The zero Buffer is "none". A Buffer is a
-// value: Slice makes no copy, and only the Buffer that Alloc returned is given to Free.
+// Buffer is a window on a device's memory: Len elements starting at element Off. The zero Buffer means "none". Slice
+// does not copy the data. Only the Buffer that Alloc returned may be passed to Free.
 type Buffer struct {
 	Mem        Memory
 	Off, Len   int
-	Generation int // of Mem, which a device may use again after Free: the Buffer that was freed stays invalid
+	Generation int // keeps a freed Buffer invalid even after the device reuses Mem
 }
 
-// None says whether b is the zero Buffer.
+// None reports whether b is the zero Buffer.
 func (b Buffer) None() bool { return b.Mem == nil }
 
-// Slice is the window of n elements that starts at element lo of b. A window that does not lie inside b yields a
+// Slice returns the window of n elements that starts at element lo of b. A window that does not lie inside b yields a
 // Buffer of negative length, which every op refuses.
 func (b Buffer) Slice(lo, n int) Buffer {
 	if lo < 0 || n < 0 || lo+n > b.Len {
@@ -77,8 +77,8 @@ func (t Trans) String() string { return [...]string{"NN", "NT", "TN"}[t] }
 // LayerNormEps is added to a row's variance before the square root.
 const LayerNormEps = 1e-5
 
-// AttentionShape is the shape of an attention op: B sequences of T positions, H heads of D elements; C = H*D. A causal
-// row t sees positions 0..t, any other row sees all.
+// AttentionShape is the shape of an attention op: B sequences of T positions, H heads of D elements; C = H*D. If
+// Causal, row t attends to positions 0..t; otherwise it attends to all.
 type AttentionShape struct {
 	B, T, H, D int
 	Causal     bool
@@ -95,28 +95,28 @@ type AdamW struct {
 	C1, C2       float32 // bias corrections 1/(1-Beta1^t), 1/(1-Beta2^t)
 }
 
-// Device computes. Its memory need not be Go's: ops take Buffers and run in the order in which they are called, maybe
-// later than the call; only Upload, Download and Sync cross over. One goroutine at a time may call a Device.
+// Device runs ops. Its memory need not be in Go's heap. Ops take Buffers and run in call order, possibly after the call
+// returns; only Upload, Download and Sync involve the host. One goroutine at a time may call a Device.
 //
-// Every matrix is row-major and dense. kernel/ref says, bit for bit, what each op computes; shapes are given in
-// comments as (rows, cols). Outputs must not overlap inputs unless the op says that they may. An op given a Buffer of
-// the wrong type or length, or a nil Memory, computes nothing and makes Sync and Download return an error from then on
-// (the first one is kept).
+// Every matrix is row-major and dense, and comments give shapes as (rows, cols). kernel/ref defines each op's result
+// bit for bit. Outputs must not overlap inputs unless the op allows it. An op computes nothing if a Buffer has the
+// wrong type or length, or a nil Memory. From then on, Sync and Download return the first such error.
 type Device interface {
-	// Name is the backend and its code path, as in "cpu/avx512".
+	// Name returns the backend and its code path, as in "cpu/avx512".
 	Name() string
 	// Alloc returns a buffer of n elements with undefined contents, accounted under c. n may be 0. A failed
 	// allocation is reported by Sync.
 	Alloc(c Class, t DType, n int) Buffer
 	// Free gives b back; freeing the zero Buffer does nothing. b must come from Alloc or Share, not from Slice.
 	Free(b Buffer)
-	// Trim lets go of freed memory that is kept for Allocs of the same length: from now on other lengths are needed.
+	// Trim releases freed memory that is cached for reuse. Call it when future Allocs will need different lengths.
 	Trim()
-	// Share makes x, little-endian elements on the host, a buffer that is x itself, without a copy; it counts nowhere. Until
-	// Free nobody else may write x, and x must be aligned as Go aligns such elements. A device that can't compute in Go's
-	// memory returns the zero Buffer.
+	// Share wraps x, little-endian elements in host memory, as a buffer without copying. The meter doesn't count it. x
+	// must be aligned for its element type, and nothing else may write to it until Free. A device that can't compute in
+	// Go's memory returns the zero Buffer.
 	Share(t DType, x []byte) Buffer
-	// Upload copies little-endian elements from the host; src may be reused at return. len(src) = b.Len * size.
+	// Upload copies little-endian elements from the host. len(src) must be dst's size in bytes. src may be reused as
+	// soon as Upload returns.
 	Upload(dst Buffer, src []byte)
 	// Download waits for the ops before it and copies src to the host, little-endian.
 	Download(dst []byte, src Buffer) error
@@ -124,8 +124,9 @@ type Device interface {
 	Sync() error
 	// Meter counts the live and peak bytes of this device by class.
 	Meter() *Meter
-	// Cancel makes all ops from now on do nothing, and Sync and Download return err (or an earlier fault). It is the one
-	// method that any goroutine may call at any time: a long computation ends within the op that is running.
+	// Cancel turns all later ops into no-ops, and makes Sync and Download return err (or an earlier fault). A long
+	// computation thus stops after the current op. Unlike the other methods, Cancel may be called from any goroutine at
+	// any time.
 	Cancel(err error)
 	// Close frees everything. It may be called twice.
 	Close() error
@@ -136,13 +137,13 @@ type Device interface {
 // Parallel is a Device that can do several things at the same time.
 type Parallel interface {
 	Device
-	// Each calls f for i from 0 to n-1, and returns when all calls have. Up to most of them run at the same time, each with its own
-	// Device, which has the memory of this one and a part of its cores. Nothing else may use this one meanwhile, and what one
-	// call writes no other may read or write.
+	// Each calls f for i from 0 to n-1 and waits for all calls; most limits how many run at once. Each call gets its
+	// own Device, which shares this device's memory and has some of its cores. Nothing else may use this device
+	// meanwhile, and no call may access memory that another call writes.
 	Each(n, most int, f func(d Device, i int))
 }
 
-// Each is that of Parallel for any device: others than those make one call after the other.
+// Each calls d.Each if d is Parallel. Otherwise it makes the calls one after another.
 func Each(d Device, n, most int, f func(d Device, i int)) {
 	if p, ok := d.(Parallel); ok {
 		p.Each(n, most, f)
@@ -171,7 +172,7 @@ type Ops interface {
 	// Copy copies src to dst, same type and length.
 	Copy(dst, src Buffer)
 
-	// GELU by its tanh form (Hendrycks and Gimpel 2016, arXiv 1606.08415). y may be x.
+	// GELU uses the tanh approximation (Hendrycks and Gimpel 2016, arXiv 1606.08415). y may be x.
 	GELU(y, x Buffer)
 	// GELUBackward: dx = dy * gelu'(x). dx may be dy.
 	GELUBackward(dx, x, dy Buffer)
@@ -180,7 +181,7 @@ type Ops interface {
 	// ReLUBackward: dx = dy where x > 0, else 0. dx may be dy.
 	ReLUBackward(dx, x, dy Buffer)
 
-	// LayerNorm over each row of x (rows, cols); mean and rstd (rows) are kept for the backward pass.
+	// LayerNorm normalises each row of x (rows, cols); mean and rstd (rows) are kept for the backward pass.
 	LayerNorm(y, mean, rstd, x, gamma, beta Buffer, rows, cols int)
 	// LayerNormBackward writes dx (rows, cols), dgamma and dbeta (cols). dx may be dy.
 	LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma Buffer, rows, cols int)
@@ -213,11 +214,11 @@ type Ops interface {
 	// MaxAbs: dst (1) = max |x|, 0 for an empty x, +Inf if any element is NaN or infinite.
 	MaxAbs(dst, x Buffer)
 
-	// Quantize: acc (I32) += round to nearest even (g * 2^shift), wrapping. A product beyond +-2^30 is clamped to
-	// it, NaN counts as 0: such an attempt is never committed.
+	// Quantize: acc (I32) += g * 2^shift, rounded to nearest even; the sum wraps. The product is clamped to +-2^30 and
+	// NaN counts as 0. An attempt in which either happens is never committed.
 	Quantize(acc, g Buffer, shift int)
-	// QuantizeStochastic is Quantize that rounds element i up or down at random, so that the mean of many roundings is
-	// the value itself: up if its fraction is above the i-th number in [0, 1) of a counter-based generator under key.
+	// QuantizeStochastic is like Quantize but rounds at random, without bias. Element i is rounded up if its fraction
+	// exceeds the i-th number in [0, 1) from a counter-based generator seeded with key.
 	QuantizeStochastic(acc, g Buffer, shift int, key uint64)
 	// AddI32: acc += x, both I32, wrapping. acc may be x.
 	AddI32(acc, x Buffer)

@@ -6,12 +6,12 @@ import "sync"
 type Class uint8
 
 const (
-	Parameters   Class = iota // own shard of the parameters: master copy, and the copy that travels
-	Gradients                 // own shard of the reduced gradient
-	Optimizer                 // own shard of the optimizer state
+	Parameters   Class = iota // this peer's shard of the parameters: the master copy and the copy it sends
+	Gradients                 // this peer's shard of the reduced gradient
+	Optimizer                 // this peer's shard of the optimizer state
 	Backups                   // shards held for others
-	Gathered                  // borrowed units, and what they arrive in
-	GradientWork              // whole-unit gradients before they are given back
+	Gathered                  // gathered units and their receive buffers
+	GradientWork              // whole-unit gradients before they are reduced
 	Activations               // stage inputs and what a stage keeps for its backward pass
 	Other                     // everything else
 	NumClasses
@@ -22,16 +22,15 @@ func (c Class) String() string {
 		"other", "?"}[min(c, NumClasses)]
 }
 
-// Meter counts the bytes of live buffers by class, and the most there ever were. The zero Meter is ready; it is safe
-// for several goroutines.
+// Meter counts live and peak bytes by buffer class. The zero value is ready, and it is safe for concurrent use.
 type Meter struct {
 	mu         sync.Mutex
 	live, peak [NumClasses]int64
-	all, most  int64 // the same of all classes together
+	all, most  int64 // live and peak bytes over all classes
 	whole      *Meter
 }
 
-// Within has whole count, too, what m counts from now on: the device of m is a part of another.
+// Within makes m also add all future changes to whole. Use it when m's device is part of another device.
 func (m *Meter) Within(whole *Meter) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -51,21 +50,21 @@ func (m *Meter) Add(c Class, n int64) {
 	}
 }
 
-// Live is the number of bytes of class c in use now.
+// Live returns the number of bytes of class c in use now.
 func (m *Meter) Live(c Class) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.live[c]
 }
 
-// Peak is the largest value that Live(c) has had.
+// Peak returns the largest value that Live(c) has had.
 func (m *Meter) Peak(c Class) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.peak[c]
 }
 
-// Most is the largest number of bytes that buffers of all classes have had at once.
+// Most returns the peak of the total live bytes over all classes.
 func (m *Meter) Most() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package device opens what a peer computes with: a GPU where there is a good one, else the processor.
+// Package device opens a peer's compute device: a GPU if there is a usable one, otherwise the processor.
 package device
 
 import (
@@ -15,24 +15,24 @@ import (
 	"shoal/report"
 )
 
-// The names of devices. CUDA may have the number of a GPU behind it, as in "cuda:1".
+// Device names. CUDA may be followed by a GPU index, as in "cuda:1".
 const (
 	Auto = "auto"
 	CPU  = "cpu"
 	CUDA = "cuda"
 )
 
-// Config says what to open. The zero value takes what is best here.
+// Config says what to open. The zero value picks the best device on this machine.
 type Config struct {
 	Name   string // one of the names above; empty means Auto
-	Cores  int    // as cpu.Config.Threads
-	Kernel string // as cpu.Config.Path: with Auto it asks for the processor
+	Cores  int    // see cpu.Config.Threads
+	Kernel string // see cpu.Config.Path; setting it makes Auto pick the processor
 
-	Inexact bool  // only AdamW must give the bits of other peers
-	Fast    bool  // a GPU multiplies on its tensor cores; for Inexact alone
-	Offload bool  // on a GPU is only what a step borrows
+	Inexact bool  // only AdamW has to match other peers bit for bit
+	Fast    bool  // use the GPU's tensor cores; requires Inexact
+	Offload bool  // keep only a step's working buffers on the GPU
 	Need    int64 // bytes that a GPU must have free
-	Bytes   int64 // as cpu.Config.Bytes
+	Bytes   int64 // see cpu.Config.Bytes
 }
 
 // Device is an open device.
@@ -40,9 +40,9 @@ type Device struct {
 	kernel.Device
 	Fingerprint string // kernel.Fingerprint, or kernel.UpdateFingerprint if Inexact
 	Card        int64  // bytes that were free on the GPU; 0 for the processor
-	Offload     bool   // shards lie in the machine's memory, apart from the GPU's
-	Choice      string // which GPU was taken, or why Auto took none, in a line; empty where there is no GPU's driver
-	hold        *hold  // on the GPU; may be nil
+	Offload     bool   // shards are kept in host memory, not on the GPU
+	Choice      string // one line on which GPU was picked, or why Auto picked none; empty without a GPU driver
+	hold        *hold  // the lock on the GPU; may be nil
 }
 
 // Close closes the device. It may be called on nil.
@@ -54,13 +54,13 @@ func (d *Device) Close() error {
 	return d.Device.Close()
 }
 
-// Check says what is wrong with a name.
+// Check returns an error if name is not a valid device name.
 func Check(name string) error {
 	_, _, err := parse(name)
 	return err
 }
 
-// parse is the kind of a device, and which GPU is wanted: -1 for the first free one.
+// parse returns the device kind and the GPU index, which is -1 for the first free GPU.
 func parse(name string) (kind string, gpu int, err error) {
 	kind, number, numbered := strings.Cut(name, ":")
 	kind, gpu = cmp.Or(kind, Auto), -1
@@ -73,7 +73,7 @@ func parse(name string) (kind string, gpu int, err error) {
 	return kind, gpu, nil
 }
 
-// Open opens a device. Only what was asked for by name is an error if it can't be had.
+// Open opens a device. Auto falls back to the processor; a device requested by name must be available.
 func Open(c Config) (*Device, error) {
 	kind, gpu, err := parse(c.Name)
 	if err != nil {
@@ -103,7 +103,7 @@ func Open(c Config) (*Device, error) {
 	return processor, nil
 }
 
-// Of is an open device as Open returns it. It is closed if there is an error.
+// Of wraps a device that is already open. It closes dev on error.
 func Of(dev kernel.Device, c Config) (*Device, error) {
 	f, err := c.fingerprint(dev)
 	if err != nil {
@@ -120,7 +120,8 @@ func (c *Config) fingerprint(d kernel.Device) (string, error) {
 	return kernel.Fingerprint(d)
 }
 
-// onGPU opens GPU i, or the first good one if i is negative. It takes host, unless there is an error; fingerprint is host's.
+// onGPU opens GPU i, or the first usable GPU if i is negative. On success it takes ownership of host. fingerprint is
+// the fingerprint of host.
 func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (*Device, error) {
 	gpus, err := cuda.Devices()
 	switch {
@@ -129,7 +130,7 @@ func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (
 	case i >= len(gpus):
 		return nil, fmt.Errorf("there is no GPU %d: see `shoal devices`", i)
 	case i >= 0:
-		h, _ := take(gpus[i].UUID) // who asks for it by its number shares it, where it must be
+		h, _ := take(gpus[i].UUID) // a GPU requested by index is shared if necessary
 		return c.openGPU(i, h, host, fingerprint)
 	}
 	var why []string
@@ -145,16 +146,16 @@ func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (
 			continue
 		}
 		if auto {
-			d.Choice += " (--device cpu takes the processor)"
+			d.Choice += " (--device cpu uses the processor)"
 		}
 		if auto && len(gpus) > 1 {
-			d.Choice += fmt.Sprintf("; of the %d GPUs here each takes a peer of its own", len(gpus))
+			d.Choice += fmt.Sprintf("; to use all %d GPUs, start one peer for each", len(gpus))
 		}
 		return d, nil
 	}
 	if !auto {
 		for i := range gpus {
-			if d, err := c.openGPU(i, nil, host, fingerprint); err == nil { // which another peer computes on, too
+			if d, err := c.openGPU(i, nil, host, fingerprint); err == nil { // share it with another peer
 				return d, nil
 			}
 		}
@@ -162,7 +163,8 @@ func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (
 	return nil, errors.New(cmp.Or(strings.Join(why, "; "), "the driver finds no GPU"))
 }
 
-// openGPU opens GPU i and holds it to the bits of the processor. It takes h and host, of the latter only if there is no error.
+// openGPU opens GPU i and checks that it computes the same bits as the processor. It always takes ownership of h, and
+// on success of host as well.
 func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (*Device, error) {
 	gpu, err := cuda.Open(cuda.Config{Index: i, Fast: c.Fast})
 	if err != nil {
@@ -182,7 +184,7 @@ func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (
 	return d, host.Close()
 }
 
-// fits says why a GPU is of no use, if it isn't.
+// fits returns an error if the GPU has too little free memory or the wrong fingerprint.
 func (c *Config) fits(d *Device, fingerprint string) (err error) {
 	if d.Card < c.Need {
 		return fmt.Errorf("%s of its memory are free, and the run needs at least %s: close other programs that use it",
@@ -192,7 +194,8 @@ func (c *Config) fits(d *Device, fingerprint string) (err error) {
 		return err
 	}
 	if d.Fingerprint != fingerprint {
-		return fmt.Errorf("it computes other bits than the processor (fingerprint %s, want %s): is the card or its driver broken?",
+		return fmt.Errorf("it computes other bits than the processor (fingerprint %s, want %s): "+
+			"is the card or its driver broken?",
 			d.Fingerprint, fingerprint)
 	}
 	return nil

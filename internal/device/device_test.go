@@ -6,7 +6,9 @@ func TestParse(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
 		gpu        int
-	}{{"", Auto, -1}, {"auto", Auto, -1}, {"cpu", CPU, -1}, {"cuda", CUDA, -1}, {"cuda:0", CUDA, 0}, {"cuda:12", CUDA, 12}} {
+	}{
+		{"", Auto, -1}, {"auto", Auto, -1}, {"cpu", CPU, -1}, {"cuda", CUDA, -1}, {"cuda:0", CUDA, 0}, {"cuda:12", CUDA, 12},
+	} {
 		if kind, gpu, err := parse(c.name); kind != c.kind || gpu != c.gpu || err != nil {
 			t.Errorf("%q is %q, %d, %v", c.name, kind, gpu, err)
 		}
@@ -18,7 +20,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// A GPU is held against other processes, as often as this one opens it, and by nothing but its UUID.
+// A GPU is locked by its UUID. Other processes are kept out until this process has closed all its locks.
 func TestTake(t *testing.T) {
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData"} {
 		t.Setenv(name, t.TempDir())

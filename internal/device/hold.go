@@ -10,7 +10,8 @@ import (
 	"shoal/internal/checkpoint"
 )
 
-// hold keeps other peers of this user from taking the same GPU unasked. It ends with the process, however that ends.
+// hold is a lock that keeps this user's other peers from picking the same GPU automatically. It is released when the
+// process ends, even after a crash.
 type hold struct{ lock *checkpoint.Lock }
 
 func (h *hold) close() {
@@ -19,11 +20,11 @@ func (h *hold) close() {
 	}
 }
 
-// process names this process among all that share the folder: in containers and on other machines several have one number.
+// process identifies this process in the lock folder. A PID would not be unique across containers and machines.
 var process = rand.Text()
 
-// take holds a GPU, by its UUID, unless another process does: processes may see one by several numbers, and in a home folder that
-// machines share there are the GPUs of all. Where there are no locks it is taken to be free.
+// take locks a GPU, or fails if another process holds the lock. It uses the UUID because a GPU's index can differ
+// between processes, and because machines may share a home folder. If locking is unavailable, the GPU counts as free.
 func take(uuid string) (*hold, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -35,7 +36,7 @@ func take(uuid string) (*hold, error) {
 	}
 	lock, err := checkpoint.TryLock(dir, process)
 	if inUse, ok := errors.AsType[*checkpoint.InUseError](err); ok {
-		return nil, fmt.Errorf("another peer, process %d, computes on", inUse.PID)
+		return nil, fmt.Errorf("another peer, process %d, is using", inUse.PID)
 	}
 	return &hold{lock}, nil
 }

@@ -16,7 +16,7 @@ import (
 	"shoal/kernel/kernelbench"
 )
 
-// List is what a machine has to compute with. Its JSON is an interface.
+// List describes a machine's compute devices. Its JSON form is a stable interface.
 type List struct {
 	Devices []Found `json:"devices"`
 	CUDA    string  `json:"cuda"` // where the driver was found, or why it isn't used
@@ -24,18 +24,18 @@ type List struct {
 
 // Found is one device.
 type Found struct {
-	Name        string  `json:"device"` // as Config.Name has it
+	Name        string  `json:"device"` // a value for Config.Name
 	Model       string  `json:"model"`
 	Kernels     string  `json:"kernels"`
 	Fingerprint string  `json:"fingerprint"`
-	Memory      int64   `json:"memory_bytes"` // that a peer offers by default: the machine's, or what is free on the GPU
-	GFLOPS      float64 `json:"gflops"`       // of products of float32 matrices, in 10^9 operations a second
-	Fast        string  `json:"fast"`         // what multiplies with precision.compute: bf16; empty if nothing does
+	Memory      int64   `json:"memory_bytes"` // a peer's default offer: host memory, or free GPU memory
+	GFLOPS      float64 `json:"gflops"`       // speed of float32 matrix products
+	Fast        string  `json:"fast"`         // the backend for precision.compute: bf16; empty if there is none
 	FastGFLOPS  float64 `json:"fast_gflops"`
 	Problem     string  `json:"problem"` // why it can't be used; empty if it can
 }
 
-// Find opens each device and measures it, for a moment.
+// Find opens each device and briefly measures its speed.
 func Find(ctx context.Context) (*List, error) {
 	host, err := cpu.New(cpu.Config{})
 	if err != nil {
@@ -78,13 +78,13 @@ func (f *Found) open(ctx context.Context, i int) {
 }
 
 const (
-	smallest = 256              // rows and columns of a matrix
-	largest  = 8192             // the same
-	enough   = time.Millisecond // for a product to keep a device busy
+	smallest = 256              // rows and columns of the first matrix tried
+	largest  = 8192             // rows and columns of the last matrix tried
+	enough   = time.Millisecond // a product that takes this long keeps a device busy
 	measured = 50 * time.Millisecond
 )
 
-// measure fills in what d computes and how fast, and closes it.
+// measure fills in d's name, fingerprint and speed, and closes d.
 func (f *Found) measure(ctx context.Context, d kernel.Device) {
 	defer context.AfterFunc(ctx, func() { d.Cancel(context.Cause(ctx)) })()
 	var err, err1 error
@@ -96,7 +96,7 @@ func (f *Found) measure(ctx context.Context, d kernel.Device) {
 	}
 }
 
-// speed is how fast d multiplies matrices that keep it busy, in 10^9 operations a second. It closes d.
+// speed returns d's GFLOP/s on matrices large enough to keep it busy. It closes d.
 func speed(d kernel.Device) (gflops float64, err error) {
 	b := kernelbench.On(d)
 	defer b.Close()

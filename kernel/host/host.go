@@ -1,5 +1,5 @@
-// Package host is device memory that lies in Go's heap: the half of a kernel.Device that kernel/ref and kernel/cpu
-// share. It allocates, meters, copies in and out, and keeps the first fault; it computes nothing.
+// Package host implements device memory in Go's heap, the half of a kernel.Device that kernel/ref and kernel/cpu share.
+// It allocates, meters, copies in and out, and records the first fault. It computes nothing.
 package host
 
 import (
@@ -10,17 +10,17 @@ import (
 	"shoal/kernel"
 )
 
-// ErrClosed is kept once a device was closed.
+// ErrClosed is the error that a device reports after Close.
 var ErrClosed = errors.New("kernel: the device is closed")
 
-// spare is how many bytes a Heap may have, with freed memory that it keeps for later Allocs, beyond the most that was in use at
-// once. One more and it starts over, so lengths of the past don't stay for ever.
+// spare is how far used plus cached memory may exceed the peak use. Above this limit the whole cache is dropped, so
+// obsolete sizes don't stay forever.
 const spare = 64 << 20
 
 // Heap implements the memory methods of kernel.Device and kernel.Host. Ops compute before they return, so nothing here
 // ever waits.
 type Heap struct {
-	// Limit is how many bytes Allocs may have in use at once; 0 means any number.
+	// Limit caps the bytes allocated at any one time; 0 means no limit.
 	Limit int64
 
 	kernel.Cancellation
@@ -28,24 +28,24 @@ type Heap struct {
 
 	mu     sync.Mutex
 	used   int // bytes in use
-	most   int // that were in use at once since the last Trim
+	most   int // peak of used since the last Trim
 	err    error
 	closed bool
 	poison bool
 	f32    pool[float32]
 	i32    pool[int32]
 	u16    pool[uint16]
-	unused []*memory // headers of what was freed
+	unused []*memory // headers of freed allocations
 }
 
-// New makes an empty heap. With poison, new float memory holds NaN, so that a model that reads what nobody wrote is
-// found out.
+// New returns an empty heap. With poison, new float memory holds NaN, which exposes reads of uninitialised memory.
 func New(poison bool) *Heap { return &Heap{poison: poison} }
 
-// memory is the header of one allocation after the other. Only the slice of its type is set; a freed one has none.
+// memory is an allocation's header, reused by successive allocations. Only the slice for its type is set, and none
+// after Free.
 type memory struct {
 	heap       *Heap
-	generation int // Frees: a Buffer that was kept has an earlier one
+	generation int // counts Frees, so a stale Buffer has a lower value
 	class      kernel.Class
 	t          kernel.DType
 	n          int
@@ -53,19 +53,19 @@ type memory struct {
 	i32        []int32
 	u16        []uint16
 
-	shared bool // the elements are somebody else's
+	shared bool // the elements belong to the caller of Share
 }
 
 func (m *memory) DType() kernel.DType { return m.t }
 func (m *memory) Len() int            { return m.n }
 func (m *memory) size() int           { return m.n * m.t.Size() }
 
-// F32, I32 and BF16 are the elements of a buffer that Checked has let through.
+// F32, I32 and BF16 return the elements of a buffer that Checked has accepted.
 func F32(b kernel.Buffer) []float32 { return b.Mem.(*memory).f32[b.Off:][:b.Len:b.Len] }
 func I32(b kernel.Buffer) []int32   { return b.Mem.(*memory).i32[b.Off:][:b.Len:b.Len] }
 func BF16(b kernel.Buffer) []uint16 { return b.Mem.(*memory).u16[b.Off:][:b.Len:b.Len] }
 
-// Bytes are the elements of such a buffer as bytes.
+// Bytes returns the elements of a checked buffer as bytes.
 func Bytes(b kernel.Buffer) []byte {
 	switch b.Mem.DType() {
 	case kernel.BF16:
@@ -82,7 +82,7 @@ func (h *Heap) Owns(b kernel.Buffer) bool {
 	return ok && m.heap == h && m.generation == b.Generation && !h.closed
 }
 
-// header is one that nothing lies in.
+// header returns an unused header.
 func (h *Heap) header() *memory {
 	n := len(h.unused)
 	if n == 0 {
@@ -93,7 +93,7 @@ func (h *Heap) header() *memory {
 	return m
 }
 
-// buffer is all that lies in m.
+// buffer returns a Buffer that covers all of m.
 func (m *memory) buffer() kernel.Buffer {
 	return kernel.Buffer{Mem: m, Len: m.n, Generation: m.generation}
 }
@@ -120,7 +120,8 @@ func (h *Heap) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 		return kernel.Buffer{}
 	}
 	if !h.room(n * t.Size()) {
-		h.fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use", n, t, c, kernel.ErrMemory, h.used, h.Limit))
+		h.fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use",
+			n, t, c, kernel.ErrMemory, h.used, h.Limit))
 		return kernel.Buffer{}
 	}
 	m := h.header()
@@ -135,7 +136,7 @@ func (h *Heap) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	return m.buffer()
 }
 
-// room says whether so many bytes more are within the limit. What is kept of freed memory is let go for them.
+// room reports whether size more bytes fit within the limit. It drops the cache if necessary.
 func (h *Heap) room(size int) bool {
 	if h.Limit == 0 {
 		return true
@@ -146,7 +147,7 @@ func (h *Heap) room(size int) bool {
 	return int64(h.used+size) <= h.Limit
 }
 
-// fill gets the elements. A length that the runtime refuses is an error, not a panic.
+// fill allocates the elements. A length that the runtime refuses is an error, not a panic.
 func (m *memory) fill() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -176,7 +177,7 @@ func (h *Heap) Free(b kernel.Buffer) {
 	defer h.mu.Unlock()
 	m, _ := b.Mem.(*memory)
 	if !h.Owns(b) || b.Off != 0 || b.Len != m.n {
-		h.fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is freed already or that Alloc did not return",
+		h.fail(fmt.Errorf("kernel: Free of a buffer (offset %d, length %d) that is already freed or not from Alloc",
 			b.Off, b.Len))
 		return
 	}
@@ -215,7 +216,7 @@ func (h *Heap) Share(t kernel.DType, x []byte) kernel.Buffer {
 	return m.buffer()
 }
 
-// kept is how many bytes of freed memory there are.
+// kept returns the size of the cache of freed memory, in bytes.
 func (h *Heap) kept() int { return h.f32.bytes + h.i32.bytes + h.u16.bytes }
 
 // Trim implements kernel.Device.

@@ -41,7 +41,7 @@ func TestPoolReusesAndStaysBounded(t *testing.T) {
 		h.Free(b)
 	}
 	if h.kept() < most {
-		t.Errorf("of %d bytes that were in use at once %d were kept", most, h.kept())
+		t.Errorf("peak use was %d bytes, but only %d were cached", most, h.kept())
 	}
 	for i := range 40 { // lengths that nobody asks for again
 		h.Free(h.Alloc(kernel.Other, kernel.I32, 1<<20+i))
@@ -58,7 +58,7 @@ func TestPoolReusesAndStaysBounded(t *testing.T) {
 	}
 }
 
-// Headers are used again, but whoever kept a Buffer of before is found out, however often its header was used since.
+// Headers are reused, but a stale Buffer is detected no matter how often its header has been reused.
 func TestFreedBuffersStayInvalid(t *testing.T) {
 	h := New(false)
 	var freed []kernel.Buffer
@@ -98,7 +98,7 @@ func TestAllocAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestLimit: what is in use stays within the limit, and what is kept of freed memory doesn't count.
+// TestLimit checks that live memory stays within the limit, and that cached memory doesn't count against it.
 func TestLimit(t *testing.T) {
 	h := New(false)
 	h.Limit = 4000
@@ -106,7 +106,7 @@ func TestLimit(t *testing.T) {
 	h.Free(first)
 	second := h.Alloc(kernel.Other, kernel.F32, 1000)
 	if err := h.Sync(); err != nil || h.kept() > 0 {
-		t.Errorf("all of the limit in use: %v, %d bytes kept beside", err, h.kept())
+		t.Errorf("all of the limit in use: %v, %d bytes still cached", err, h.kept())
 	}
 	h.Free(second)
 	h.Alloc(kernel.Other, kernel.F32, 900)

@@ -1,4 +1,4 @@
-// Package kernelbench measures how fast a processor's kernels are, against what its cores and its memory can do.
+// Package kernelbench measures the speed of a device's kernels relative to its peak arithmetic and memory speed.
 package kernelbench
 
 import (
@@ -17,29 +17,29 @@ import (
 type Result struct {
 	Backend string  `json:"backend"` // as in "cpu/avx512"
 	Threads int     `json:"threads"`
-	Peak    float64 `json:"peak_gflops"` // of one core: fused multiply-adds on registers, 2 operations each; of a GPU its fastest product
-	Copy    float64 `json:"copy_gbs"`    // read and written by a copy, on so many threads
+	Peak    float64 `json:"peak_gflops"` // one core's peak (see Bench.Peak), or a GPU's fastest product
+	Copy    float64 `json:"copy_gbs"`    // bandwidth of a copy on Threads threads, reads plus writes
 	Ops     []Row   `json:"ops"`
 }
 
-// Row is one op at one size. Of GFLOPS and GBS one is 0: what isn't the op's limit.
+// Row is one op at one size. GFLOPS is set for compute-bound ops and GBS for memory-bound ops; the other is 0.
 type Row struct {
 	Op     string  `json:"op"`
 	Shape  string  `json:"shape"`
 	Micros float64 `json:"microseconds"`
-	GFLOPS float64 `json:"gflops,omitempty"` // 10^9 operations a second; a fused multiply-add has 2
-	GBS    float64 `json:"gbs,omitempty"`    // 10^9 bytes a second that are read or written
-	Share  float64 `json:"share"`            // of Threads times Peak, or of Copy
+	GFLOPS float64 `json:"gflops,omitempty"` // 10^9 operations per second; a fused multiply-add counts as 2
+	GBS    float64 `json:"gbs,omitempty"`    // 10^9 bytes read or written per second
+	Share  float64 `json:"share"`            // fraction of Threads times Peak, or of Copy
 }
 
 // Config says what to measure, and for how long. The zero Config takes one thread and the best code path.
 type Config struct {
-	Threads int           // 0: 1
+	Threads int           // default 1
 	Path    string        // code path, as in cpu.Config
 	Device  kernel.Device // measured in place of the processor, with Sizes; Run closes it
-	Sizes   *Sizes        // nil: GPTSizes
-	Rounds  int           // 0: 5
-	Slice   time.Duration // of an op in a round; 0: 10 ms
+	Sizes   *Sizes        // default GPTSizes
+	Rounds  int           // default 5
+	Slice   time.Duration // time per op and round; default 10 ms
 }
 
 func (c *Config) fill() {
@@ -54,8 +54,8 @@ func (c *Config) fill() {
 	}
 }
 
-// Run measures every op, one after the other, in each of the rounds, so that a busy moment of the machine is not one
-// op's bad luck. An error is that of cpu.New, of an op, or of ctx.
+// Run measures every op once per round, so a short burst of load on the machine doesn't skew any one op. Errors come
+// from cpu.New, an op, or ctx.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
 	cfg.fill()
 	b, ops, err := cfg.open()
@@ -101,7 +101,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	return r, nil
 }
 
-// open starts what is measured, and lists its ops.
+// open opens the device to measure and lists its ops.
 func (c *Config) open() (*Bench, []Op, error) {
 	if c.Device == nil {
 		b, err := Open(*c)
@@ -115,16 +115,16 @@ func (c *Config) open() (*Bench, []Op, error) {
 	return On(c.Device), s.Ops(), nil
 }
 
-// Bench measures ops one by one, for whoever takes turns with something else. One goroutine at a time may use it.
+// Bench measures one op at a time, so callers can interleave other measurements. It is not safe for concurrent use.
 type Bench struct {
 	ops  device
-	gemm *gemm.Kernel // of a processor
+	gemm *gemm.Kernel // nil unless the Bench came from Open
 }
 
-// On measures on any device, which it takes over.
+// On returns a Bench for any device, and takes ownership of the device.
 func On(d kernel.Device) *Bench { return &Bench{ops: device{Device: d}} }
 
-// Open starts a device for cfg, of which Rounds and Slice are not used. An error is that of cpu.New.
+// Open returns a Bench for the processor. It ignores cfg.Rounds and cfg.Slice. Errors come from cpu.New.
 func Open(cfg Config) (*Bench, error) {
 	cfg.fill()
 	raw, err := cpu.New(cpu.Config{Threads: cfg.Threads, Path: cfg.Path})
@@ -141,11 +141,11 @@ func Open(cfg Config) (*Bench, error) {
 // Close frees the device.
 func (b *Bench) Close() error { return b.ops.Close() }
 
-// Name is the backend and its code path, as in "cpu/avx512".
+// Name returns the backend and its code path, as in "cpu/avx512".
 func (b *Bench) Name() string { return b.ops.Name() }
 
-// Peak measures for about d what one core can do at most, in operations a second; a fused multiply-add has 2. Of a
-// Bench that is not of Open it is not known, and 0.
+// Peak measures one core's peak operations per second for about d, using fused multiply-adds on registers, which count
+// as 2 each. It returns 0 unless the Bench came from Open.
 func (b *Bench) Peak(d time.Duration) float64 {
 	if b.gemm == nil {
 		return 0
@@ -153,7 +153,7 @@ func (b *Bench) Peak(d time.Duration) float64 {
 	return b.gemm.Peak(d)
 }
 
-// Seconds is how long a call of o takes, measured for about d. An error is the device's.
+// Seconds returns the time of one call of o, measured for about d. Errors come from the device.
 func (b *Bench) Seconds(o Op, d time.Duration) (float64, error) {
 	call := o.setup(&b.ops)
 	_, err := b.time(call, 1) // warms up
@@ -164,7 +164,7 @@ func (b *Bench) Seconds(o Op, d time.Duration) (float64, error) {
 	return all.Seconds() / float64(n), cmp.Or(err, err1, err2)
 }
 
-// time is how long n calls take together, until all is computed.
+// time returns how long n calls take to finish.
 func (b *Bench) time(call func(), n int) (time.Duration, error) {
 	err := b.ops.Sync()
 	start := time.Now()

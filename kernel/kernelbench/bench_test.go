@@ -11,13 +11,14 @@ import (
 	"shoal/kernel/ref"
 )
 
-// TestRun measures shortly, on the best code path: each op has one rate, and its share of what that could be.
+// TestRun measures briefly on the best code path. Each op must have exactly one rate, and a share of the peak.
 func TestRun(t *testing.T) {
 	r, err := Run(t.Context(), Config{Rounds: 1, Slice: time.Microsecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Backend != "cpu/"+gemm.Paths()[0] || r.Threads != 1 || !(r.Peak > 0) || !(r.Copy > 0) || len(r.Ops) != len(Ops()) {
+	if r.Backend != "cpu/"+gemm.Paths()[0] || r.Threads != 1 || !(r.Peak > 0) || !(r.Copy > 0) ||
+		len(r.Ops) != len(Ops()) {
 		t.Errorf("%+v", r)
 	}
 	for _, o := range r.Ops {
@@ -29,7 +30,10 @@ func TestRun(t *testing.T) {
 
 // TestRunOfADevice: a device whose peak isn't known is compared with its fastest product.
 func TestRunOfADevice(t *testing.T) {
-	s := &Sizes{Products: [][3]int{{16, 16, 16}}, Attention: []kernel.AttentionShape{{B: 1, T: 8, H: 1, D: 8}}, Rows: 4, Width: 8, Vocab: 9, Elements: 100}
+	s := &Sizes{
+		Products: [][3]int{{16, 16, 16}}, Attention: []kernel.AttentionShape{{B: 1, T: 8, H: 1, D: 8}}, Rows: 4,
+		Width: 8, Vocab: 9, Elements: 100,
+	}
 	r, err := Run(t.Context(), Config{Device: ref.New(), Sizes: s, Rounds: 1, Slice: time.Microsecond})
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +67,7 @@ func TestRunSaysWhatCannotRun(t *testing.T) {
 	}
 }
 
-// TestProducts: so many products are so many times the work.
+// TestProducts checks that n products count as n times the work.
 func TestProducts(t *testing.T) {
 	b, err := Open(Config{})
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 // Op is one op at one size.
 type Op struct {
 	Name, Shape string
-	FLOPs       float64                // of a call, where arithmetic is the limit; otherwise 0
-	Bytes       float64                // that a call must read and write at least, where memory is
-	setup       func(d *device) func() // makes its buffers, and returns one call of it
+	FLOPs       float64                // per call if the op is compute-bound, otherwise 0
+	Bytes       float64                // minimum memory traffic per call if the op is memory-bound
+	setup       func(d *device) func() // allocates the buffers and returns a function that calls the op
 }
 
 // device makes buffers that live as long as one op's measurement.
@@ -29,14 +29,14 @@ func (d *device) alloc(t kernel.DType, n int) kernel.Buffer {
 	return b
 }
 
-// zeros is a buffer to be written.
+// zeros returns a zeroed buffer for an output.
 func (d *device) zeros(t kernel.DType, n int) kernel.Buffer {
 	b := d.alloc(t, n)
 	d.Zero(b)
 	return b
 }
 
-// floats are normally distributed. After a million they are the same again.
+// floats returns normally distributed values, which repeat after 2^20 elements.
 func (d *device) floats(n int) kernel.Buffer {
 	x := make([]float32, n)
 	d.seed++
@@ -49,7 +49,7 @@ func (d *device) floats(n int) kernel.Buffer {
 	return b
 }
 
-// ids are spread over 0 to below most.
+// ids returns n random values in [0, most).
 func (d *device) ids(n, most int) kernel.Buffer {
 	x := make([]int32, n)
 	for i := range x {
@@ -68,23 +68,24 @@ func (d *device) free() {
 	d.live = nil
 }
 
-// Sizes are those of the ops that a list is made of.
+// Sizes gives the sizes at which to measure the ops.
 type Sizes struct {
 	Products    [][3]int // m, n, k
 	Attention   []kernel.AttentionShape
-	Rows, Width int // of activations
+	Rows, Width int // shape of the activations
 	Vocab       int
-	Elements    int // of the ops that go through buffers
+	Elements    int // length for elementwise ops
 }
 
-// layers are the sizes of small and of larger models; Elements are a microbatch's activations, 1 MiB.
+// layers has the sizes of small and larger models. Elements matches a microbatch's activations, 1 MiB.
 var layers = Sizes{
 	Products:  [][3]int{{512, 512, 512}, {512, 1536, 384}, {1088, 192, 64}},
 	Attention: []kernel.AttentionShape{{B: 64, T: 17, H: 4, D: 16}, {B: 2, T: 256, H: 6, D: 64, Causal: true}},
 	Rows:      512, Width: 384, Vocab: 1024, Elements: 1 << 18,
 }
 
-// GPTSizes are those that keep a GPU busy: of a GPT of 12 blocks of width 768 on 8 samples of 1024 tokens, and a large product.
+// GPTSizes returns sizes that keep a GPU busy: a GPT of 12 blocks and width 768 on 8 samples of 1024 tokens, plus one
+// large product.
 func GPTSizes() Sizes {
 	return Sizes{
 		Products:  [][3]int{{8192, 768, 768}, {8192, 3072, 768}, {4096, 4096, 4096}},
@@ -93,8 +94,8 @@ func GPTSizes() Sizes {
 	}
 }
 
-// Ops are those that a training step spends its time in, at the sizes of small and of larger models, and what kernel/cpu's attention
-// does between its products.
+// Ops returns the ops that dominate a training step, at the sizes of small and larger models. It includes the softmax
+// inside kernel/cpu's attention.
 func Ops() []Op {
 	list := layers.Ops()
 	for _, s := range layers.Attention {
@@ -103,7 +104,7 @@ func Ops() []Op {
 	return list
 }
 
-// Ops are those of every kernel.Device that a training step spends its time in.
+// Ops returns the ops that dominate a training step. They run on any kernel.Device.
 func (s *Sizes) Ops() []Op {
 	var list []Op
 	for _, p := range s.Products {
@@ -118,14 +119,15 @@ func (s *Sizes) Ops() []Op {
 	return append(list, elementOps(s.Elements)...)
 }
 
-// Products are so many products of one size, each with matrices of its own: small ones come by the dozen, one for each head
-// of an attention.
+// Products returns an Op that computes count products of one size, each with its own matrices. Attention does dozens of
+// small products like this, one per head.
 func Products(t kernel.Trans, m, n, k, count int) Op {
 	shape := fmt.Sprintf("%dx%dx%d", m, n, k)
 	if count > 1 {
 		shape = fmt.Sprintf("%d of %s", count, shape)
 	}
-	return Op{"MatMul " + t.String(), shape, 2 * float64(m) * float64(n) * float64(k) * float64(count), 0, func(d *device) func() {
+	flops := 2 * float64(m) * float64(n) * float64(k) * float64(count)
+	return Op{"MatMul " + t.String(), shape, flops, 0, func(d *device) func() {
 		c, a, b := d.zeros(kernel.F32, count*m*n), d.floats(count*m*k), d.floats(count*k*n)
 		return func() {
 			for i := range count {
@@ -135,7 +137,7 @@ func Products(t kernel.Trans, m, n, k, count int) Op {
 	}}
 }
 
-// attention counts the products: two forward, five backward. Causal rows see half of the positions.
+// attention returns both attention passes. Their FLOPs count two products forward and five backward, halved if causal.
 func attention(s kernel.AttentionShape) []Op {
 	n := s.B * s.T * s.H * s.D
 	product := 2 * float64(n) * float64(s.T)
@@ -158,7 +160,7 @@ func attention(s kernel.AttentionShape) []Op {
 	}
 }
 
-// softmax is what kernel/cpu's attention does between its products, on so many rows of scores.
+// softmax returns the softmax passes inside kernel/cpu's attention, for (rows, cols) scores.
 func softmax(rows, cols int) []Op {
 	n, room, shape := rows*cols, cpu.SoftmaxLen(rows, cols), fmt.Sprintf("%dx%d", rows, cols)
 	const scale = 0.125
@@ -201,7 +203,8 @@ func rowOps(rows, width, vocab int) []Op {
 			return func() { d.SumRows(table, dy, rows, width, 1) }
 		}},
 		{"CrossEntropy", logits, 0, 8 * float64(rows*vocab), func(d *device) func() {
-			loss, dlogits, x, labels := d.zeros(kernel.F32, rows), d.zeros(kernel.F32, rows*vocab), d.floats(rows*vocab), d.ids(rows, vocab)
+			loss, dlogits := d.zeros(kernel.F32, rows), d.zeros(kernel.F32, rows*vocab)
+			x, labels := d.floats(rows*vocab), d.ids(rows, vocab)
 			return func() { d.CrossEntropy(loss, dlogits, x, labels, rows, vocab) }
 		}},
 		{"Embedding", shape, 0, 8 * float64(n), func(d *device) func() {
@@ -215,7 +218,7 @@ func rowOps(rows, width, vocab int) []Op {
 	}
 }
 
-// elementOps go through whole buffers. size is the bytes of an element, of all operands together.
+// elementOps returns the elementwise ops. size is the memory traffic per element in bytes, over all operands.
 func elementOps(elements int) []Op {
 	shape := fmt.Sprint(elements)
 	through := func(name string, size int, setup func(d *device) func()) Op {
@@ -275,7 +278,7 @@ func elementOps(elements int) []Op {
 	}
 }
 
-// Copy is what the ops that go through buffers are compared with.
+// Copy returns the baseline for memory-bound ops.
 func Copy() Op {
 	elements := layers.Elements
 	return Op{"Copy", fmt.Sprint(elements), 0, 8 * float64(elements), func(d *device) func() {

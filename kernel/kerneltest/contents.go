@@ -15,7 +15,8 @@ type contents struct {
 	bytes []byte
 }
 
-// hostData is x (a call's datum) with guards around it. The guards are the same everywhere, an output's garbage is not.
+// hostData returns x, one of a call's data, with guards around it. The guards are always the same; outputs are filled
+// with garbage.
 func hostData(x any, garbage byte) contents {
 	var c contents
 	switch x := x.(type) {
@@ -42,7 +43,7 @@ func fill(n int, b byte) []byte {
 	return s
 }
 
-// differ is the first element at which a and b differ, or -1. Any NaN equals any NaN.
+// differ returns the first element at which a and b differ, or -1. Any NaN equals any NaN.
 func differ(a, b contents) int {
 	for i := range a.n {
 		if x, y := a.element(i), b.element(i); x != y && !(a.t == kernel.F32 && isNaN(x) && isNaN(y)) {
@@ -52,7 +53,7 @@ func differ(a, b contents) int {
 	return -1
 }
 
-// element is the pattern of element i.
+// element returns the bit pattern of element i.
 func (c *contents) element(i int) uint32 {
 	if c.t == kernel.BF16 {
 		return uint32(binary.LittleEndian.Uint16(c.bytes[2*i:]))

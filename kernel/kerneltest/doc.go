@@ -1,5 +1,6 @@
-// Package kerneltest is the suite that every exact kernel.Device passes: each op, over odd shapes and special values,
-// gives the bits of kernel/ref; wrong calls become errors; memory is metered. RunFast is for devices that round some operands.
+// Package kerneltest is the suite that every exact kernel.Device must pass. It checks that each op matches kernel/ref
+// bit for bit on odd shapes and special values, that invalid calls become errors, and that memory is metered. RunFast
+// is for devices that round some operands.
 package kerneltest
 
 import (

@@ -9,7 +9,8 @@ import (
 	"shoal/kernel/ref"
 )
 
-// runEach has calls of Each compute windows of one buffer, from what the device has computed before, with memory of their own.
+// runEach tests kernel.Each. Every call reads an earlier result, allocates its own memory, and writes its window of a
+// shared buffer.
 func runEach(t *testing.T, open func(t *testing.T) kernel.Device) {
 	const n, size = 7, 24
 	d, r := open(t), ref.New()
@@ -30,7 +31,7 @@ func runEach(t *testing.T, open func(t *testing.T) kernel.Device) {
 	}
 }
 
-// squares is (i A)^2 for each i below n, where A is (size, size).
+// squares returns (i A)^2 for each i below n, where A is (size, size).
 func squares(t *testing.T, d kernel.Device, n, size, most int) []float32 {
 	t.Helper()
 	a, all := d.Alloc(kernel.Other, kernel.F32, size*size), d.Alloc(kernel.Other, kernel.F32, n*size*size)

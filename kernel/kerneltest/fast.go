@@ -10,14 +10,15 @@ import (
 	"shoal/kernel/ref"
 )
 
-// RunFast tests devices that compute products and attention with operands rounded to bf16 and sums in float32, and the rest exactly.
-// The suite closes them.
+// RunFast tests devices that compute products and attention with bf16 operands and float32 sums, and all other ops
+// exactly. The suite closes them.
 //
-// A rounding to bf16 changes a number by up to 2^-8 of it. So a product's element is within 2^-7 of the sum of its |a||b|, which is
-// much more than a wrong kernel may be off by. So each call is also made with operands that bf16 can hold: then nothing is left but
-// float32's rounding, and in attention that of weights. near computes the bounds.
+// Rounding to bf16 has a relative error of up to 2^-8, so an element of a product may be off by 2^-7 times the sum of
+// its |a||b|. A wrong kernel could hide within that bound. Each call is therefore also made with operands that are
+// exact in bf16, which leaves only float32 rounding and the rounding of attention weights. The type near computes the
+// bounds.
 //
-// The same call gives the same bits each time.
+// Repeating a call must give the same bits.
 func RunFast(t *testing.T, open func(t *testing.T) kernel.Device) {
 	for _, g := range []struct {
 		name  string
@@ -34,7 +35,7 @@ func RunFast(t *testing.T, open func(t *testing.T) kernel.Device) {
 	t.Run("exact", func(t *testing.T) { runOps(t, open, 7, "MatMul", "Attention") })
 }
 
-// operandKind says whether bf16 can hold the operands.
+// operandKind says whether the operands are exact in bf16.
 type operandKind bool
 
 const (
@@ -46,7 +47,7 @@ func (k operandKind) String() string {
 	return map[operandKind]string{held: "held by bf16", rounded: "rounded"}[k]
 }
 
-// operands are n normal numbers.
+// operands returns n normally distributed numbers.
 func (k operandKind) operands(r *rand.Rand, n int) []float32 {
 	x := floats(r, plain, n)
 	if k == held {
@@ -57,7 +58,7 @@ func (k operandKind) operands(r *rand.Rand, n int) []float32 {
 	return x
 }
 
-// operand is x as a product takes it.
+// operand returns x with the error it has when it enters a product.
 func (k operandKind) operand(x float32) near {
 	if k == held {
 		return near{v: float64(x)}
@@ -65,7 +66,7 @@ func (k operandKind) operand(x float32) near {
 	return near{v: float64(x)}.rounded(bf16Error)
 }
 
-// fastCall is a call, and what it may write: want[i] is for data[i], nil if that must stay.
+// fastCall is a call with its acceptable results. want[i] applies to data[i], and is nil if that must not change.
 type fastCall struct {
 	call
 	want [][]near
@@ -83,7 +84,8 @@ func (c *fastCall) check(t *testing.T, d kernel.Device) {
 	}
 	for i, x := range c.data {
 		if at := differ(got[i], again[i]); at >= 0 {
-			t.Fatalf("%s: buffer %d, element %d is %s, and when called again %s", c.name, i, at-guard, got[i].format(at), again[i].format(at))
+			t.Fatalf("%s: buffer %d, element %d is %s, and when called again %s",
+				c.name, i, at-guard, got[i].format(at), again[i].format(at))
 		}
 		expected := hostData(x, 0x4b)
 		for at := range expected.n {
@@ -103,7 +105,9 @@ func (c *fastCall) check(t *testing.T, d kernel.Device) {
 }
 
 func fastMatMulCalls(r *rand.Rand) (calls []fastCall) {
-	for i, s := range [][3]int{{0, 3, 5}, {3, 0, 5}, {3, 5, 0}, {1, 1, 1}, {7, 9, 8}, {64, 16, 33}, {5, 261, 130}, {131, 70, 65}, {3, 10, 1100}} {
+	for i, s := range [][3]int{
+		{0, 3, 5}, {3, 0, 5}, {3, 5, 0}, {1, 1, 1}, {7, 9, 8}, {64, 16, 33}, {5, 261, 130}, {131, 70, 65}, {3, 10, 1100},
+	} {
 		for _, t := range []kernel.Trans{kernel.NN, kernel.NT, kernel.TN} {
 			accumulate := (i+int(t))%2 == 0
 			calls = append(calls, fastMatMul(r, held, t, s[0], s[1], s[2], accumulate))

@@ -9,9 +9,12 @@ import (
 	"shoal/kernel/ref"
 )
 
-// fastAttentionCalls have heads and sequences of all sizes that kernels may tell apart.
+// fastAttentionCalls covers all head sizes and sequence lengths that kernels may treat differently.
 func fastAttentionCalls(r *rand.Rand) (calls []fastCall) {
-	for _, s := range [][4]int{{0, 5, 2, 4}, {1, 0, 1, 4}, {1, 1, 1, 1}, {2, 5, 3, 7}, {1, 130, 2, 33}, {2, 65, 1, 64}, {1, 129, 1, 65}, {1, 35, 1, 128}, {1, 9, 1, 131}} {
+	for _, s := range [][4]int{
+		{0, 5, 2, 4}, {1, 0, 1, 4}, {1, 1, 1, 1}, {2, 5, 3, 7}, {1, 130, 2, 33}, {2, 65, 1, 64}, {1, 129, 1, 65},
+		{1, 35, 1, 128}, {1, 9, 1, 131},
+	} {
 		for _, causal := range []bool{false, true} {
 			shape := kernel.AttentionShape{B: s[0], T: s[1], H: s[2], D: s[3], Causal: causal}
 			calls = append(calls, fastAttentionPair(r, held, shape)...)
@@ -23,7 +26,7 @@ func fastAttentionCalls(r *rand.Rand) (calls []fastCall) {
 	return calls
 }
 
-// fastAttentionPair is both passes.
+// fastAttentionPair returns a forward and a backward call.
 func fastAttentionPair(r *rand.Rand, kind operandKind, s kernel.AttentionShape) []fastCall {
 	n := s.B * s.T * s.H * s.D
 	a := fastAttention{s: s, kind: kind, qkv: kind.operands(r, 3*n), dy: kind.operands(r, n)}
@@ -34,11 +37,13 @@ func fastAttentionPair(r *rand.Rand, kind operandKind, s kernel.AttentionShape) 
 		{call{fmt.Sprintf("Attention %+v, %v", s, kind), []any{out(n), out(len(stats)), a.qkv},
 			func(o kernel.Ops, b []kernel.Buffer) { o.Attention(b[0], b[1], b[2], s) }}, [][]near{y, stats, nil}},
 		{call{fmt.Sprintf("AttentionBackward %+v, %v", s, kind), []any{out(3 * n), a.dy, a.y, a.qkv, a.stats},
-			func(o kernel.Ops, b []kernel.Buffer) { o.AttentionBackward(b[0], b[1], b[2], b[3], b[4], s) }}, [][]near{dqkv, nil, nil, nil, nil}},
+			func(o kernel.Ops, b []kernel.Buffer) {
+				o.AttentionBackward(b[0], b[1], b[2], b[3], b[4], s)
+			}}, [][]near{dqkv, nil, nil, nil, nil}},
 	}
 }
 
-// fastAttention computes what attention may give if its operands are rounded, and so are softmax's weights and the scores' gradients.
+// fastAttention computes error bounds for attention with rounded operands, softmax weights and score gradients.
 // kernel/ref/attention.go has the formulas.
 type fastAttention struct {
 	s                 kernel.AttentionShape
@@ -68,14 +73,14 @@ func (k operandKind) all(x []float32) []near {
 func (a *fastAttention) head(b, h int, qkv, dy, y, stats, dqkv []near) {
 	s, scale := a.s, near{v: float64(ref.AttentionScale(a.s.D))}
 	c := s.H * s.D
-	at := func(t int) int { return (b*s.T+t)*c + h*s.D } // of row t in y and dy
+	at := func(t int) int { return (b*s.T+t)*c + h*s.D } // offset of row t in y and dy
 	in := func(t, part int) int { return (b*s.T+t)*3*c + part*c + h*s.D }
-	// rows is the product of the vectors that begin at i in x and at j in qkv.
+	// rows returns the dot product of the vectors that begin at i in x and at j in qkv.
 	rows := func(x []near, i, j int) near {
 		return dot(s.D, func(d int) near { return x[i+d] }, func(d int) near { return qkv[j+d] })
 	}
 
-	p, ds := make([]near, s.T*s.T), make([]near, s.T*s.T) // 0 where a row doesn't see
+	p, ds := make([]near, s.T*s.T), make([]near, s.T*s.T) // 0 where masked
 	for t := range s.T {
 		seen := s.T
 		if s.Causal {
@@ -98,7 +103,7 @@ func (a *fastAttention) head(b, h int, qkv, dy, y, stats, dqkv []near) {
 			y[at(t)+d] = mixed.over(l).rounded(2 * float32Error)
 		}
 
-		m, l = near{v: float64(a.stats[2*row])}, near{v: float64(a.stats[2*row+1])} // as the backward pass is given them
+		m, l = near{v: float64(a.stats[2*row])}, near{v: float64(a.stats[2*row+1])} // the backward pass's inputs
 		delta := sum(s.D, func(d int) near { return near{v: float64(a.dy[at(t)+d]) * float64(a.y[at(t)+d])} })
 		for j := range scores {
 			weight := scores[j].minus(m).exp().over(l).rounded(4 * float32Error)

@@ -7,13 +7,13 @@ import (
 	"shoal/kernel"
 )
 
-// memory for a call that must fail.
+// operands holds the buffers for a call that must fail.
 type operands struct {
 	f, g, h, k kernel.Buffer // F32 of length 12
 	i          kernel.Buffer // I32 of length 12
 	w          kernel.Buffer // BF16 of length 12
 	freed      kernel.Buffer
-	foreign    kernel.Buffer // of another device
+	foreign    kernel.Buffer // belongs to another device
 	none       kernel.Buffer
 }
 
@@ -26,21 +26,29 @@ var faults = []struct {
 	{"c too short", func(d kernel.Device, x *operands) { d.MatMul(kernel.NN, x.f, x.g, x.h, 4, 4, 3, false) }, "MatMul"},
 	{"b too short", func(d kernel.Device, x *operands) { d.MatMul(kernel.NT, x.f, x.g, x.h, 3, 4, 4, true) }, "MatMul"},
 	{"no such transposition", func(d kernel.Device, x *operands) { d.MatMul(7, x.f, x.g, x.h, 1, 12, 1, true) }, "MatMul"},
-	{"negative size", func(d kernel.Device, x *operands) { d.MatMul(kernel.NN, x.f, x.g, x.h, -3, -4, 4, true) }, "MatMul"},
+	{"negative size", func(d kernel.Device, x *operands) {
+		d.MatMul(kernel.NN, x.f, x.g, x.h, -3, -4, 4, true)
+	}, "MatMul"},
 	{"sizes overflow", func(d kernel.Device, x *operands) {
 		d.MatMul(kernel.NN, x.f, x.g, x.h, 1<<62, 4, 1<<62, true)
 	}, "MatMul"},
-	{"c is a", func(d kernel.Device, x *operands) { d.MatMul(kernel.NN, x.f, x.f, x.g.Slice(0, 9), 4, 3, 3, false) }, "MatMul"},
+	{"c is a", func(d kernel.Device, x *operands) {
+		d.MatMul(kernel.NN, x.f, x.f, x.g.Slice(0, 9), 4, 3, 3, false)
+	}, "MatMul"},
 	{"period 0", func(d kernel.Device, x *operands) { d.AddRows(x.f, x.g, x.h, 3, 4, 0) }, "AddRows"},
 	{"wrong table", func(d kernel.Device, x *operands) { d.AddRows(x.f, x.g, x.h, 3, 4, 1) }, "AddRows"},
 	{"period 0", func(d kernel.Device, x *operands) { d.SumRows(x.f, x.g, 3, 4, 0) }, "SumRows"},
 	{"wrong rows", func(d kernel.Device, x *operands) { d.SumRows(x.f, x.g, 3, 5, 1) }, "SumRows"},
 	{"type", func(d kernel.Device, x *operands) { d.Add(x.f, x.g, x.i) }, "Add"},
 	{"length", func(d kernel.Device, x *operands) { d.Add(x.f, x.g, x.h.Slice(0, 11)) }, "Add"},
-	{"partial overlap", func(d kernel.Device, x *operands) { d.Add(x.f.Slice(0, 6), x.f.Slice(3, 6), x.g.Slice(0, 6)) }, "Add"},
+	{"partial overlap", func(d kernel.Device, x *operands) {
+		d.Add(x.f.Slice(0, 6), x.f.Slice(3, 6), x.g.Slice(0, 6))
+	}, "Add"},
 	{"window outside", func(d kernel.Device, x *operands) { d.Add(x.f.Slice(0, 13), x.g, x.h) }, "Add"},
 	{"forged window", func(d kernel.Device, x *operands) { d.Zero(kernel.Buffer{Mem: x.f.Mem, Off: 5, Len: 12}) }, "Zero"},
-	{"negative offset", func(d kernel.Device, x *operands) { d.Zero(kernel.Buffer{Mem: x.f.Mem, Off: -5, Len: 12}) }, "Zero"},
+	{"negative offset", func(d kernel.Device, x *operands) {
+		d.Zero(kernel.Buffer{Mem: x.f.Mem, Off: -5, Len: 12})
+	}, "Zero"},
 	{"none", func(d kernel.Device, x *operands) { d.Zero(x.none) }, "Zero"},
 	{"freed", func(d kernel.Device, x *operands) { d.Zero(x.freed) }, "Zero"},
 	{"foreign", func(d kernel.Device, x *operands) { d.Zero(x.foreign) }, "Zero"},
@@ -69,14 +77,20 @@ var faults = []struct {
 		d.AttentionBackward(x.f, x.g.Slice(0, 4), x.h.Slice(0, 4), x.k, x.none, kernel.AttentionShape{B: 1, T: 2, H: 1, D: 2})
 	}, "AttentionBackward"},
 	{"ids are floats", func(d kernel.Device, x *operands) { d.Embedding(x.f, x.g, x.h.Slice(0, 3), 3, 4) }, "Embedding"},
-	{"ragged table", func(d kernel.Device, x *operands) { d.Embedding(x.f, x.g.Slice(0, 10), x.i.Slice(0, 3), 3, 4) }, "Embedding"},
-	{"cols 0", func(d kernel.Device, x *operands) { d.Embedding(x.f.Slice(0, 0), x.g, x.i.Slice(0, 3), 3, 0) }, "Embedding"},
+	{"ragged table", func(d kernel.Device, x *operands) {
+		d.Embedding(x.f, x.g.Slice(0, 10), x.i.Slice(0, 3), 3, 4)
+	}, "Embedding"},
+	{"cols 0", func(d kernel.Device, x *operands) {
+		d.Embedding(x.f.Slice(0, 0), x.g, x.i.Slice(0, 3), 3, 0)
+	}, "Embedding"},
 	{"ragged table", func(d kernel.Device, x *operands) {
 		d.EmbeddingBackward(x.f.Slice(0, 10), x.g, x.i.Slice(0, 3), 3, 4)
 	}, "EmbeddingBackward"},
 	{"n = 0", func(d kernel.Device, x *operands) { d.MeanRows(x.f.Slice(0, 4), x.g.Slice(0, 0), 1, 0, 4) }, "MeanRows"},
 	{"length", func(d kernel.Device, x *operands) { d.MeanRows(x.f.Slice(0, 4), x.g, 2, 2, 2) }, "MeanRows"},
-	{"n = 0", func(d kernel.Device, x *operands) { d.MeanRowsBackward(x.f.Slice(0, 0), x.g.Slice(0, 4), 1, 0, 4) }, "MeanRowsBackward"},
+	{"n = 0", func(d kernel.Device, x *operands) {
+		d.MeanRowsBackward(x.f.Slice(0, 0), x.g.Slice(0, 4), 1, 0, 4)
+	}, "MeanRowsBackward"},
 	{"labels are floats", func(d kernel.Device, x *operands) {
 		d.CrossEntropy(x.f.Slice(0, 3), x.g, x.h, x.k.Slice(0, 3), 3, 4)
 	}, "CrossEntropy"},
@@ -106,8 +120,8 @@ var faults = []struct {
 	{"huge", func(d kernel.Device, x *operands) { d.Alloc(kernel.Other, kernel.F32, 1<<62) }, "Alloc"},
 }
 
-// runFaults makes each wrong call on a fresh device: it must name itself in the error of Sync, change nothing, and the
-// error must stay.
+// runFaults makes each invalid call on a fresh device. Sync must return an error that names the call, and keep
+// returning it.
 func runFaults(t *testing.T, open func(t *testing.T) kernel.Device) {
 	for _, f := range faults {
 		t.Run(f.want+" "+f.name, func(t *testing.T) {

@@ -141,7 +141,7 @@ func runFingerprint(t *testing.T, open func(t *testing.T) kernel.Device) {
 		t.Fatal(err)
 	}
 	if got != want {
-		t.Errorf("fingerprint of %s is %s, of ref %s", d.Name(), got, want)
+		t.Errorf("fingerprint of %s is %s, but ref has %s", d.Name(), got, want)
 	}
 	for c := kernel.Class(0); c < kernel.NumClasses; c++ {
 		if live := d.Meter().Live(c); live != 0 {

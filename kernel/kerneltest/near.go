@@ -2,11 +2,11 @@ package kerneltest
 
 import "math"
 
-// near is a number v of which a device may have any other within e. Its methods carry that through a computation: what a device
-// gets is within e of v if each of its operations has an operand within the operand's e, and rounds as `rounded` and `sum` say.
+// near is a value v with an error bound e: a device may compute anything within e of v. Its methods propagate the
+// bound, assuming that the device rounds as rounded and sum describe.
 type near struct{ v, e float64 }
 
-// Relative errors of a rounding to nearest. What a float32 operation may lose is taken twice, since fast exponentials lose more.
+// Relative errors of rounding to nearest. The float32 error is doubled, because fast exponentials are less accurate.
 const (
 	bf16Error    = 0x1p-8
 	float32Error = 0x1p-23
@@ -19,13 +19,13 @@ func (a near) times(b near) near {
 	return near{a.v * b.v, math.Abs(a.v)*b.e + math.Abs(b.v)*a.e + a.e*b.e}
 }
 
-// over needs b above its error.
+// over returns a/b. b must be greater than its error.
 func (a near) over(b near) near {
 	q := a.v / b.v
 	return near{q, (a.e + math.Abs(q)*b.e) / (b.v - b.e)}
 }
 
-// exp is also off by what float32 loses of a.
+// exp returns e^a, including the error of rounding a to float32.
 func (a near) exp() near {
 	a = a.rounded(float32Error)
 	v := math.Exp(a.v)
@@ -37,7 +37,7 @@ func (a near) rounded(relative float64) near {
 	return a
 }
 
-// sum of f(0) to f(n-1), in float32 and in any order.
+// sum returns f(0) + ... + f(n-1), allowing for float32 additions in any order.
 func sum(n int, f func(i int) near) near {
 	var s near
 	size := 0.0
@@ -50,7 +50,7 @@ func sum(n int, f func(i int) near) near {
 	return s
 }
 
-// dot is the sum of products of n pairs.
+// dot returns the sum of products of n pairs.
 func dot(n int, a, b func(i int) near) near {
 	return sum(n, func(i int) near { return a(i).times(b(i)) })
 }

@@ -13,7 +13,7 @@ import (
 // call is one op call: data to upload, one buffer each, and the op on those buffers.
 type call struct {
 	name string
-	data []any // []float32, []int32, []uint16, or outF32 and the like
+	data []any // []float32, []int32, []uint16, or output
 	run  func(o kernel.Ops, b []kernel.Buffer)
 }
 
@@ -26,7 +26,7 @@ type output struct {
 func out(n int) output    { return output{kernel.F32, n} }
 func outI32(n int) output { return output{kernel.I32, n} }
 
-// groups are all ops.
+// groups covers all ops.
 var groups = []struct {
 	name  string
 	calls func(r *rand.Rand) []call
@@ -36,7 +36,7 @@ var groups = []struct {
 	{"Reductions", reductionCalls}, {"Update", updateCalls},
 }
 
-// runOps compares one of `every` calls of each group with kernel/ref.
+// runOps compares each group's calls with kernel/ref. It runs only the calls whose index is a multiple of every.
 func runOps(t *testing.T, open func(t *testing.T) kernel.Device, every int, without ...string) {
 	for _, g := range groups {
 		if slices.Contains(without, g.name) {
@@ -73,10 +73,11 @@ func compare(t *testing.T, c *call, dev, want kernel.Device) {
 	}
 }
 
-// guard elements on both sides of each buffer must stay as they were. It is odd, so that buffers start unaligned.
+// guard is the number of elements on each side of a buffer that must not change. It is odd, so that buffers start
+// unaligned.
 const guard = 3
 
-// on runs c on d and returns what its buffers and their guards hold then.
+// on runs c on d and returns the final contents of its buffers and their guards.
 func (c *call) on(d kernel.Device, garbage byte) ([]contents, error) {
 	var whole, inner []kernel.Buffer
 	for _, x := range c.data {
@@ -209,7 +210,9 @@ func rowCalls(r *rand.Rand) (calls []call) {
 }
 
 func normCalls(r *rand.Rand) (calls []call) {
-	for _, s := range [][2]int{{0, 5}, {5, 0}, {1, 1}, {7, 5}, {5, 7}, {3, 15}, {3, 16}, {3, 17}, {9, 33}, {70, 64}, {600, 64}, {40, 1000}} {
+	for _, s := range [][2]int{
+		{0, 5}, {5, 0}, {1, 1}, {7, 5}, {5, 7}, {3, 15}, {3, 16}, {3, 17}, {9, 33}, {70, 64}, {600, 64}, {40, 1000},
+	} {
 		for kind := plain; kind <= special; kind++ {
 			rows, cols := s[0], s[1]
 			n := rows * cols
@@ -236,8 +239,8 @@ func normCalls(r *rand.Rand) (calls []call) {
 }
 
 func attentionCalls(r *rand.Rand) (calls []call) {
-	for _, s := range [][4]int{{0, 5, 2, 4}, {1, 0, 1, 4}, {2, 5, 0, 4}, {1, 1, 1, 1}, {2, 1, 3, 5}, {2, 16, 2, 7}, {3, 17, 4, 16}, {1, 33, 2, 15},
-		{1, 64, 1, 8}, {1, 65, 2, 5}, {1, 130, 1, 7}, {9, 17, 4, 16}} {
+	for _, s := range [][4]int{{0, 5, 2, 4}, {1, 0, 1, 4}, {2, 5, 0, 4}, {1, 1, 1, 1}, {2, 1, 3, 5}, {2, 16, 2, 7},
+		{3, 17, 4, 16}, {1, 33, 2, 15}, {1, 64, 1, 8}, {1, 65, 2, 5}, {1, 130, 1, 7}, {9, 17, 4, 16}} {
 		for _, causal := range []bool{false, true} {
 			for kind := plain; kind <= special; kind++ {
 				s := kernel.AttentionShape{B: s[0], T: s[1], H: s[2], D: s[3], Causal: causal}
@@ -256,7 +259,9 @@ func attentionCalls(r *rand.Rand) (calls []call) {
 }
 
 func embeddingCalls(r *rand.Rand) (calls []call) {
-	for _, s := range [][3]int{{0, 5, 3}, {5, 0, 0}, {4, 7, 0}, {1, 1, 1}, {33, 17, 5}, {300, 64, 65}, {2000, 33, 10}, {17_000, 2, 300}} {
+	for _, s := range [][3]int{
+		{0, 5, 3}, {5, 0, 0}, {4, 7, 0}, {1, 1, 1}, {33, 17, 5}, {300, 64, 65}, {2000, 33, 10}, {17_000, 2, 300},
+	} {
 		rows, cols, vocab := s[0], s[1], s[2]
 		for kind := plain; kind <= special; kind++ {
 			ids := below(r, -2, vocab+3, rows)

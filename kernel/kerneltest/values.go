@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// kinds of float values. The special ones are mixed into normal ones, so that rows have both.
+// valueKind is a distribution of float values. Special values are mixed with normal ones, so that rows have both.
 type valueKind int
 
 const (
@@ -39,7 +39,7 @@ func floats(r *rand.Rand, k valueKind, n int) []float32 {
 	return x
 }
 
-// positive values: magnitudes, for variances and denominators.
+// positive returns absolute values, for variances and denominators.
 func positive(r *rand.Rand, k valueKind, n int) []float32 {
 	x := floats(r, k, n)
 	for i := range x {
@@ -48,7 +48,7 @@ func positive(r *rand.Rand, k valueKind, n int) []float32 {
 	return x
 }
 
-// below are values in [lo, hi).
+// below returns values in [lo, hi).
 func below(r *rand.Rand, lo, hi, n int) []int32 {
 	x := make([]int32, n)
 	for i := range x {
@@ -57,7 +57,7 @@ func below(r *rand.Rand, lo, hi, n int) []int32 {
 	return x
 }
 
-// words are any int32, the extremes among them.
+// words returns arbitrary int32 values, including extreme ones.
 func words(r *rand.Rand, n int) []int32 {
 	x := make([]int32, n)
 	for i := range x {

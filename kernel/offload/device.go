@@ -16,13 +16,14 @@ type Part interface {
 type Device struct {
 	kernel.Checked
 	gpu, host Part
-	meter     kernel.Meter // of both
+	meter     kernel.Meter // covers both parts
 	err       error        // the first fault of either
 }
 
 var _ Part = (*Device)(nil)
 
-// New makes one device of a GPU and of a host whose memory is a host.Heap, as that of kernel/cpu. Both are new, and closed with it.
+// New combines a GPU and a host device. The host's memory must be a host.Heap, as in kernel/cpu. Both must be unused,
+// and closing the result closes them.
 func New(gpu, host Part) *Device {
 	d := &Device{gpu: gpu, host: host}
 	d.Checked = kernel.Checked{Raw: ops{gpu, d}, Host: d}
@@ -34,7 +35,7 @@ func New(gpu, host Part) *Device {
 // Name implements kernel.Device.
 func (d *Device) Name() string { return d.gpu.Name() + "+" + d.host.Name() }
 
-// part is the device on which c lies.
+// part returns the device that stores buffers of class c.
 func (d *Device) part(c kernel.Class) Part {
 	switch c {
 	case kernel.Parameters, kernel.Gradients, kernel.Optimizer, kernel.Backups:
@@ -43,7 +44,7 @@ func (d *Device) part(c kernel.Class) Part {
 	return d.gpu
 }
 
-// of is the device that has b.
+// of returns the device that has b.
 func (d *Device) of(b kernel.Buffer) Part {
 	if d.host.Owns(b) {
 		return d.host

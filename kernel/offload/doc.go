@@ -1,7 +1,7 @@
-// Package offload joins two devices into one: what a peer holds for good (shards of parameters, gradients and optimizer state, its
-// own and others') lies in the host's memory, what a step borrows is on a GPU. So a GPU trains a model whose state it has no room
-// for.
+// Package offload combines two devices, so that a GPU can train a model whose state doesn't fit in its memory.
+// Long-lived state stays in host memory: this peer's shards of the parameters, gradients and optimizer state, and its
+// backups. Only a step's working buffers are on the GPU.
 //
-// The GPU computes the model. The host's device takes AdamW's steps and adds up gradients, where they are. What goes over goes
-// in the form in which it travels to other peers, too: parameters are rounded to bf16 first.
+// The GPU computes the model. The host device sums gradients and runs AdamW. Data moves between them in the same form
+// as between peers, so parameters are rounded to bf16 first.
 package offload

@@ -13,7 +13,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// open joins a device that stands for a GPU and a CPU.
+// open combines two CPU devices, one of which stands in for a GPU.
 func open(t testing.TB) kernel.Device {
 	t.Helper()
 	gpu, err1 := cpu.New(cpu.Config{Threads: 1})
@@ -28,7 +28,7 @@ func TestSuite(t *testing.T) {
 	kerneltest.Run(t, func(t *testing.T) kernel.Device { return open(t) })
 }
 
-// What a peer holds for good is in the host's memory alone, and both memories are counted.
+// Long-lived state is only in host memory, and the meter counts both memories.
 func TestWhere(t *testing.T) {
 	gpu, host := ref.New(), ref.New()
 	d := offload.New(gpu, host)
@@ -36,13 +36,15 @@ func TestWhere(t *testing.T) {
 	for c := range kernel.NumClasses {
 		d.Alloc(c, kernel.F32, 10)
 		held := c == kernel.Parameters || c == kernel.Gradients || c == kernel.Optimizer || c == kernel.Backups
-		if on := host.Meter().Live(c) == 40; on != held || gpu.Meter().Live(c) != 40-host.Meter().Live(c) || d.Meter().Live(c) != 40 {
-			t.Errorf("%v: %d bytes on the GPU, %d on the host, %d of both", c, gpu.Meter().Live(c), host.Meter().Live(c), d.Meter().Live(c))
+		if on := host.Meter().Live(c) == 40; on != held || gpu.Meter().Live(c) != 40-host.Meter().Live(c) ||
+			d.Meter().Live(c) != 40 {
+			t.Errorf("%v: %d bytes on the GPU, %d on the host, %d of both",
+				c, gpu.Meter().Live(c), host.Meter().Live(c), d.Meter().Live(c))
 		}
 	}
 }
 
-// The ops that shards take part in give the same bits wherever each of their buffers is.
+// Ops on shards give the same bits whichever device each buffer is on.
 func TestAcross(t *testing.T) {
 	const n = 37
 	h := kernel.AdamW{Scale: 0x1p-4, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6}
@@ -54,12 +56,23 @@ func TestAcross(t *testing.T) {
 		stays   int // how many of the last buffers are always on the side of the first
 	}{
 		{"Zero", []kernel.DType{kernel.F32}, n, func(d kernel.Device, b []kernel.Buffer) { d.Zero(b[0]) }, 0},
-		{"Copy", []kernel.DType{kernel.I32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) { d.Copy(b[0], b[1]) }, 0},
-		{"ToBF16", []kernel.DType{kernel.BF16, kernel.F32}, n, func(d kernel.Device, b []kernel.Buffer) { d.ToBF16(b[0], b[1]) }, 0},
-		{"FromBF16", []kernel.DType{kernel.F32, kernel.BF16}, n, func(d kernel.Device, b []kernel.Buffer) { d.FromBF16(b[0], b[1]) }, 0},
-		{"AddI32", []kernel.DType{kernel.I32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) { d.AddI32(b[0], b[1]) }, 0},
-		{"SumSquares", []kernel.DType{kernel.I32, kernel.I32}, 4, func(d kernel.Device, b []kernel.Buffer) { d.SumSquares(b[0], b[1]) }, 0},
-		{"AdamW", []kernel.DType{kernel.F32, kernel.F32, kernel.F32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) { d.AdamW(b[0], b[1], b[2], b[3], h) }, 3},
+		{"Copy", []kernel.DType{kernel.I32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) {
+			d.Copy(b[0], b[1])
+		}, 0},
+		{"ToBF16", []kernel.DType{kernel.BF16, kernel.F32}, n, func(d kernel.Device, b []kernel.Buffer) {
+			d.ToBF16(b[0], b[1])
+		}, 0},
+		{"FromBF16", []kernel.DType{kernel.F32, kernel.BF16}, n, func(d kernel.Device, b []kernel.Buffer) {
+			d.FromBF16(b[0], b[1])
+		}, 0},
+		{"AddI32", []kernel.DType{kernel.I32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) {
+			d.AddI32(b[0], b[1])
+		}, 0},
+		{"SumSquares", []kernel.DType{kernel.I32, kernel.I32}, 4, func(d kernel.Device, b []kernel.Buffer) {
+			d.SumSquares(b[0], b[1])
+		}, 0},
+		{"AdamW", []kernel.DType{kernel.F32, kernel.F32, kernel.F32, kernel.I32}, n,
+			func(d kernel.Device, b []kernel.Buffer) { d.AdamW(b[0], b[1], b[2], b[3], h) }, 3},
 	} {
 		for sides := range 1 << (len(op.types) - op.stays) {
 			t.Run(fmt.Sprintf("%s %b", op.name, sides), func(t *testing.T) {

@@ -2,15 +2,15 @@ package ref
 
 import "shoal/kernel"
 
-// Attention (Vaswani et al. 2017, arXiv 1706.03762), one head of one sequence at a time. q, k, v and y are T rows of D;
-// the "sees" of row t are positions 0..t if causal, else all.
+// Attention (Vaswani et al. 2017, arXiv 1706.03762), one head of one sequence at a time. q, k, v and y are T rows of D.
+// Row t sees positions 0..t if causal, otherwise all positions.
 //
-// A causal row's chains over positions do not end at t but at the end of t's group of attentionGroup rows, with weight
-// +0 for what the row does not see: so 64 rows make one matrix product of full speed, and half the work is still
-// skipped. The same holds for chains over rows in the backward pass, which begin at their position's group.
+// A causal row's chains over positions run past t to the end of t's group of attentionGroup rows, with weight +0 for
+// masked positions. This lets 64 rows form one fast matrix product while still skipping half the work. Likewise, the
+// backward pass's chains over rows begin at the start of their position's group.
 const attentionGroup = 64
 
-// keys is how many positions the chains of row t run over.
+// keys returns how many positions the chains of row t run over.
 func keys(t int, s kernel.AttentionShape) int {
 	if !s.Causal {
 		return s.T
@@ -18,7 +18,7 @@ func keys(t int, s kernel.AttentionShape) int {
 	return min(s.T, (t/attentionGroup+1)*attentionGroup)
 }
 
-// seen is how many positions row t sees.
+// seen returns how many positions row t sees.
 func seen(t int, s kernel.AttentionShape) int {
 	if s.Causal {
 		return t + 1
@@ -26,7 +26,7 @@ func seen(t int, s kernel.AttentionShape) int {
 	return s.T
 }
 
-// firstRow is the first row of the chains of position j.
+// firstRow returns the first row of the chains of position j.
 func firstRow(j int, s kernel.AttentionShape) int {
 	if !s.Causal {
 		return 0
@@ -34,14 +34,14 @@ func firstRow(j int, s kernel.AttentionShape) int {
 	return j / attentionGroup * attentionGroup
 }
 
-// AttentionScale is 1/sqrt(D), each operation rounded.
+// AttentionScale returns 1/sqrt(D), each operation rounded.
 func AttentionScale(d int) float32 { return 1 / Sqrt(float32(d)) }
 
 // head is one head's view of the buffers of both passes.
 type head struct {
 	s          kernel.AttentionShape
 	scale      float32
-	qkv, stats []float32 // from the sequence's first row on; this head's (T,2)
+	qkv, stats []float32 // qkv starts at the sequence's first row; stats is this head's (T,2)
 	q, k, v    int       // offsets in a row of qkv
 	y          int       // offset in a row of y
 	width      int       // C
@@ -50,7 +50,7 @@ type head struct {
 
 func (h *head) at(off, t, d int) float32 { return h.qkv[t*3*h.width+off+d] }
 
-// eachHead calls f for every head of every sequence, with its number of the sequence.
+// eachHead calls f for every head of every sequence, with the sequence's index.
 func eachHead(qkv, stats []float32, s kernel.AttentionShape, f func(h *head, b int)) {
 	c := s.H * s.D
 	for b := range s.B {

@@ -22,7 +22,8 @@ func New() *Device {
 // Name implements kernel.Device.
 func (*Device) Name() string { return "ref" }
 
-// Ops are the ops on buffers of package host, unchecked. A faster device embeds them and overrides what it does better.
+// Ops implements the ops on buffers from package host, without checks. A faster device embeds it and overrides the ops
+// it does better.
 type Ops struct{}
 
 var _ kernel.Ops = Ops{}

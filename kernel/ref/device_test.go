@@ -8,12 +8,12 @@ import (
 	"shoal/kernel/ref"
 )
 
-// ref against itself checks the suite: that every output is written, guards stay, faults are noticed.
+// Running ref against itself checks that every output is written, guards are untouched and faults are noticed.
 func TestSuite(t *testing.T) {
 	kerneltest.Run(t, func(*testing.T) kernel.Device { return ref.New() })
 }
 
-// The pinned fingerprint changes only when a decision about numbers does; then docs/numerics.md changes as well.
+// The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
 func TestFingerprintIsPinned(t *testing.T) {
 	const want = "56ee28d45c3cbf35"
 	d := ref.New()
@@ -23,6 +23,6 @@ func TestFingerprintIsPinned(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != want {
-		t.Errorf("fingerprint %s, want %s: some op gives other bits than before", got, want)
+		t.Errorf("fingerprint %s, want %s: the result of some op has changed", got, want)
 	}
 }

@@ -7,16 +7,16 @@ const (
 	geluA = 1.5957691216057308 // 2 sqrt(2/pi)
 	geluB = 0.044715 * geluA   // 2u = x (geluA + geluB x^2)
 	geluC = 3 * geluB          // d(2u)/dx = geluA + geluC x^2
-	geluX = float32(10)        // beyond +-10 the derivative is that at +-10: 1, or less than 3e-36
+	geluX = float32(10)        // the derivative clamps x to +-10, where it is 1 or less than 3e-36
 )
 
-// GELU is one element of the op.
+// GELU returns the GELU of one element.
 func GELU(x float32) float32 {
 	v := float32(x * (float32(geluB*float32(x*x)) + geluA))
 	return x / (1 + Exp(-v))
 }
 
-// GELUBackward is dy * gelu'(x), gelu' = s (1 + x (1-s) d(2u)/dx), s = 1/(1+e), 1-s = e s, e = exp(-2u).
+// GELUBackward returns dy * gelu'(x), gelu' = s (1 + x (1-s) d(2u)/dx), s = 1/(1+e), 1-s = e s, e = exp(-2u).
 func GELUBackward(x, dy float32) float32 {
 	if x > geluX {
 		x = geluX
@@ -32,7 +32,7 @@ func GELUBackward(x, dy float32) float32 {
 	return dy * float32(s*d)
 }
 
-// ReLU is max(x, 0); NaN stays, -0 becomes +0.
+// ReLU returns max(x, 0); NaN stays, -0 becomes +0.
 func ReLU(x float32) float32 {
 	if x > 0 || x != x {
 		return x
@@ -40,7 +40,7 @@ func ReLU(x float32) float32 {
 	return 0
 }
 
-// ReLUBackward is dy where x > 0, else 0.
+// ReLUBackward returns dy where x > 0, else 0.
 func ReLUBackward(x, dy float32) float32 {
 	if x > 0 {
 		return dy
@@ -57,5 +57,5 @@ func ToBF16(x float32) uint16 {
 	return uint16((u + 0x7fff + u>>16&1) >> 16)
 }
 
-// FromBF16 is exact.
+// FromBF16 converts a bfloat16 to float32, exactly.
 func FromBF16(x uint16) float32 { return math.Float32frombits(uint32(x) << 16) }

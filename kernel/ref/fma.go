@@ -2,11 +2,11 @@ package ref
 
 import "math"
 
-// FMA is a*b + c rounded once, as IEEE 754 fusedMultiplyAdd for float32.
+// FMA returns a*b + c rounded once, like IEEE 754 fusedMultiplyAdd for float32.
 //
-// The product of two float32 is exact in float64, so only the sum is rounded twice: to float64, then to float32. That
-// goes wrong only where the float64 lies exactly between two float32 (its low 29 bits are 1 0...0) without being
-// exact, or where float32 has fewer bits because the result is subnormal. Both go to fmaSlow.
+// The product of two float32 values is exact in float64, so only the sum is rounded twice: to float64, then to float32.
+// This can go wrong in two cases, and fmaSlow handles both. Either the float64 sum is inexact and lies exactly halfway
+// between two float32 values (its low 29 bits are 1 0...0), or the result is subnormal and has fewer bits.
 func FMA(a, b, c float32) float32 {
 	p := float64(a) * float64(b)
 	s := p + float64(c)
@@ -20,9 +20,9 @@ func FMA(a, b, c float32) float32 {
 // minNormal is the bit pattern of the smallest normal float32 as a float64.
 const minNormal = (1023 - 126) << 52
 
-// fmaSlow rounds p + c, whose float64 rounding is s, to odd: an inexact s with an even last bit is moved to its odd
-// neighbour on the side of the exact sum. With 53 >= 24 + 2 bits the second rounding is then right (Boldo and Melquiond
-// 2008, "Emulation of FMA and correctly rounded sums").
+// fmaSlow takes s, the float64 sum of p and c, and rounds it to odd: an inexact s with an even last bit moves to its
+// neighbour on the side of the exact sum. Since 53 >= 24 + 2 bits, rounding that to float32 is correct (Boldo and
+// Melquiond 2008, "Emulation of FMA and correctly rounded sums").
 //
 //go:noinline
 func fmaSlow(p, c, s float64) float32 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// exactFMA is a*b + c by math/big; the result's sign of an exact zero follows IEEE 754.
+// exactFMA computes a*b + c with math/big. The sign of an exact zero follows IEEE 754.
 func exactFMA(a, b, c float32) float32 {
 	p, f := float64(a)*float64(b), float64(c)
 	if math.IsNaN(p+f) || math.IsInf(p+f, 0) || p == 0 || c == 0 {
@@ -61,7 +61,7 @@ func TestFMAAgainstBig(t *testing.T) {
 	}
 }
 
-// Ties: c is a float32 and a*b half a unit of its last place, plus or minus something far below float64's precision.
+// Tests ties: a*b is half an ulp of c, plus or minus an amount far below float64's precision.
 func TestFMATies(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 100_000 {

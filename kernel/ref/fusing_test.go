@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// Go's compiler fuses x*y + z on arm64 where the source allows it, and no test on amd64 would see it. So this test reads
-// the arm64 code of the plain Go ops: the only fused instruction is the float64 one in FMA, where it changes nothing
-// because the product is exact.
+// Go's compiler fuses x*y + z on arm64 where the source allows it, and no test on amd64 would notice. So this test
+// reads the arm64 code of the plain Go ops. The only fused instruction allowed is the float64 one in FMA, which is
+// harmless because its product is exact.
 func TestNothingFusesOnArm64(t *testing.T) {
 	cmd := exec.Command("go", "build", "-gcflags=-S", "shoal/kernel/ref", "shoal/kernel/cpu")
 	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")

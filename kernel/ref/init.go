@@ -1,7 +1,8 @@
 package ref
 
-// Initial values come from a counter-based generator: each is a function of (key, index), so every owner makes just its
-// own interval. The mixer is SplitMix64 (Steele, Lea and Flood 2014, "Fast splittable pseudorandom number generators").
+// Initial values come from a counter-based generator. Each is a function of (key, index), so an owner can generate just
+// its own interval. The mixer is SplitMix64 (Steele, Lea and Flood 2014, "Fast splittable pseudorandom number
+// generators").
 
 const golden = 0x9e3779b97f4a7c15
 
@@ -11,7 +12,8 @@ func mix(z uint64) uint64 {
 	return z ^ z>>31
 }
 
-// Hash64 is the generator's key for a name, which may be in parts, under a seed: FNV-1a of the name, mixed with the seed.
+// Hash64 derives a generator key from a seed and a name, by mixing the seed with the name's FNV-1a hash. The name may
+// be given in parts.
 func Hash64(seed uint64, name ...string) uint64 {
 	h := uint64(0xcbf29ce484222325)
 	for _, part := range name {
@@ -22,7 +24,7 @@ func Hash64(seed uint64, name ...string) uint64 {
 	return mix(h ^ mix(seed+golden))
 }
 
-// Counter is the index-th 64-bit value under key.
+// Counter returns the index-th 64-bit value under key.
 func Counter(key, index uint64) uint64 { return mix(key + (index+1)*golden) }
 
 // FillUniform writes values in [-a, a) with 24 random bits each; dst[i] is the value of index first+i.

@@ -53,7 +53,8 @@ func TestFill(t *testing.T) {
 		}
 	}
 	FillUniform(x, 7, 0, 0.5)
-	if mean, std, top := moments(x); math.Abs(mean) > 2e-3 || math.Abs(std-0.5/math.Sqrt(3)) > 2e-3 || top > 0.5 || top < 0.499 {
+	if mean, std, top := moments(x); math.Abs(mean) > 2e-3 || math.Abs(std-0.5/math.Sqrt(3)) > 2e-3 ||
+		top > 0.5 || top < 0.499 {
 		t.Errorf("uniform: mean %g, std %g, top %g", mean, std, top)
 	}
 }

@@ -15,7 +15,8 @@ func fold(l *[lanes]float32, f func(a, b float32) float32) float32 {
 	return l[0]
 }
 
-// reduce folds f(value(i)) for i < n, each lane starting from start. A short row leaves lanes at start.
+// reduce combines value(0) to value(n-1) with f. Every lane begins at start, and stays there if the row is too short to
+// reach it.
 func reduce(n int, start float32, f func(a, b float32) float32, value func(i int) float32) float32 {
 	var l [lanes]float32
 	for j := range l {
@@ -27,13 +28,13 @@ func reduce(n int, start float32, f func(a, b float32) float32, value func(i int
 	return fold(&l, f)
 }
 
-// laneSum is the row reduction by addition, from 0.
+// laneSum returns the row reduction by addition, from 0.
 func laneSum(n int, value func(i int) float32) float32 {
 	return reduce(n, 0, func(a, b float32) float32 { return a + b }, value)
 }
 
-// laneMax is the row reduction by maximum, from -Inf: it keeps the old value unless the new one is greater, so NaN is
-// passed over and of +0 and -0 the earlier stays.
+// laneMax returns the row reduction by maximum, starting from -Inf. It keeps the old value unless the new one is
+// greater, so it ignores NaN and keeps the earlier of +0 and -0.
 func laneMax(x []float32) float32 {
 	return reduce(len(x), negInf, func(a, b float32) float32 {
 		if b > a {

@@ -2,9 +2,9 @@ package ref
 
 import "math"
 
-// CrossEntropy: with m the row's maximum, e_j = exp(x_j - m) and l their sum (row reductions), loss = ln l - (x_label -
-// m) and dlogits_j = e_j * (1/l), less 1 at the label. A label < 0 gives 0; a label >= cols gives NaN, so that it is
-// noticed. dlogits may be logits, or nil.
+// CrossEntropy computes each row's loss and gradient. Let m be the row's maximum, e_j = exp(x_j - m), and l the sum of
+// the e_j (both row reductions). Then loss = ln l - (x_label - m) and dlogits_j = e_j * (1/l), minus 1 at the label. A
+// label < 0 gives 0; a label >= cols gives NaN, so that it is noticed. dlogits may be logits or nil.
 func CrossEntropy(loss, dlogits, logits []float32, labels []int32, rows, cols int) {
 	e := make([]float32, cols)
 	for r := range rows {
@@ -37,7 +37,7 @@ func CrossEntropy(loss, dlogits, logits []float32, labels []int32, rows, cols in
 	}
 }
 
-// Argmax writes, for each row, the lowest column that holds its maximum; NaN is passed over, and a row without a number
+// Argmax writes, for each row, the lowest column that holds its maximum; NaN is ignored, and a row without a number
 // above -Inf gives 0.
 func Argmax(idx []int32, x []float32, rows, cols int) {
 	for r := range rows {
@@ -51,10 +51,10 @@ func Argmax(idx []int32, x []float32, rows, cols int) {
 	}
 }
 
-// Sum is the row reduction of x.
+// Sum returns the row reduction of x.
 func Sum(x []float32) float32 { return laneSum(len(x), func(i int) float32 { return x[i] }) }
 
-// MaxAbs is max |x|, 0 for none, +Inf if any element is NaN or infinite.
+// MaxAbs returns max |x|, 0 if x is empty, or +Inf if any element is NaN or infinite.
 func MaxAbs(x []float32) float32 {
 	top := uint32(0) // the patterns of non-negative floats are ordered like their values, NaN above Inf
 	for _, v := range x {

@@ -22,7 +22,7 @@ const (
 	exp6 = 0x1.6a2124p-10
 )
 
-// Exp is e^x to about 1 ulp: 0 for -Inf, +Inf on overflow, gradual underflow, NaN kept.
+// Exp returns e^x to about 1 ulp: 0 for -Inf, +Inf on overflow, gradual underflow, NaN kept.
 func Exp(x float32) float32 {
 	if x > expMax {
 		x = expMax
@@ -43,10 +43,10 @@ func Exp(x float32) float32 {
 	return float32(y*pow2(k>>1)) * pow2(k-k>>1)
 }
 
-// pow2 is 2^k for -127 < k < 128.
+// pow2 returns 2^k for -127 < k < 128.
 func pow2(k int32) float32 { return math.Float32frombits(uint32(k+127) << 23) }
 
-// Log is the natural logarithm to about 1 ulp: -Inf for 0, NaN below 0, +Inf for +Inf.
+// Log returns the natural logarithm to about 1 ulp: -Inf for 0, NaN below 0, +Inf for +Inf.
 func Log(x float32) float32 {
 	switch {
 	case x != x || x < 0:
@@ -78,5 +78,5 @@ func Log(x float32) float32 {
 	return ((f - float32(s*(f-q))) + float32(n*ln2Lo)) + float32(n*ln2Hi)
 }
 
-// Sqrt is the square root, rounded correctly.
+// Sqrt returns the square root, rounded correctly.
 func Sqrt(x float32) float32 { return float32(math.Sqrt(float64(x))) }

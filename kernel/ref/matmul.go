@@ -2,8 +2,8 @@ package ref
 
 import "shoal/kernel"
 
-// MatMul writes c (m,n) = a*b, or adds to it, where t says how a (m,k) and b (k,n) are stored: each element is one chain
-// of FMA over k ascending, from 0 or from the old value.
+// MatMul sets c (m,n) to a*b, or adds a*b to it. t says how a (m,k) and b (k,n) are stored. Each element is one chain
+// of FMA in order of increasing k, starting from 0 or from the old value.
 func MatMul(t kernel.Trans, c, a, b []float32, m, n, k int, accumulate bool) {
 	if !accumulate {
 		clear(c[:m*n])
@@ -19,7 +19,7 @@ func MatMul(t kernel.Trans, c, a, b []float32, m, n, k int, accumulate bool) {
 	}
 }
 
-// at is element (i,j) of a matrix (rows,cols) that is stored transposed or not.
+// at returns element (i,j) of a (rows,cols) matrix, which may be stored transposed.
 func at(x []float32, transposed bool, i, j, rows, cols int) float32 {
 	if transposed {
 		return x[j*rows+i]
@@ -27,7 +27,7 @@ func at(x []float32, transposed bool, i, j, rows, cols int) float32 {
 	return x[i*cols+j]
 }
 
-// dot is the FMA chain of n products from 0.
+// dot returns the FMA chain of n products from 0.
 func dot(n int, a, b func(i int) float32) float32 {
 	acc := float32(0)
 	for i := range n {

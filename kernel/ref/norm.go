@@ -2,8 +2,8 @@ package ref
 
 import "shoal/kernel"
 
-// LayerNorm (Ba, Kiros and Hinton 2016, arXiv 1607.06450) of each row of x (rows, cols): y = (x - mean) * rstd * gamma +
-// beta with mean and variance by row reductions.
+// LayerNorm normalises each row of x (rows, cols): y = (x - mean) * rstd * gamma + beta. The mean and variance are row
+// reductions. See Ba, Kiros and Hinton 2016, arXiv 1607.06450.
 func LayerNorm(y, mean, rstd, x, gamma, beta []float32, rows, cols int) {
 	n := float32(cols)
 	for r := range rows {
@@ -25,7 +25,7 @@ func LayerNorm(y, mean, rstd, x, gamma, beta []float32, rows, cols int) {
 //
 //	dx = rstd * ((g - mean(g)) - xhat * mean(g*xhat)),  dgamma = sum of dy*xhat,  dbeta = sum of dy
 //
-// where the means are row reductions and the sums chains over rows from 0. dx may be dy.
+// where the means are row reductions and the sums are chains over rows from 0. dx may be dy.
 func LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma []float32, rows, cols int) {
 	clear(dgamma)
 	clear(dbeta)

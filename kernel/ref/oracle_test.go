@@ -45,7 +45,7 @@ func near(t *testing.T, what string, got []float32, want []float64, tol float64)
 	}
 }
 
-// gradient is the gradient of sum(w * f(x)) by central differences.
+// gradient returns the gradient of sum(w * f(x)) by central differences.
 func gradient(f func(x []float64) []float64, x, w []float64) []float64 {
 	const h = 1e-5
 	g, at := make([]float64, len(x)), append([]float64(nil), x...)
@@ -109,12 +109,16 @@ func TestLayerNorm(t *testing.T) {
 		dx, dgamma, dbeta := make([]float32, rows*cols), make([]float32, cols), make([]float32, cols)
 		ref.LayerNormBackward(dx, dgamma, dbeta, narrow(dy), narrow(x), mean, rstd, narrow(gamma), rows, cols)
 		near(t, "dx", dx, gradient(func(x []float64) []float64 { return layerNorm64(x, gamma, beta, cols) }, x, dy), 1e-5)
-		near(t, "dgamma", dgamma, gradient(func(g []float64) []float64 { return layerNorm64(x, g, beta, cols) }, gamma, dy), 1e-5)
-		near(t, "dbeta", dbeta, gradient(func(b []float64) []float64 { return layerNorm64(x, gamma, b, cols) }, beta, dy), 1e-5)
+		near(t, "dgamma", dgamma, gradient(func(g []float64) []float64 {
+			return layerNorm64(x, g, beta, cols)
+		}, gamma, dy), 1e-5)
+		near(t, "dbeta", dbeta, gradient(func(b []float64) []float64 {
+			return layerNorm64(x, gamma, b, cols)
+		}, beta, dy), 1e-5)
 	}
 }
 
-// attention64 is softmax(Q K^T / sqrt(D)) V by the formula, row by row.
+// attention64 returns softmax(Q K^T / sqrt(D)) V by the formula, row by row.
 func attention64(qkv []float64, s kernel.AttentionShape) []float64 {
 	c := s.H * s.D
 	y := make([]float64, s.B*s.T*c)
@@ -241,9 +245,12 @@ func TestQuantum(t *testing.T) {
 		g     float32
 		shift int
 		want  int32
-	}{{1, 24, 1 << 24}, {-1, 24, -1 << 24}, {0.5, 0, 0}, {1.5, 0, 2}, {2.5, 0, 2}, {-2.5, 0, -2}, {0.75, 1, 2}, {nan, 5, 0},
-		{inf, 0, 1 << 30}, {-inf, -400, -1 << 30}, {1, 31, 1 << 30}, {-1, 30, -1 << 30}, {0x1p-149, 149, 1}, {0x1p-149, 150, 2},
-		{0x1p127, -127, 1}, {0x1.8p127, -126, 3}, {1 << 29, 1, 1 << 30}, {1<<24 - 1, 5, (1<<24 - 1) << 5}, {0, 1 << 60, 0}} {
+	}{
+		{1, 24, 1 << 24}, {-1, 24, -1 << 24}, {0.5, 0, 0}, {1.5, 0, 2}, {2.5, 0, 2}, {-2.5, 0, -2}, {0.75, 1, 2},
+		{nan, 5, 0}, {inf, 0, 1 << 30}, {-inf, -400, -1 << 30}, {1, 31, 1 << 30}, {-1, 30, -1 << 30},
+		{0x1p-149, 149, 1}, {0x1p-149, 150, 2}, {0x1p127, -127, 1}, {0x1.8p127, -126, 3}, {1 << 29, 1, 1 << 30},
+		{1<<24 - 1, 5, (1<<24 - 1) << 5}, {0, 1 << 60, 0},
+	} {
 		if got := ref.Quantum(c.g, c.shift); got != c.want {
 			t.Errorf("Quantum(%v, %d) = %d, want %d", c.g, c.shift, got, c.want)
 		}
@@ -300,8 +307,11 @@ func TestBF16(t *testing.T) {
 	for _, c := range []struct {
 		x    float32
 		want uint16
-	}{{1, 0x3f80}, {1 + 0x1p-8, 0x3f80}, {1 + 0x1.8p-7, 0x3f82}, {1 + 0x1.0002p-8, 0x3f81}, {-1, 0xbf80}, {math.MaxFloat32, 0x7f80},
-		{float32(math.Inf(-1)), 0xff80}, {float32(math.NaN()), 0x7fc0}, {0x1p-149, 0}, {0x1p-133, 1}, {float32(math.Copysign(0, -1)), 0x8000}} {
+	}{
+		{1, 0x3f80}, {1 + 0x1p-8, 0x3f80}, {1 + 0x1.8p-7, 0x3f82}, {1 + 0x1.0002p-8, 0x3f81}, {-1, 0xbf80},
+		{math.MaxFloat32, 0x7f80}, {float32(math.Inf(-1)), 0xff80}, {float32(math.NaN()), 0x7fc0},
+		{0x1p-149, 0}, {0x1p-133, 1}, {float32(math.Copysign(0, -1)), 0x8000},
+	} {
 		if got := ref.ToBF16(c.x); got != c.want {
 			t.Errorf("ToBF16(%v) = %#x, want %#x", c.x, got, c.want)
 		}

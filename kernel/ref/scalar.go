@@ -9,7 +9,7 @@ const (
 	halfPiLo = 0x1.10b4611a62633p-30 // pi/2 - halfPiHi
 )
 
-// Cos64 is cos x to about 1e-15 absolute, for |x| up to 1e6; NaN beyond.
+// Cos64 returns cos x to about 1e-15 absolute, for |x| up to 1e6; NaN beyond.
 func Cos64(x float64) float64 {
 	if !(math.Abs(x) <= 1e6) {
 		return math.NaN()
@@ -54,7 +54,7 @@ func sinTaylor(r float64) float64 {
 	return sum
 }
 
-// PowInt is b^n for n >= 0 by squaring.
+// PowInt returns b^n for n >= 0 by squaring.
 func PowInt(b float64, n int) float64 {
 	r := 1.0
 	for ; n > 0; n >>= 1 {
@@ -66,7 +66,7 @@ func PowInt(b float64, n int) float64 {
 	return r
 }
 
-// BiasCorrection is AdamW's 1 / (1 - beta^t) for step t >= 1, computed in float64.
+// BiasCorrection returns AdamW's 1 / (1 - beta^t) for step t >= 1, computed in float64.
 func BiasCorrection(beta float32, t int) float32 {
 	return float32(1 / (1 - PowInt(float64(beta), t)))
 }

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// computed is how long this thread has run on a core.
-func computed() time.Duration {
+// cpuTime returns this thread's CPU time.
+func cpuTime() time.Duration {
 	var t unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) != nil {
 		return sinceStart()

@@ -4,5 +4,5 @@ package slow
 
 import "time"
 
-// computed is the time since the program began, where a thread's own time isn't told.
-func computed() time.Duration { return sinceStart() }
+// cpuTime returns the time since the program started, on systems where we don't read a thread's CPU time.
+func cpuTime() time.Duration { return sinceStart() }

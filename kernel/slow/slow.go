@@ -1,5 +1,4 @@
-// Package slow makes a device slower than it is, so that one machine can play a mesh of unequal peers. The bits are the
-// same.
+// Package slow slows a device down, so that one machine can simulate a mesh of unequal peers. Results don't change.
 package slow
 
 import (
@@ -10,12 +9,12 @@ import (
 	"shoal/kernel"
 )
 
-// Device is dev whose heavy ops take factor times as long; factor is at least 1.
+// Device wraps dev so that its heavy ops take factor times as long. factor must be at least 1.
 func Device(dev kernel.Device, factor float64) kernel.Device {
 	return &device{Device: dev, factor: factor}
 }
 
-// nap is the shortest pause that a system keeps well.
+// nap is the shortest sleep that operating systems time accurately.
 const nap = time.Millisecond
 
 var began = time.Now()
@@ -28,20 +27,20 @@ type device struct {
 	owed   time.Duration
 
 	mu    sync.Mutex
-	parts map[kernel.Device]*device // by what Each gives
+	parts map[kernel.Device]*device // keyed by the device that Each provides
 }
 
-// begin begins an op. It returns how long this thread has computed, so that a busy machine doesn't make a slowed device
-// slower still.
+// begin marks the start of an op. It returns the thread's CPU time, not wall time, so that a busy machine doesn't slow
+// the device further.
 func (d *device) begin() time.Duration {
 	runtime.LockOSThread()
-	return computed()
+	return cpuTime()
 }
 
-// stretch ends an op that began at start, with a pause for the time that it should take longer. Pauses are saved up until they
-// are long enough to be kept.
+// stretch ends an op that began at start, and sleeps for the extra time it should take. Short delays add up until they
+// reach nap.
 func (d *device) stretch(start time.Duration) {
-	d.owed += time.Duration(float64(computed()-start) * (d.factor - 1))
+	d.owed += time.Duration(float64(cpuTime()-start) * (d.factor - 1))
 	runtime.UnlockOSThread()
 	if d.owed >= nap {
 		before := time.Now()
@@ -55,7 +54,7 @@ func (d *device) Each(n, most int, f func(kernel.Device, int)) {
 	kernel.Each(d.Device, n, most, func(part kernel.Device, i int) { f(d.part(part), i) })
 }
 
-// part is the slowed form of a part of the device.
+// part returns the slowed form of a part of the device.
 func (d *device) part(of kernel.Device) *device {
 	d.mu.Lock()
 	defer d.mu.Unlock()

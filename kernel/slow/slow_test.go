@@ -41,9 +41,9 @@ func TestSlower(t *testing.T) {
 	}
 	got, long := product(t, slow.Device(dev, 8))
 	if string(got) != string(want) {
-		t.Error("a slowed device computes other bits")
+		t.Error("a slowed device computes different bits")
 	}
 	if long < 3*quick {
-		t.Errorf("slowed by 8 it takes %v instead of %v", long, quick)
+		t.Errorf("took %v when slowed 8 times, and %v at full speed", long, quick)
 	}
 }
