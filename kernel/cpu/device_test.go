@@ -22,7 +22,10 @@ func open(t testing.TB, cfg cpu.Config) *cpu.Device {
 
 // Tests every code path on one thread, and the best path on several threads, even on a machine with fewer cores.
 func TestSuite(t *testing.T) {
-	configs := []cpu.Config{{Threads: 3}, {Threads: 4}}
+	configs := []cpu.Config{{Threads: 3}}
+	if !testing.Short() {
+		configs = append(configs, cpu.Config{Threads: 4})
+	}
 	for _, path := range gemm.Paths() {
 		configs = append(configs, cpu.Config{Path: path, Threads: 1})
 	}

@@ -25,6 +25,9 @@ func open(t testing.TB) kernel.Device {
 }
 
 func TestSuite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("mostly repeats kernel/cpu's suite")
+	}
 	kerneltest.Run(t, func(t *testing.T) kernel.Device { return open(t) })
 }
 

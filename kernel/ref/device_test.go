@@ -10,6 +10,9 @@ import (
 
 // Running ref against itself checks that every output is written, guards are untouched and faults are noticed.
 func TestSuite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("kernel/cpu's suite runs ref on the same calls")
+	}
 	kerneltest.Run(t, func(*testing.T) kernel.Device { return ref.New() })
 }
 

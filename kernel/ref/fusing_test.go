@@ -14,6 +14,9 @@ import (
 // reads the arm64 code of the plain Go ops. The only fused instruction allowed is the float64 one in FMA, which is
 // harmless because its product is exact.
 func TestNothingFusesOnArm64(t *testing.T) {
+	if testing.Short() {
+		t.Skip("compiles for arm64")
+	}
 	cmd := exec.Command("go", "build", "-gcflags=-S", "shoal/kernel/ref", "shoal/kernel/cpu")
 	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")
 	code, err := cmd.CombinedOutput()

@@ -25,6 +25,9 @@ var long = flag.Bool("long", false, "try all ops on every kind of device, for a 
 // device on each host runs the whole suite. For the other kinds the fingerprint stands in for the op tests, unless
 // -long is set. The noasm tag makes no difference here, so the test is left out under it.
 func TestHosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs Node and Chromium")
+	}
 	folder := browsertest.Build(t, "shoal/kernel/wasm", true)
 	isolated := func(t *testing.T, args ...string) string { return inChromium(t, folder, false, args) }
 	plain := func(t *testing.T, args ...string) string { return inChromium(t, folder, true, args) }

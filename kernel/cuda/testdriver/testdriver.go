@@ -20,6 +20,9 @@ type Fault struct{ File, Old, New string }
 // BuildWith is like Build, but injects faults into the kernels or the driver.
 func BuildWith(t testing.TB, faults ...Fault) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("building the CUDA test driver is slow and needs g++")
+	}
 	if _, err := exec.LookPath("g++"); err != nil {
 		if os.Getenv("SHOAL_BROWSER") != "" {
 			t.Fatal("no g++, which builds the CUDA test driver: apt-get install g++")

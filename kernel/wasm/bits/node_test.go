@@ -54,6 +54,9 @@ type node struct {
 // start starts a node that ends with the test. It skips the test with -short.
 func start(t testing.TB, s setup) *node {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs Node")
+	}
 	path, err := exec.LookPath("node")
 	if err != nil {
 		t.Fatalf("%v (Debian: apt-get install nodejs)", err)
