@@ -1,16 +1,16 @@
-package slow_test
+package slow
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
 	"shoal/kernel"
 	"shoal/kernel/ref"
-	"shoal/kernel/slow"
 )
 
 // product times some products on dev and gives the last one's result.
-func product(t *testing.T, dev kernel.Device) ([]byte, time.Duration) {
+func product(t *testing.T, dev kernel.Device, clock func() time.Duration) ([]byte, time.Duration) {
 	const n = 48
 	a, c := dev.Alloc(kernel.Activations, kernel.F32, n*n), dev.Alloc(kernel.Activations, kernel.F32, n*n)
 	defer dev.Free(a)
@@ -20,7 +20,7 @@ func product(t *testing.T, dev kernel.Device) ([]byte, time.Duration) {
 		values[i] = float32(i%7) - 2.5
 	}
 	dev.Upload(a, kernel.Bytes(values))
-	start := time.Now()
+	start := clock()
 	for range 40 {
 		dev.MatMul(kernel.NN, c, a, a, n, n, n, false)
 	}
@@ -28,18 +28,21 @@ func product(t *testing.T, dev kernel.Device) ([]byte, time.Duration) {
 	if err := dev.Download(out, c); err != nil {
 		t.Fatal(err)
 	}
-	return out, time.Since(start)
+	return out, clock() - start
 }
 
 func TestSlower(t *testing.T) {
 	dev := ref.New()
 	defer dev.Close()
-	want, quick := product(t, dev)
+	// The delay is a multiple of CPU time, so the baseline must not include time spent waiting for a core.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	want, quick := product(t, dev, cpuTime)
 	for range 5 { // the machine may be busy
-		_, again := product(t, dev)
+		_, again := product(t, dev, cpuTime)
 		quick = min(quick, again)
 	}
-	got, long := product(t, slow.Device(dev, 8))
+	got, long := product(t, Device(dev, 8), sinceStart)
 	if string(got) != string(want) {
 		t.Error("a slowed device computes different bits")
 	}
