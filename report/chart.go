@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// maxPoints is the most points of a drawn curve; longer runs show means of neighbouring steps.
+// maxPoints limits the points of a curve. Longer runs show the means of neighbouring steps.
 const maxPoints = 600
 
-// Losses beyond drawable, and differences below 1/drawable, are no curve any more.
+// drawable bounds what can be plotted: values up to drawable, and ranges down to 1/drawable.
 const drawable = 1e30
 
 // xy is a point of a curve: a step, counted from 1, and a loss.
 type xy struct{ X, Y float64 }
 
-// curves are the losses as they were, and smoothed by a moving mean. Losses that are not finite, or absurd, are left out.
+// curves returns the raw losses and their moving average. It skips losses that are not finite or too large to draw.
 func (r *Report) curves() (raw, smooth []xy) {
 	bucket := (len(r.Loss) + maxPoints - 1) / maxPoints
 	for lo := 0; lo < len(r.Loss); lo += bucket {
@@ -35,7 +35,7 @@ func (r *Report) curves() (raw, smooth []xy) {
 	}
 	reach := len(raw) / 60
 	for i := range raw {
-		// As far to the left as to the right, so that the curve's ends stay in place.
+		// The window is symmetric, so the ends of the curve stay in place.
 		k := min(reach, i, len(raw)-1-i)
 		sum := 0.0
 		for _, p := range raw[i-k : i+k+1] {
@@ -46,11 +46,11 @@ func (r *Report) curves() (raw, smooth []xy) {
 	return raw, smooth
 }
 
-// A chart is the loss curve as the page draws it: paths in a square of 1000 by 1000, y downwards, and labels at percents
-// of its sides, so that the curve stretches with the page and the labels do not.
+// A chart is a laid-out loss curve. Its paths fill a 1000 by 1000 square with y pointing down. Ticks are placed in
+// percent, so the curve can stretch with the page while the labels keep their size.
 type chart struct {
 	Raw, Smooth string
-	Dot         bool // there is but one point
+	Dot         bool // the curve is a single point
 	XTicks      []tick
 	YTicks      []tick
 }
@@ -60,7 +60,7 @@ type tick struct {
 	Label string
 }
 
-// chart is nil if there is nothing to draw.
+// chart lays out the loss curve. It returns nil if there is nothing to draw.
 func (r *Report) chart() *chart {
 	raw, smooth := r.curves()
 	if len(raw) == 0 {
@@ -93,12 +93,12 @@ func (r *Report) chart() *chart {
 
 func tickLabel(v float64) string { return strconv.FormatFloat(v, 'g', 6, 64) }
 
-// path is an SVG path through points.
+// path returns an SVG path through points.
 func path(points []xy, across, down func(float64) float64) string {
 	var b strings.Builder
 	verb := 'M'
 	if len(points) == 1 {
-		points = append(points, points[0]) // a line of no length: its round ends are a dot
+		points = append(points, points[0]) // a zero-length line with round caps shows as a dot
 	}
 	for _, p := range points {
 		fmt.Fprintf(&b, "%c%.1f %.1f", verb, 1000*across(p.X), 1000*down(p.Y))
@@ -107,8 +107,8 @@ func path(points []xy, across, down func(float64) float64) string {
 	return b.String()
 }
 
-// ticks are about n round numbers from lo to hi, lo below hi, at multiples of 1, 2 or 5 times a power of ten. The last
-// one may lie a little above hi.
+// ticks returns about n round numbers from lo to hi, spaced by 1, 2 or 5 times a power of ten. lo must be below hi. The
+// last tick may be slightly above hi.
 func ticks(lo, hi float64, n int) []float64 {
 	step := math.Pow(10, math.Floor(math.Log10((hi-lo)/float64(n))))
 	for _, k := range []float64{2, 2.5, 2} { // 2, 5, 10 times the power

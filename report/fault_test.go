@@ -9,7 +9,8 @@ import (
 
 func TestFaultTable(t *testing.T) {
 	r := sample(2)
-	r.Faults = append(r.Faults, Fault{Kind: "kill", Peer: 1, Role: "leader", Phase: "ready", Step: 90, NextCommitMS: Number(math.NaN())})
+	r.Faults = append(r.Faults,
+		Fault{Kind: "kill", Peer: 1, Role: "leader", Phase: "ready", Step: 90, NextCommitMS: Number(math.NaN())})
 	for range 30 {
 		r.Faults = append(r.Faults, Fault{Kind: "leave", Peer: 4, Phase: "gather", Step: 100})
 	}
@@ -22,9 +23,10 @@ func TestFaultTable(t *testing.T) {
 	text := b.String()
 	for _, want := range []string{
 		"kill   peer 2             step 40, backward      next commit   212 ms, nothing lost\n",
-		"join   peer 5             step 80                next commit   1.25 s, LOST 1 steps, 64 samples, 3 samples doubled\n",
+		"join   peer 5             step 80                next commit   1.25 s, " +
+			"LOST 1 steps, 64 samples, 3 samples doubled\n",
 		"kill   peer 1 as leader   step 90, ready         next commit        -, nothing lost\n",
-		"stop   peer 3             step 200, update", // far down, but bad
+		"stop   peer 3             step 200, update", // beyond the first 20, but shown because it doubled samples
 		"14 more in report.json\n",
 		"200 faults, state hash NOT equal to that of an undisturbed run; per 100 faults memory grows 0.4%",
 		"slowest next commit 2.91 s\n",
@@ -55,6 +57,6 @@ func TestFaultsInJSON(t *testing.T) {
 	}
 	var back Report
 	if err := json.Unmarshal(text, &back); err != nil || back.Soak != nil {
-		t.Errorf("it comes back with %+v (%v)", back.Soak, err)
+		t.Errorf("the decoded soak is %+v (%v)", back.Soak, err)
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// FaultTable writes one line per fault, for terminals; nothing if there was none. Of many, only the first and the bad ones.
+// FaultTable writes one line per fault for a terminal, or nothing if there were no faults. After the first 20 it lists
+// only faults that lost or doubled work.
 func (r *Report) FaultTable(w io.Writer) error {
 	const shown = 20
 	var b strings.Builder
@@ -32,17 +33,19 @@ func (r *Report) FaultTable(w io.Writer) error {
 		if !s.HashEqual {
 			equal = "NOT equal to"
 		}
-		fmt.Fprintf(&b, "%d faults, state hash %s that of an undisturbed run; per 100 faults memory grows %s, streams %s, goroutines %s; slowest next commit %s\n",
-			s.Faults, equal, percent(float64(s.RSSSlope)), percent(float64(s.StreamsSlope)), percent(float64(s.GoroutinesSlope)), millis(s.SlowestCommitMS))
+		fmt.Fprintf(&b, "%d faults, state hash %s that of an undisturbed run; ", s.Faults, equal)
+		fmt.Fprintf(&b, "per 100 faults memory grows %s, streams %s, goroutines %s; slowest next commit %s\n",
+			percent(float64(s.RSSSlope)), percent(float64(s.StreamsSlope)), percent(float64(s.GoroutinesSlope)),
+			millis(s.SlowestCommitMS))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// bad says whether anything was lost or doubled.
+// bad reports whether any work was lost or doubled.
 func (f *Fault) bad() bool { return f.StepsLost != 0 || f.SamplesLost != 0 || f.SamplesDoubled != 0 }
 
-// damage says what was.
+// damage describes the lost and doubled work.
 func (f *Fault) damage() string {
 	if !f.bad() {
 		return ", nothing lost"

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Bytes is n for people: three significant digits, in powers of 1024.
+// Bytes formats a byte count with three significant digits and a binary unit, as in "2.60 MiB".
 func Bytes(n int64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)
@@ -21,7 +21,7 @@ func Bytes(n int64) string {
 	return ""
 }
 
-// Count is n for people: below 10000 all of it, else three significant digits, in thousands.
+// Count formats n exactly if it is below 10000, and otherwise with three significant digits, as in "606k".
 func Count(n int64) string {
 	if n < 10_000 {
 		return strconv.FormatInt(n, 10)
@@ -35,7 +35,7 @@ func Count(n int64) string {
 	return ""
 }
 
-// significant shows v, at least 0, with three digits or all of its whole ones.
+// significant formats a non-negative v with three significant digits, or more if its integer part is longer.
 func significant(v float64) string {
 	switch {
 	case v < 9.995:
@@ -46,7 +46,7 @@ func significant(v float64) string {
 	return strconv.FormatFloat(v, 'f', 0, 64)
 }
 
-// Grouped is n with something between its thousands.
+// Grouped formats n with the given thousands separator.
 func Grouped(n int64, between string) string {
 	s := strconv.FormatInt(n, 10)
 	sign := ""
@@ -59,10 +59,10 @@ func Grouped(n int64, between string) string {
 	return sign + s
 }
 
-// grouped is n with its thousands apart, as pages show it.
+// grouped formats n with thin spaces as thousands separators.
 func grouped(n int64) string { return Grouped(n, "\u2009") }
 
-// percent is a share of 1 in percent.
+// percent formats a fraction as a percentage.
 func percent(share float64) string {
 	if math.IsNaN(share) || math.IsInf(share, 0) {
 		return "-"
@@ -70,7 +70,7 @@ func percent(share float64) string {
 	return strconv.FormatFloat(100*share, 'f', 1, 64) + "%"
 }
 
-// signed is a difference as a share of 1, in percent.
+// signed formats a fraction as a percentage with a sign.
 func signed(share float64) string {
 	if math.IsNaN(share) || math.IsInf(share, 0) {
 		return "-"
@@ -78,7 +78,7 @@ func signed(share float64) string {
 	return fmt.Sprintf("%+.1f%%", 100*share)
 }
 
-// lossText shows a loss, also one that is not finite.
+// lossText formats a loss, which need not be finite.
 func lossText(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "not finite"
@@ -89,7 +89,7 @@ func lossText(v float64) string {
 	return strconv.FormatFloat(v, 'f', 4, 64)
 }
 
-// seconds shows a duration.
+// seconds formats a duration given in seconds.
 func seconds(s float64) string {
 	switch {
 	case math.IsNaN(s) || s < 0 || s > 1e9:
@@ -102,7 +102,7 @@ func seconds(s float64) string {
 	return fmt.Sprintf("%dh %02dm", int(s)/3600, int(s)/60%60)
 }
 
-// millis shows milliseconds.
+// millis formats a duration given in milliseconds.
 func millis(ms Number) string {
 	switch v := float64(ms); {
 	case math.IsNaN(v) || v < 0:
@@ -116,7 +116,7 @@ func millis(ms Number) string {
 	}
 }
 
-// shortID is a peer id's tail, which tells peers apart; their heads are all alike.
+// shortID returns the end of a peer id, because all ids begin alike.
 func shortID(id string) string {
 	const tail = 8
 	if r := []rune(id); len(r) > tail {
@@ -125,7 +125,7 @@ func shortID(id string) string {
 	return id
 }
 
-// share is part of whole, 0 of nothing.
+// share returns part/whole, or 0 if whole is 0.
 func share(part, whole int64) float64 {
 	if whole == 0 {
 		return 0

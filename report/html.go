@@ -15,7 +15,7 @@ import (
 //go:embed report.html.tmpl
 var pageText string
 
-// A page is what the template of report.html sees.
+// A page is the data for the report.html template.
 type page struct {
 	*Report
 	Chart  *chart
@@ -26,7 +26,7 @@ type page struct {
 	AnyRetry bool
 }
 
-// A row is a peer with what is shown about it; shares are percents.
+// A row is a peer and the figures derived for its table row. Shares are in percent.
 type row struct {
 	*Peer
 	SampleShare, OwnedShare float64
@@ -34,7 +34,7 @@ type row struct {
 	Kinds                   []kind
 }
 
-// A kind is a part of the memory at rest, as wide as its percent of the largest peer's.
+// A kind is one category of memory at rest. Width is its percentage of the largest peer's total.
 type kind struct {
 	Name, Class string
 	Bytes       int64
@@ -46,10 +46,11 @@ type stepHash struct {
 	Hash string
 }
 
-// HTML is report.html: one file without scripts that needs no network.
+// HTML returns the content of report.html, a self-contained page without scripts.
 func (r *Report) HTML() ([]byte, error) {
 	t, err := template.New("report").Funcs(template.FuncMap{
-		"bytes": func(v any) string { return Bytes(int64(toFloat(v))) }, "count": Count, "grouped": grouped, "seconds": seconds, "short": shortID, "percent": percent,
+		"bytes": func(v any) string { return Bytes(int64(toFloat(v))) },
+		"count": Count, "grouped": grouped, "seconds": seconds, "short": shortID, "percent": percent,
 		"loss":  func(v any) string { return lossText(toFloat(v)) },
 		"rate":  func(v float64) string { return Count(int64(v + 0.5)) },
 		"share": share, "millis": millis,
@@ -86,10 +87,10 @@ func (p *page) Language() bool    { return p.LossUnit == PerToken }
 func (p *page) LastLoss() float64 { return p.lastLoss() }
 func (p *page) Steps64() int64    { return int64(p.Steps) }
 
-// maxShown is the most faults that the page lists.
+// maxShown limits the number of faults that the page lists.
 const maxShown = 100
 
-// ShownFaults are the faults on the page, FaultsHidden is how many others there are.
+// ShownFaults returns the faults that the page lists, and FaultsHidden counts the rest.
 func (p *page) ShownFaults() []Fault { return p.Faults[:min(len(p.Faults), maxShown)] }
 func (p *page) FaultsHidden() int    { return len(p.Faults) - len(p.ShownFaults()) }
 

@@ -1,28 +1,28 @@
 package report
 
-// Plan is what was known before the run, beside what came of it.
+// Plan compares the predictions for a run with its measurements.
 type Plan struct {
-	Rest     Compared  `json:"rest_bytes"`     // that a peer holds between steps, the most of any
-	Received Compared  `json:"received_bytes"` // that a peer receives per step before packing, the mean of all
-	Step     *Compared `json:"step_seconds"`   // StepSeconds; nil if nobody planned it
+	Rest     Compared  `json:"rest_bytes"`     // bytes held between steps by the largest peer
+	Received Compared  `json:"received_bytes"` // mean bytes received per peer and step, before packing
+	Step     *Compared `json:"step_seconds"`   // see Report.StepSeconds; nil if the step time was not predicted
 }
 
-// Compared is one figure of a plan.
+// Compared is the planned and the measured value of one figure.
 type Compared struct {
 	Planned  float64 `json:"planned"`
 	Measured float64 `json:"measured"`
 }
 
-// Off is how much more was measured than planned, as a share of what was planned.
+// Off returns the relative error of the plan: 0.1 means that the measured value is 10% above the planned one.
 func (c Compared) Off() float64 {
-	if c.Measured == c.Planned { // also 0, of one peer alone
+	if c.Measured == c.Planned { // avoids 0/0 for a single peer, which receives nothing
 		return 0
 	}
 	return c.Measured/c.Planned - 1
 }
 
-// Measured is what Plan compares: the most bytes that any peer held between steps, and how many bytes a peer received per
-// step, the mean of all, as if nothing had been packed. The bytes that all save are those that all send less.
+// Measured returns the measured figures for a [Plan]: the bytes that the largest peer held between steps, and the mean
+// bytes received per peer and step. Bytes saved by packing are added back.
 func (r *Report) Measured() (rest, received float64) {
 	for i := range r.Peers {
 		p := &r.Peers[i]
@@ -32,8 +32,8 @@ func (r *Report) Measured() (rest, received float64) {
 	return rest, received / float64(len(r.Peers)) / float64(r.committed())
 }
 
-// Planned compares what happened with a plan that was made before the run: bytes that a peer holds between steps and that it
-// receives per step, and the seconds of a step. Without a Plan it does nothing.
+// Planned stores predictions in r.Plan: the bytes that a peer holds between steps, the bytes it receives per step, and
+// the seconds per step. It does nothing if r.Plan is nil.
 func (r *Report) Planned(rest, received, step float64) {
 	if p := r.Plan; p != nil {
 		p.Rest.Planned, p.Received.Planned = rest, received
@@ -41,5 +41,5 @@ func (r *Report) Planned(rest, received, step float64) {
 	}
 }
 
-// committed is how many steps the run's times and bytes are those of.
+// committed returns the number of steps that the run's times and byte counts cover.
 func (r *Report) committed() int { return r.Steps - r.ResumedStep }

@@ -1,5 +1,10 @@
-// Package report is what a run tells when it is over: the Report, its JSON, a table for terminals, and a folder with a
-// page and the loss curve. docs/report.md explains every field. Only Report and Table exist in the browser.
+// Package report describes a finished training run.
+//
+// shoal.Run returns a [Report] with the losses, the state hash, and each peer's memory, traffic and time.
+// [Report.Table] prints it for a terminal. [Report.Write] saves it as report.json, report.html and loss.svg. To read
+// report.json back, unmarshal it into a Report. docs/report.md explains every JSON field.
+//
+// [Report.HTML] and [Report.Write] are not available in WebAssembly builds.
 package report
 
 import (
@@ -9,39 +14,40 @@ import (
 	"shoal/fsdp"
 )
 
-// Version is the version of the JSON. It grows when a field changes its meaning or goes away.
+// Version is the version of the JSON format. It increases when a field changes its meaning or is removed.
 const Version = 1
 
-// Report is a finished run. Its JSON is an interface.
+// Report describes a finished run. Its JSON form is stable; see [Version].
 type Report struct {
 	Version           int               `json:"version"`
-	Name              string            `json:"name"` // of the run file
+	Name              string            `json:"name"` // the name in the run file
 	RunID             string            `json:"run_id"`
 	Strategy          string            `json:"strategy"`
 	Reduce            string            `json:"reduce"` // precision.reduce of the run file
 	Exact             bool              `json:"exact"`  // precision.exact of the run file
 	ModelParameters   int64             `json:"model_parameters"`
 	Steps             int               `json:"steps"`
-	ResumedStep       int               `json:"resumed_step"` // of the checkpoint that the run went on from; 0 if it began afresh
+	ResumedStep       int               `json:"resumed_step"` // step of the checkpoint resumed from; 0 for a new run
 	Loss              Losses            `json:"loss"`         // mean loss of each step's global batch
 	LossUnit          string            `json:"loss_unit"`    // PerToken or PerLabel
 	Eval              *Eval             `json:"eval"`         // nil if nothing was held out
-	StateHash         string            `json:"state_hash"`   // hex
+	StateHash         string            `json:"state_hash"`   // hash of the final parameters, in hex
 	Tainted           bool              `json:"tainted"`      // steps may have been computed with a broken peer's state
-	StepHashes        map[string]string `json:"step_hashes"`
+	StepHashes        map[string]string `json:"step_hashes"`  // state hashes by step number
 	KernelFingerprint string            `json:"kernel_fingerprint"`
-	WallSeconds       float64           `json:"wall_seconds"` // from the first step's start to the last one's end; the first of the peer that tells
-	SamplesPerSecond  float64           `json:"samples_per_second"`
-	TimelineStep      int               `json:"timeline_step"` // the step that the peers' timelines show, from 1
-	Peers             []Peer            `json:"peers"`         // by rank
-	Views             []View            `json:"views"`
-	Plan              *Plan             `json:"plan"`   // nil where the formulas don't hold, since the views changed
-	Faults            []Fault           `json:"faults"` // that testnet made, in the order in which they happened
-	Soak              *Soak             `json:"soak"`   // nil if it was none
+	// WallSeconds runs from the start of the reporting peer's first step to the end of the last step.
+	WallSeconds      float64 `json:"wall_seconds"`
+	SamplesPerSecond float64 `json:"samples_per_second"`
+	TimelineStep     int     `json:"timeline_step"` // the step that the peers' timelines show, from 1
+	Peers            []Peer  `json:"peers"`         // by rank
+	Views            []View  `json:"views"`
+	Plan             *Plan   `json:"plan"`   // nil if the view changed, since the formulas assume one view
+	Faults           []Fault `json:"faults"` // faults injected by testnet, in order
+	Soak             *Soak   `json:"soak"`   // nil unless the run was a soak test
 }
 
-// Warning says in words what the hashes do not promise, if a broken peer or the run file's precision makes them
-// depend on the peers.
+// Warning explains why the state hash may not be reproducible: a peer was broken, or the precision settings make the
+// result depend on the peers. It returns "" if neither applies.
 func (r *Report) Warning() string {
 	if r.Tainted {
 		return "This result may be wrong: an audit found a broken peer, and there was no checkpoint to go back to"
@@ -49,55 +55,63 @@ func (r *Report) Warning() string {
 	return Warning(r.Reduce, r.Exact)
 }
 
-// Warning is Report.Warning of a run with these values of precision.reduce and precision.exact.
+// Warning returns [Report.Warning] for a run with these values of precision.reduce and precision.exact.
 func Warning(reduce string, exact bool) string {
 	if w := fsdp.Format(reduce).Warning(); w != "" || exact {
 		return w
 	}
-	return "precision.exact false: the result depends on the peers, other ones end with another state hash"
+	return "precision.exact false: the result depends on the peers; other peers give a different state hash"
 }
 
-// Units of a loss.
+// Values of Report.LossUnit.
 const (
-	PerToken = "nats per token" // of a language model, which predicts each token's successor
+	PerToken = "nats per token" // for language models, which predict the next token
 	PerLabel = "nats per label"
 )
 
-// Eval is how the trained model does on held-out samples.
+// Eval is the trained model's result on held-out samples.
 type Eval struct {
 	Accuracy float64 `json:"accuracy"` // 0 to 1
 	Loss     Number  `json:"loss"`     // mean per label
 }
 
-// Peer is one member's part in the run. Bytes of memory are sums over live buffers.
+// Peer describes one member's part in the run.
 type Peer struct {
-	Rank                int     `json:"rank"`
-	PeerID              string  `json:"peer_id"`
-	Kind                string  `json:"kind"`
-	Backend             string  `json:"backend"`
-	StandingBy          bool    `json:"standing_by"` // at the end it held nothing, since it was slow
-	ParametersOwned     int64   `json:"parameters_owned"`
-	ParameterBytes      int64   `json:"parameter_bytes"`
-	GradientBytes       int64   `json:"gradient_bytes"`
-	OptimizerBytes      int64   `json:"optimizer_bytes"`
-	BackupBytes         int64   `json:"backup_bytes"`
-	GatheredPeakBytes   int64   `json:"gathered_peak_bytes"`
-	GradientPeakBytes   int64   `json:"gradient_peak_bytes"`
-	ActivationPeakBytes int64   `json:"activation_peak_bytes"`
-	RSSPeakBytes        int64   `json:"rss_peak_bytes"`
-	BytesSent           int64   `json:"bytes_sent"`
-	BytesReceived       int64   `json:"bytes_received"`
-	ControlSent         int64   `json:"control_bytes_sent"`
-	ControlReceived     int64   `json:"control_bytes_received"`
-	PayloadRawBytes     int64   `json:"payload_raw_bytes"`
-	PayloadWireBytes    int64   `json:"payload_wire_bytes"`
-	Samples             int64   `json:"samples"`
-	StepsComputed       int     `json:"steps_computed"` // committed ones in which it computed any samples
-	Retries             int     `json:"retries"`
-	FirstMS             float64 `json:"first_ms"` // milliseconds of its first committed step
-	Steps               int     `json:"steps"`    // committed ones that it took part in after that
-	TimeMS              Times   `json:"time_ms"`  // of all of these
-	Timeline            []Span  `json:"timeline"` // of the step TimelineStep
+	Rank       int    `json:"rank"`
+	PeerID     string `json:"peer_id"`
+	Kind       string `json:"kind"`
+	Backend    string `json:"backend"`
+	StandingBy bool   `json:"standing_by"` // it was too slow to hold a shard at the end
+
+	// Memory between steps, summed over live buffers.
+	ParametersOwned int64 `json:"parameters_owned"`
+	ParameterBytes  int64 `json:"parameter_bytes"`
+	GradientBytes   int64 `json:"gradient_bytes"`
+	OptimizerBytes  int64 `json:"optimizer_bytes"`
+	BackupBytes     int64 `json:"backup_bytes"`
+
+	// Peak memory. The peaks need not occur at the same time.
+	GatheredPeakBytes   int64 `json:"gathered_peak_bytes"`
+	GradientPeakBytes   int64 `json:"gradient_peak_bytes"`
+	ActivationPeakBytes int64 `json:"activation_peak_bytes"`
+	RSSPeakBytes        int64 `json:"rss_peak_bytes"` // the whole process, according to the operating system
+
+	// Traffic over the whole run. Control bytes are the part used by the log and heartbeats.
+	BytesSent        int64 `json:"bytes_sent"`
+	BytesReceived    int64 `json:"bytes_received"`
+	ControlSent      int64 `json:"control_bytes_sent"`
+	ControlReceived  int64 `json:"control_bytes_received"`
+	PayloadRawBytes  int64 `json:"payload_raw_bytes"`  // tensors sent, before packing
+	PayloadWireBytes int64 `json:"payload_wire_bytes"` // tensors sent, after packing
+
+	// Work and time.
+	Samples       int64   `json:"samples"`
+	StepsComputed int     `json:"steps_computed"` // committed steps in which it computed samples
+	Retries       int     `json:"retries"`
+	FirstMS       float64 `json:"first_ms"` // duration of its first committed step
+	Steps         int     `json:"steps"`    // committed steps that it took part in after the first
+	TimeMS        Times   `json:"time_ms"`  // totals over those steps
+	Timeline      []Span  `json:"timeline"` // its activity in step Report.TimelineStep
 }
 
 // View is one member list of the run.
@@ -108,9 +122,10 @@ type View struct {
 	Reason  string   `json:"reason"`
 }
 
-// Number is a float64 that JSON can hold when it is not finite: as null, which reads back as NaN.
+// Number is a float64 that may be NaN or infinite. Such values are null in JSON, and null is read back as NaN.
 type Number float64
 
+// MarshalJSON implements [json.Marshaler].
 func (n Number) MarshalJSON() ([]byte, error) {
 	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
 		return []byte("null"), nil
@@ -118,6 +133,7 @@ func (n Number) MarshalJSON() ([]byte, error) {
 	return json.Marshal(float64(n))
 }
 
+// UnmarshalJSON implements [json.Unmarshaler].
 func (n *Number) UnmarshalJSON(text []byte) error {
 	if string(text) == "null" {
 		*n = Number(math.NaN())
@@ -126,9 +142,10 @@ func (n *Number) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*float64)(n))
 }
 
-// Losses are one loss per step. A step whose loss is not finite is null in JSON.
+// Losses holds one loss per step. A loss that is not finite is null in JSON.
 type Losses []float64
 
+// MarshalJSON implements [json.Marshaler].
 func (l Losses) MarshalJSON() ([]byte, error) {
 	numbers := make([]Number, len(l))
 	for i, v := range l {
@@ -137,6 +154,7 @@ func (l Losses) MarshalJSON() ([]byte, error) {
 	return json.Marshal(numbers)
 }
 
+// UnmarshalJSON implements [json.Unmarshaler].
 func (l *Losses) UnmarshalJSON(text []byte) error {
 	var numbers []Number
 	if err := json.Unmarshal(text, &numbers); err != nil {
@@ -149,7 +167,7 @@ func (l *Losses) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// JSON is the content of report.json. Lists are never null, so that readers need not check.
+// JSON returns the content of report.json. Empty lists are written as [], never as null.
 func (r Report) JSON() ([]byte, error) {
 	r.Version = Version
 	if r.Loss == nil {
@@ -171,7 +189,7 @@ func (r Report) JSON() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// samples is the number of samples that all peers computed.
+// samples returns the total number of samples that the peers computed.
 func (r *Report) samples() int64 {
 	var n int64
 	for i := range r.Peers {
@@ -180,7 +198,7 @@ func (r *Report) samples() int64 {
 	return n
 }
 
-// lastLoss is the last step's loss, NaN without one.
+// lastLoss returns the last step's loss, or NaN if there were no steps.
 func (r *Report) lastLoss() float64 {
 	if len(r.Loss) == 0 {
 		return math.NaN()

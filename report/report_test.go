@@ -36,7 +36,8 @@ func TestJSONOfAnEmptyReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"version": 1`, `"loss": []`, `"eval": null`, `"step_hashes": {}`, `"peers": []`, `"views": []`} {
+	for _, want := range []string{`"version": 1`, `"loss": []`, `"eval": null`, `"step_hashes": {}`,
+		`"peers": []`, `"views": []`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -126,7 +127,8 @@ func TestTable(t *testing.T) {
    0  …0HuPq0Tz     7100  50.4%   152k  2.60 MiB  84.9 MiB  1.16 GiB  1.15 GiB
    1  …1HuPq1Tz     7000  49.6%   152k  2.60 MiB  85.9 MiB  1.16 GiB  1.15 GiB
 `,
-		1000: `rank  peer       kind    backend     samples  share  owned   at rest  borrowed  RSS peak      sent  received  retries
+		1000: "rank  peer       kind    backend     samples  share  owned   at rest  borrowed  RSS peak" +
+			`      sent  received  retries
    0  …0HuPq0Tz  daemon  cpu/avx512     7100  50.4%   152k  2.60 MiB   424 KiB  84.9 MiB  1.16 GiB  1.15 GiB        0
    1  …1HuPq1Tz  daemon  cpu/avx512     7000  49.6%   152k  2.60 MiB   848 KiB  85.9 MiB  1.16 GiB  1.15 GiB        0
 `,
@@ -158,12 +160,15 @@ func TestFormats(t *testing.T) {
 		{Bytes(0), "0 B"}, {Bytes(1023), "1023 B"}, {Bytes(1024), "1.00 KiB"}, {Bytes(10239), "10.0 KiB"},
 		{Bytes(1<<20 - 1), "1.00 MiB"}, {Bytes(999 << 20), "999 MiB"}, {Bytes(1 << 40), "1.00 TiB"},
 		{Bytes(math.MaxInt64), "8192 PiB"}, {Bytes(-1), "-1 B"},
-		{Count(999), "999"}, {Count(9999), "9999"}, {Count(10000), "10.0k"}, {Count(999_499), "999k"}, {Count(999_600), "1.00M"},
+		{Count(999), "999"}, {Count(9999), "9999"}, {Count(10000), "10.0k"},
+		{Count(999_499), "999k"}, {Count(999_600), "1.00M"},
 		{Count(604_000_000), "604M"}, {Count(math.MaxInt64), "9223372T"},
 		{grouped(5), "5"}, {grouped(1234567), "1\u2009234\u2009567"}, {grouped(-123456), "-123\u2009456"},
 		{percent(0.98765), "98.8%"}, {percent(math.NaN()), "-"},
-		{lossText(0.0431), "0.0431"}, {lossText(1e-5), "1.00e-05"}, {lossText(math.NaN()), "not finite"}, {lossText(0), "0.0000"},
-		{seconds(3.14), "3.1 s"}, {seconds(125), "2m 05s"}, {seconds(7260), "2h 01m"}, {seconds(math.NaN()), "-"}, {seconds(-1), "-"},
+		{lossText(0.0431), "0.0431"}, {lossText(1e-5), "1.00e-05"},
+		{lossText(math.NaN()), "not finite"}, {lossText(0), "0.0000"},
+		{seconds(3.14), "3.1 s"}, {seconds(125), "2m 05s"}, {seconds(7260), "2h 01m"},
+		{seconds(math.NaN()), "-"}, {seconds(-1), "-"},
 		{shortID("12D3KooWabcdefgh"), "…abcdefgh"}, {shortID("abc"), "abc"},
 	} {
 		if c.got != c.want {

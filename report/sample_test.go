@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// sample is a report like that of the default run on n peers.
+// sample returns a report that resembles the default run on n peers.
 func sample(n int) Report {
 	r := Report{
 		Version:           Version,
@@ -41,12 +41,16 @@ func sample(n int) Report {
 			GatheredPeakBytes: 434176 * part, GradientPeakBytes: 217088, ActivationPeakBytes: 14_400_000 * part,
 			RSSPeakBytes: 88_000_000 + part<<20, BytesSent: 1_234_567_890 + part*7_000_000, BytesReceived: 1_230_000_000,
 			PayloadRawBytes: 1_900_000_000, PayloadWireBytes: 1_220_000_000, Samples: 7200 - 100*part,
-			StepsComputed: 450, FirstMS: 812.5, Steps: 449, TimeMS: Times{Compute: 40_000 - 2000*float64(i), Parameters: 9000, Reduce: 20_000 + 2000*float64(i), Commit: 4500, Update: 6750, Idle: 900},
-			Timeline: []Span{{"update", 0, 0.4, 9.25}, {"gather", 1, 9.5, 14}, {"forward", 0, 9.75, 60}, {"commit", -1, 170, 180.5}},
+			StepsComputed: 450, FirstMS: 812.5, Steps: 449,
+			TimeMS: Times{Compute: 40_000 - 2000*float64(i), Parameters: 9000, Reduce: 20_000 + 2000*float64(i),
+				Commit: 4500, Update: 6750, Idle: 900},
+			Timeline: []Span{{"update", 0, 0.4, 9.25}, {"gather", 1, 9.5, 14},
+				{"forward", 0, 9.75, 60}, {"commit", -1, 170, 180.5}},
 		})
 	}
 	r.Views = []View{{Number: 1, Step: 0, Members: members, Reason: "start with " + fmt.Sprint(n) + " peers"}}
-	r.Plan = &Plan{Rest: Compared{2_725_668, 2_725_668}, Received: Compared{2_700_000, 2_733_333}, Step: &Compared{0.182, 0.194}}
+	r.Plan = &Plan{Rest: Compared{2_725_668, 2_725_668}, Received: Compared{2_700_000, 2_733_333},
+		Step: &Compared{0.182, 0.194}}
 	r.Faults = []Fault{
 		{Kind: "kill", Peer: 2, Phase: "backward", Step: 40, NextCommitMS: 212.5},
 		{Kind: "join", Peer: 5, Step: 80, NextCommitMS: 1250, StepsLost: 1, SamplesLost: 64, SamplesDoubled: 3},

@@ -10,7 +10,8 @@ import (
 	"shoal/internal/text"
 )
 
-// A column of the table for terminals. keep says which go first when the terminal is narrow: the lowest.
+// A column belongs to the terminal table. If the terminal is narrow, the columns with the lowest keep are dropped
+// first.
 type column struct {
 	title string
 	keep  int
@@ -34,12 +35,12 @@ var columns = []column{
 	{"retries", 1, false, func(_ *Report, p *Peer) string { return strconv.Itoa(p.Retries) }},
 }
 
-// rest is what a peer holds between steps.
+// rest returns the bytes that a peer holds between steps.
 func (p *Peer) rest() int64 {
 	return p.ParameterBytes + p.GradientBytes + p.OptimizerBytes + p.BackupBytes
 }
 
-// Table writes one line per peer, none wider than width: where there is no room, less important columns are left out.
+// Table writes one row per peer for a terminal. It drops the less important columns until the rows fit in width.
 func (r *Report) Table(w io.Writer, width int) error {
 	cells := make([][]string, len(columns)) // [column][0 is the title, then the peers]
 	wide := make([]int, len(columns))
@@ -83,7 +84,7 @@ func (r *Report) Table(w io.Writer, width int) error {
 	return nil
 }
 
-// line joins one row's cells; columns of width 0 are out.
+// line joins one row's cells, skipping columns of width 0.
 func line(cells [][]string, wide []int, row int) string {
 	var parts []string
 	for c, col := range columns {

@@ -10,8 +10,8 @@ import (
 	"shoal/fsdp"
 )
 
-// A timing is the page's picture of where the time of a step goes: for each peer a bar of an average step, and a lane of
-// one step, with what the peer did above what travelled meanwhile.
+// A timing shows where the time of a step goes. Each peer has a bar for its average step, and a lane for one particular
+// step with its work above its transfers.
 type timing struct {
 	Bars      []timeBar
 	BarTicks  []tick
@@ -29,7 +29,7 @@ type timeBar struct {
 // A timePiece is a part of a bar, in thousandths of the longest bar.
 type timePiece struct {
 	TimePart
-	Share     float64 // of the peer's step
+	Share     float64 // fraction of the peer's step
 	At, Width float64
 }
 
@@ -39,10 +39,10 @@ type timeLane struct {
 	Paths []lanePath
 }
 
-// A lanePath is all that a lane has in one colour and row.
+// A lanePath draws all spans of a lane that share a colour and a row.
 type lanePath struct{ Class, D string }
 
-// timing is nil if no peer has told of its time.
+// timing returns nil if no peer reported its times.
 func (r *Report) timing() *timing {
 	t := new(timing)
 	longest := 0.0
@@ -60,10 +60,10 @@ func (r *Report) timing() *timing {
 	return t
 }
 
-// drawn says whether an axis can be so many milliseconds long.
+// drawn reports whether an axis of this length can be drawn.
 func drawn(ms float64) bool { return ms > 1/drawable && ms < drawable }
 
-// drawn says whether a lane can show a span.
+// drawn reports whether the span can be drawn.
 func (s *Span) drawn() bool { return s.StartMS >= 0 && s.EndMS >= s.StartMS && drawn(s.EndMS) }
 
 func (p *Peer) timeBar(longest float64) timeBar {
@@ -117,14 +117,14 @@ func (p *Peer) timeLane(end float64) timeLane {
 	return l
 }
 
-// A laneRow is where a lane shows some kinds of spans, and in which colour.
+// A laneRow gives the position and colour for some kinds of span.
 type laneRow struct {
 	class       string
 	top, height int
 	kinds       []fsdp.EventKind
 }
 
-// laneRows are what a lane shows: on top what the peer did, where a gap is idle, below what travelled.
+// laneRows puts the peer's work on top, where gaps are idle time, and its transfers below.
 var laneRows = []laneRow{
 	{"compute", 0, 10, []fsdp.EventKind{fsdp.TraceForward, fsdp.TraceBackward}},
 	{"parameters", 0, 10, []fsdp.EventKind{fsdp.TracePack, fsdp.TraceWait, fsdp.TraceUnpack}},
@@ -139,7 +139,7 @@ func (r *laneRow) has(kind string) bool {
 	return slices.Contains(r.kinds, fsdp.EventKind(kind))
 }
 
-// timeTicks are labels of an axis of so many milliseconds from 0.
+// timeTicks returns the ticks of an axis from 0 to end milliseconds.
 func timeTicks(end float64) []tick {
 	var list []tick
 	for _, at := range ticks(0, end, 5) {

@@ -14,7 +14,8 @@ import (
 
 func TestTimes(t *testing.T) {
 	const ms = time.Millisecond
-	got := NewTimes(fsdp.Times{Compute: 100*ms + 600, Parameters: 20 * ms, Reduce: 30 * ms, Commit: 4 * ms, Update: 5 * ms, Idle: 1 * ms})
+	got := NewTimes(fsdp.Times{Compute: 100*ms + 600, Parameters: 20 * ms, Reduce: 30 * ms,
+		Commit: 4 * ms, Update: 5 * ms, Idle: 1 * ms})
 	if want := (Times{100.001, 20, 30, 4, 5, 1}); got != want {
 		t.Errorf("times are %+v, want %+v", got, want)
 	}
@@ -36,23 +37,29 @@ func TestTimes(t *testing.T) {
 	if step := r.StepSeconds(); step != 6 {
 		t.Errorf("without a second step one takes %v s", step)
 	}
-	spans := NewTimeline([]fsdp.Event{{Kind: fsdp.TraceForward, Step: 3, Unit: 2, Start: 1500 * time.Microsecond, End: 2 * ms}})
+	spans := NewTimeline([]fsdp.Event{{Kind: fsdp.TraceForward, Step: 3, Unit: 2,
+		Start: 1500 * time.Microsecond, End: 2 * ms}})
 	if len(spans) != 1 || spans[0] != (Span{"forward", 2, 1.5, 2}) {
 		t.Errorf("spans are %+v", spans)
 	}
 }
 
-// TestTimeBars: each peer's bar has its parts in order, as wide as they are long beside the longest step.
+// Each peer's bar shows its parts in order, scaled to the longest step.
 func TestTimeBars(t *testing.T) {
 	r := sample(2)
-	r.Peers[0].Steps, r.Peers[0].TimeMS = 10, Times{Compute: 500, Parameters: 200, Reduce: 150, Commit: 50, Update: 60, Idle: 40}
+	r.Peers[0].Steps = 10
+	r.Peers[0].TimeMS = Times{Compute: 500, Parameters: 200, Reduce: 150, Commit: 50, Update: 60, Idle: 40}
 	r.Peers[1].Steps, r.Peers[1].TimeMS = 5, Times{Compute: 100, Reduce: 150}
 	text := html(t, r)
 	for _, want := range []string{
-		"<h2>Time of a step</h2>", `aria-label="The time of rank 0: compute 50 ms, parameters 20 ms, reduce 15 ms, commit 5.0 ms, update 6.0 ms, idle 4.0 ms, together 100 ms"`,
+		"<h2>Time of a step</h2>",
+		`aria-label="The time of rank 0: compute 50 ms, parameters 20 ms, reduce 15 ms, ` +
+			`commit 5.0 ms, update 6.0 ms, idle 4.0 ms, together 100 ms"`,
 		`<rect class="compute" x="0.0" width="500.0" height="10"><title>compute: 50 ms, 50.0%</title></rect>`,
-		`<rect class="parameters" x="500.0" width="200.0" height="10">`, `<rect class="idle" x="960.0" width="40.0" height="10">`,
-		`<rect class="compute" x="0.0" width="200.0" height="10">`, `<rect class="reduce" x="200.0" width="300.0" height="10"><title>reduce: 30 ms, 60.0%</title></rect>`,
+		`<rect class="parameters" x="500.0" width="200.0" height="10">`,
+		`<rect class="idle" x="960.0" width="40.0" height="10">`,
+		`<rect class="compute" x="0.0" width="200.0" height="10">`,
+		`<rect class="reduce" x="200.0" width="300.0" height="10"><title>reduce: 30 ms, 60.0%</title></rect>`,
 		`<i class="commit"></i>commit`, `<span style="left: 100.00%">100 ms</span>`,
 	} {
 		if !strings.Contains(text, want) {
@@ -63,20 +70,23 @@ func TestTimeBars(t *testing.T) {
 		r.Peers[i].Steps = 0
 	}
 	if text := html(t, r); strings.Contains(text, "<h2>Time of a step</h2>") {
-		t.Error("peers that told of no time have bars")
+		t.Error("peers that reported no times have bars")
 	}
 }
 
-// TestTimeLanes: each peer's timeline is drawn on one axis, what travelled below what it did.
+// All timelines share one axis, with transfers drawn below work.
 func TestTimeLanes(t *testing.T) {
 	r := sample(2)
 	r.TimelineStep = 445
-	r.Peers[0].Timeline = []Span{{"update", 0, 0, 10}, {"gather", 1, 5, 30}, {"forward", 0, 10, 50}, {"backward", 0, 50, 100}, {"reduce", 0, 100, 110}, {"commit", -1, 150, 200}}
+	r.Peers[0].Timeline = []Span{{"update", 0, 0, 10}, {"gather", 1, 5, 30}, {"forward", 0, 10, 50},
+		{"backward", 0, 50, 100}, {"reduce", 0, 100, 110}, {"commit", -1, 150, 200}}
 	r.Peers[1].Timeline = nil
 	text := html(t, r)
 	for _, want := range []string{
-		"<h2>Step 445</h2>", `<path class="compute" d="M50.0 0h200.0v10h-200.0zM250.0 0h250.0v10h-250.0z"/>`, `<path class="update" d="M0.0 0h50.0v10h-50.0z"/>`,
-		`<path class="parameters" d="M25.0 11h125.0v2h-125.0z"/>`, `<path class="reduce" d="M500.0 14h50.0v2h-50.0z"/>`, `<path class="commit" d="M750.0 0h250.0v10h-250.0z"/>`,
+		"<h2>Step 445</h2>", `<path class="compute" d="M50.0 0h200.0v10h-200.0zM250.0 0h250.0v10h-250.0z"/>`,
+		`<path class="update" d="M0.0 0h50.0v10h-50.0z"/>`,
+		`<path class="parameters" d="M25.0 11h125.0v2h-125.0z"/>`, `<path class="reduce" d="M500.0 14h50.0v2h-50.0z"/>`,
+		`<path class="commit" d="M750.0 0h250.0v10h-250.0z"/>`,
 		`aria-label="What rank 1 did"></svg>`, "150 ms</span>",
 	} {
 		if !strings.Contains(text, want) {
@@ -89,7 +99,7 @@ func TestTimeLanes(t *testing.T) {
 	}
 }
 
-// TestStrangeTimes: what another peer tells of its time can neither break the page nor get into its markup.
+// Times reported by another peer can neither break the page nor inject markup.
 func TestStrangeTimes(t *testing.T) {
 	const evil = `"><script>alert(1)</script>`
 	nan, inf := math.NaN(), math.Inf(1)
@@ -99,7 +109,8 @@ func TestStrangeTimes(t *testing.T) {
 		r.Peers[0].TimeMS = Times{Compute: ms, Reduce: 1}
 		r.Peers[0].Timeline = []Span{{evil, 1, 0, 1}, {"forward", -7, ms, 5}, {"forward", 0, 0, ms}, {"forward", 0, 2, 1}}
 		text := html(t, r)
-		if strings.Contains(text, "<script") || strings.Contains(text, "NaN") || strings.Contains(text, "Inf") || strings.Contains(text, "ZgotmplZ") {
+		if strings.Contains(text, "<script") || strings.Contains(text, "NaN") ||
+			strings.Contains(text, "Inf") || strings.Contains(text, "ZgotmplZ") {
 			t.Errorf("%v: the page shows a text as markup, a NaN or an infinity", ms)
 		}
 		if bad := regexp.MustCompile(`(width="|h)-[0-9.]+"|x="-|M-`).FindString(text); bad != "" {

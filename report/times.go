@@ -7,37 +7,37 @@ import (
 	"shoal/fsdp"
 )
 
-// Times are milliseconds that a peer spent, which together are the time that passed.
+// Times splits a peer's wall time by activity, in milliseconds.
 type Times struct {
-	Compute    float64 `json:"compute"`
-	Parameters float64 `json:"parameters"`
-	Reduce     float64 `json:"reduce"`
-	Commit     float64 `json:"commit"`
-	Update     float64 `json:"update"`
-	Idle       float64 `json:"idle"`
+	Compute    float64 `json:"compute"`    // forward and backward passes
+	Parameters float64 `json:"parameters"` // packing, waiting for and unpacking parameters
+	Reduce     float64 `json:"reduce"`     // sending and summing gradients
+	Commit     float64 `json:"commit"`     // waiting for the step to commit
+	Update     float64 `json:"update"`     // updating the parameters
+	Idle       float64 `json:"idle"`       // everything else
 }
 
-// A TimePart is one of a peer's Times.
+// A TimePart is one field of [Times] with its name.
 type TimePart struct {
 	Name string
 	MS   float64
 }
 
-// Span is something that a peer did in one step.
+// Span is one activity in a peer's timeline.
 type Span struct {
 	Kind    string  `json:"kind"`
 	Unit    int     `json:"unit"`
-	StartMS float64 `json:"start_ms"` // since the commit of the step before
+	StartMS float64 `json:"start_ms"` // since the previous step's commit
 	EndMS   float64 `json:"end_ms"`
 }
 
-// NewTimes are the engine's times.
+// NewTimes converts the engine's times to milliseconds.
 func NewTimes(t fsdp.Times) Times {
 	return Times{Compute: InMillis(t.Compute), Parameters: InMillis(t.Parameters), Reduce: InMillis(t.Reduce),
 		Commit: InMillis(t.Commit), Update: InMillis(t.Update), Idle: InMillis(t.Idle)}
 }
 
-// NewTimeline are the engine's events of one step.
+// NewTimeline converts the engine's events of one step to spans.
 func NewTimeline(events []fsdp.Event) []Span {
 	spans := make([]Span, len(events))
 	for i, e := range events {
@@ -46,21 +46,21 @@ func NewTimeline(events []fsdp.Event) []Span {
 	return spans
 }
 
-// InMillis is d in milliseconds, to the microsecond.
+// InMillis returns d in milliseconds, rounded to the microsecond.
 func InMillis(d time.Duration) float64 { return math.Round(d.Seconds()*1e6) / 1e3 }
 
-// Parts are the times in the order in which they are shown.
+// Parts returns the times in display order.
 func (t Times) Parts() []TimePart {
 	return []TimePart{{"compute", t.Compute}, {"parameters", t.Parameters}, {"reduce", t.Reduce}, {"commit", t.Commit},
 		{"update", t.Update}, {"idle", t.Idle}}
 }
 
-// Sum is all of them.
+// Sum returns the total time.
 func (t Times) Sum() float64 {
 	return t.Compute + t.Parameters + t.Reduce + t.Commit + t.Update + t.Idle
 }
 
-// StepMS are a peer's milliseconds in an average one of its steps; zero if it had none.
+// StepMS returns the peer's mean times per step, or zero if p.Steps is 0.
 func (p *Peer) StepMS() Times {
 	if p.Steps < 1 {
 		return Times{}
@@ -69,9 +69,9 @@ func (p *Peer) StepMS() Times {
 	return Times{t.Compute / n, t.Parameters / n, t.Reduce / n, t.Commit / n, t.Update / n, t.Idle / n}
 }
 
-// StepSeconds is how long an average step after the first one took, the mean of all peers. The first one is no example: some peers
-// wait in it for others that start, and it is tried twice, the first time to learn the exponents. It is the run's step if there was
-// no other.
+// StepSeconds returns the mean duration of a step over all peers. It leaves out the first step, in which peers wait for
+// others to start and which is attempted twice to learn the gradients' exponents. If any peer took part in only one
+// step, StepSeconds returns the wall time divided by the number of steps.
 func (r *Report) StepSeconds() float64 {
 	ms := 0.0
 	for i := range r.Peers {

@@ -10,8 +10,8 @@ import (
 	"shoal/internal/durable"
 )
 
-// Write puts report.json, report.html and loss.svg into the folder dir, which it makes if need be; other files there
-// are left alone. Nothing is replaced before all three are safely on the disk, and report.json comes last: who sees it
+// Write saves report.json, report.html and loss.svg in dir, creating it if needed and leaving other files alone. It
+// replaces nothing until all three are safely on disk. report.json is put in place last, so a reader that sees it also
 // sees the others.
 func (r Report) Write(dir string) (err error) {
 	text, err := r.JSON()
@@ -37,7 +37,7 @@ func (r Report) Write(dir string) (err error) {
 	defer func() {
 		for _, f := range files {
 			if f.temp != "" {
-				os.Remove(f.temp) // gone already if all went well
+				os.Remove(f.temp) // already renamed if all went well
 			}
 		}
 	}()

@@ -46,12 +46,12 @@ func TestHTML(t *testing.T) {
 			t.Errorf("page lacks %q", want)
 		}
 	}
-	// Step hashes are in the order of numbers, not of texts.
+	// Step hashes are sorted numerically, not as strings.
 	if a, b := strings.Index(text, r.StepHashes["20"]), strings.Index(text, r.StepHashes["100"]); a < 0 || b < a {
 		t.Errorf("hash of step 20 at %d, of step 100 at %d", a, b)
 	}
 	for _, tag := range []string{"section", "table", "tbody", "tr", "td", "div", "span", "details", "main"} {
-		open := len(regexp.MustCompile("<"+tag+"[ >]").FindAllString(text, -1))
+		open := len(regexp.MustCompile("<"+tag+`[\s>]`).FindAllString(text, -1))
 		if closed := strings.Count(text, "</"+tag+">"); open != closed || open == 0 {
 			t.Errorf("%d <%s> and %d </%s>", open, tag, closed, tag)
 		}
@@ -70,12 +70,15 @@ func TestPageListsSomeFaults(t *testing.T) {
 	}
 }
 
-// A hash that depends on the peers is not shown as one that doesn't.
+// The page must not claim that a hash is independent of the peers when it isn't.
 func TestWarning(t *testing.T) {
 	for _, c := range []struct {
 		reduce       string
-		exact, holds bool // precision.exact; whether the hash is that of any peers
-	}{{"fixed32", true, true}, {"fixed16", true, true}, {"", true, true}, {"fp32", true, false}, {"bf16", false, false}, {"fixed32", false, false}} {
+		exact, holds bool // precision.exact; whether the hash is independent of the peers
+	}{
+		{"fixed32", true, true}, {"fixed16", true, true}, {"", true, true},
+		{"fp32", true, false}, {"bf16", false, false}, {"fixed32", false, false},
+	} {
 		r := sample(1)
 		r.Reduce, r.Exact = c.reduce, c.exact
 		if warns := strings.Contains(r.Warning(), "the result depends on the peers"); warns == c.holds {
@@ -110,7 +113,7 @@ func TestHTMLEscapes(t *testing.T) {
 	}
 }
 
-// Strange reports still make a page and a picture.
+// Unusual reports still produce a page and a picture.
 func TestOddReports(t *testing.T) {
 	nan, inf := math.NaN(), math.Inf(1)
 	for name, r := range map[string]Report{
@@ -143,7 +146,7 @@ func TestOddReports(t *testing.T) {
 	}
 }
 
-// What counts for a language model is its loss, and what its accuracy means has to be said.
+// The page of a language model leads with the loss, and says what its accuracy measures.
 func TestPageOfLanguageModel(t *testing.T) {
 	r := sample(1)
 	r.LossUnit, r.Steps, r.Loss = PerToken, 1, r.Loss[:1]
@@ -152,20 +155,21 @@ func TestPageOfLanguageModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(page)
-	for _, want := range []string{"<dt>Held-out loss, nats per token</dt>", "<dt>Next-token accuracy</dt>", "<dt>Step</dt>", "Loss of each step, nats per token"} {
+	for _, want := range []string{"<dt>Held-out loss, nats per token</dt>", "<dt>Next-token accuracy</dt>",
+		"<dt>Step</dt>", "Loss of each step, nats per token"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
 	if strings.Contains(text, "<dt>Accuracy</dt>") {
-		t.Error("the page speaks of accuracy alone")
+		t.Error("the page shows accuracy without saying of what")
 	}
 }
 
-// A run of one step has no curve but a dot, on the page and in the picture.
+// A one-step run is drawn as a dot, both on the page and in the picture.
 func TestOneStepIsADot(t *testing.T) {
 	r := Report{Steps: 1, Loss: []float64{2.3}}
-	if text := html(t, r); !regexp.MustCompile(`<path class="smooth dot" d="M0.0 ([0-9.]+)L0.0 ([0-9.]+)"/>`).MatchString(text) {
+	if !regexp.MustCompile(`<path class="smooth dot" d="M0.0 ([0-9.]+)L0.0 ([0-9.]+)"/>`).MatchString(html(t, r)) {
 		t.Error("the page has no dot for the only step")
 	}
 	svg, err := r.lossSVG()
@@ -258,7 +262,8 @@ func TestWriteErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, dir := range map[string]string{
-		"the folder is a file": file, "under a file": filepath.Join(file, "x"), "a folder has the page's name": blocked, "no name": "",
+		"the folder is a file": file, "under a file": filepath.Join(file, "x"),
+		"a folder has the page's name": blocked, "no name": "",
 	} {
 		err := sample(1).Write(dir)
 		if err == nil || !strings.HasPrefix(err.Error(), "write report: ") || strings.Contains(err.Error(), "\n") {
@@ -275,7 +280,8 @@ func TestTicks(t *testing.T) {
 		lo, hi float64
 		want   []float64
 	}{
-		{0, 2.6, []float64{0, 1, 2, 3}}, {0, 1, []float64{0, 0.2, 0.4, 0.6, 0.8, 1}}, {1, 450, []float64{100, 200, 300, 400, 500}},
+		{0, 2.6, []float64{0, 1, 2, 3}}, {0, 1, []float64{0, 0.2, 0.4, 0.6, 0.8, 1}},
+		{1, 450, []float64{100, 200, 300, 400, 500}},
 		{-3, 0, []float64{-3, -2, -1, 0}}, {1, 2, []float64{1, 1.2, 1.4, 1.6, 1.8, 2}},
 	} {
 		got := ticks(c.lo, c.hi, 5)
