@@ -16,16 +16,16 @@ import (
 	"shoal/wasm/web"
 )
 
-// ErrNoSource says that the program can't be built here.
-var ErrNoSource = errors.New("the source of shoal is not here, or there is no go command: run this in its folder")
+// ErrNoSource is returned when Shoal's source or the go command is unavailable.
+var ErrNoSource = errors.New("shoal's source or the go command is missing: run this in a checkout, with Go installed")
 
-// A Packer compresses the peer, into a file with a further ending.
+// A Packer compresses the peer into a file with an added extension.
 type Packer struct {
 	Ending string // as in ".gz"
 	Pack   func([]byte) ([]byte, error)
 }
 
-// Gzip is the Packer that every browser understands, at a level of compress/gzip.
+// Gzip returns a Packer that every browser supports. level is a compress/gzip level.
 func Gzip(level int) Packer {
 	return Packer{".gz", func(data []byte) ([]byte, error) {
 		var b bytes.Buffer
@@ -40,8 +40,9 @@ func Gzip(level int) Packer {
 	}}
 }
 
-// Build builds the peer into the folder out: shoal-HASH.wasm with the ending of each Packer, Go's wasm_exec.js, and web.Script.
-// What an earlier build of the same peer has packed there stays, all else of it goes. It returns the peer's size in bytes, as it is and by ending.
+// Build builds the peer into the folder out. It writes shoal-HASH.wasm with each Packer's extension, Go's wasm_exec.js,
+// and web.Script. Compressed files from an identical earlier build are reused, and files from other builds are removed.
+// Build returns the peer's size in bytes, uncompressed and by extension.
 func Build(ctx context.Context, out string, packers ...Packer) (size int, packed map[string]int, err error) {
 	root, err := source(ctx)
 	if err != nil {
@@ -83,11 +84,12 @@ func Build(ctx context.Context, out string, packers ...Packer) (size int, packed
 	if err := os.WriteFile(filepath.Join(out, "wasm_exec.js"), script, 0o644); err != nil {
 		return 0, nil, err
 	}
-	// Last: with it the build is there.
-	return len(data), packed, os.WriteFile(filepath.Join(out, web.Script), fmt.Appendf(nil, "export const wasm = %q;\n", name), 0o644)
+	// The script is written last, because its presence marks the build as complete.
+	err = os.WriteFile(filepath.Join(out, web.Script), fmt.Appendf(nil, "export const wasm = %q;\n", name), 0o644)
+	return len(data), packed, err
 }
 
-// into packs data into a file, unless it is there, and returns its size in bytes.
+// into compresses data into file unless the file exists, and returns its size in bytes.
 func (p Packer) into(file string, data []byte) (int, error) {
 	if info, err := os.Stat(file); err == nil {
 		return int(info.Size()), nil
@@ -96,14 +98,14 @@ func (p Packer) into(file string, data []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	part := file + ".part" // an interrupted build leaves no file that looks whole
+	part := file + ".part" // so that an interrupted build leaves no file that looks complete
 	if err := os.WriteFile(part, b, 0o644); err != nil {
 		return 0, err
 	}
 	return len(b), os.Rename(part, file)
 }
 
-// clear makes the folder, and removes what builds of other peers than name have left.
+// clear creates the folder out and removes the files of all builds except name.
 func clear(out, name string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
@@ -123,7 +125,7 @@ func clear(out, name string) error {
 	return nil
 }
 
-// source is the module's folder.
+// source returns the module's folder.
 func source(ctx context.Context) (string, error) {
 	dir, err := goTool(ctx, "", "list", "-m", "-f", "{{.Path}} {{.Dir}}", "shoal")
 	path, root, _ := strings.Cut(dir, " ")

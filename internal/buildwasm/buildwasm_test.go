@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A packed peer is made once; what other builds have left goes.
+// A peer is compressed only once, and files from other builds are removed.
 func TestFolder(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dist")
 	if err := clear(dir, "shoal-01.wasm"); err != nil {
@@ -45,7 +45,7 @@ func TestFolder(t *testing.T) {
 		left = append(left, e.Name())
 	}
 	if want := []string{"README.md", "shoal-01.wasm.x"}; !slices.Equal(left, want) {
-		t.Errorf("left are %q, want %q", left, want)
+		t.Errorf("remaining files are %q, want %q", left, want)
 	}
 }
 
@@ -57,6 +57,6 @@ func TestGzip(t *testing.T) {
 	}
 	again, err := Gzip(gzip.BestCompression).Pack(data)
 	if err != nil || !slices.Equal(z, again) {
-		t.Errorf("packed again it differs (%v)", err)
+		t.Errorf("compressing again gives different bytes (%v)", err)
 	}
 }

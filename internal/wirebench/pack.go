@@ -12,20 +12,20 @@ import (
 	"shoal/swarm/codec"
 )
 
-// Class is a kind of tensor that travels, and what packing does to it.
+// Class describes how well one kind of tensor packs.
 type Class struct {
 	Name   string  `json:"class"`
-	Width  int     `json:"bytes"`              // of a value
-	Packed float64 `json:"packed_bytes"`       // of a value, on average
-	Pack   float64 `json:"pack_mb_per_second"` // of bytes before packing, on one core
+	Width  int     `json:"bytes"`              // bytes per value
+	Packed float64 `json:"packed_bytes"`       // mean bytes per value after packing
+	Pack   float64 `json:"pack_mb_per_second"` // counts bytes before packing, on one core
 	Unpack float64 `json:"unpack_mb_per_second"`
-	Pays   bool    `json:"pays"` // what packing auto would do on this link
+	Pays   bool    `json:"pays"` // whether wire.packing auto would pack on this link
 }
 
-// values are how many of a class are packed: two frames of the wide ones.
+// values is the number of values packed per class: two frames of 4-byte values.
 const values = 1 << 19
 
-// packing measures each class, and lets it be decided for a link of that rate.
+// packing measures each class and decides whether packing pays at the link's rate.
 func packing(ctx context.Context, link Rate) ([]Class, error) {
 	speed := &codec.Link{}
 	speed.Wrote(message, time.Duration(message/link.MBS*float64(time.Microsecond)))
@@ -78,10 +78,10 @@ func (c *Class) measure(link *codec.Link, data []byte) error {
 	return nil
 }
 
-// rate is in 10^6 bytes a second.
+// rate returns the throughput in MB/s.
 func rate(b []byte, took time.Duration) float64 { return float64(len(b)) / 1e6 / took.Seconds() }
 
-// float32s are parameters as layers begin with.
+// float32s returns values that resemble freshly initialized parameters.
 func float32s(r *rand.Rand) (b []byte) {
 	for range values {
 		b = binary.LittleEndian.AppendUint32(b, math.Float32bits(float32(0.02*r.NormFloat64())))
@@ -89,7 +89,7 @@ func float32s(r *rand.Rand) (b []byte) {
 	return b
 }
 
-// bf16s are the upper halves of float32s.
+// bf16s is like float32s, but keeps only the upper half of each value.
 func bf16s(r *rand.Rand) (b []byte) {
 	for range values {
 		b = binary.LittleEndian.AppendUint16(b, uint16(math.Float32bits(float32(0.02*r.NormFloat64()))>>16))
@@ -97,7 +97,7 @@ func bf16s(r *rand.Rand) (b []byte) {
 	return b
 }
 
-// fixed32s are gradients as integers: of rows whose sizes differ, and with room for sums.
+// fixed32s returns integer gradients, in rows of varying magnitude and with headroom for sums.
 func fixed32s(r *rand.Rand) (b []byte) {
 	const row = 1 << 10
 	for range values / row {

@@ -11,45 +11,45 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// Result is what Run has measured: medians over the rounds. Its JSON is an interface.
+// Result holds the medians over the rounds of Run. Its JSON form is stable.
 type Result struct {
 	Connection string    `json:"connection"` // as in "tcp, TLS, yamux"
 	RoundTrip  RoundTrip `json:"round_trip_us"`
-	Put        Rate      `json:"there"`        // from the end that measures
-	Get        Rate      `json:"back"`         // to it
-	Both       Rate      `json:"both_at_once"` // the bytes of both ways together
+	Put        Rate      `json:"there"`        // from the measuring end
+	Get        Rate      `json:"back"`         // to the measuring end
+	Both       Rate      `json:"both_at_once"` // both directions added up
 	Packing    []Class   `json:"packing"`
 }
 
-// RoundTrip is how long a small message takes there and back, in microseconds.
+// RoundTrip holds round-trip times of a small message, in microseconds.
 type RoundTrip struct {
 	Idle   float64 `json:"idle"`
-	Behind float64 `json:"behind_bulk"` // while a bulk transfer goes on, on the same connection
+	Behind float64 `json:"behind_bulk"` // during a bulk transfer on the same connection
 }
 
-// Rate is how fast bytes are moved, and what that costs.
+// Rate is a throughput and its CPU cost.
 type Rate struct {
-	MBS      float64 `json:"mb_per_second"`      // 10^6 bytes a second
-	CPUPerGB float64 `json:"cpu_seconds_per_gb"` // of both ends together, for 10^9 bytes; 0 where a system can't be asked
+	MBS      float64 `json:"mb_per_second"`      // 10^6 bytes per second
+	CPUPerGB float64 `json:"cpu_seconds_per_gb"` // summed over both ends; 0 if either cannot report its CPU time
 }
 
-// Config says what Run measures.
+// Config configures Run.
 type Config struct {
-	Open       func(context.Context) (net.Conn, error) // a stream to the other end, where a Server serves it
-	Connection func() string                           // describes the connection, once there is one
-	Rounds     int                                     // 0: 5
-	Slice      time.Duration                           // of one measurement in a round; 0: 200 ms
+	Open       func(context.Context) (net.Conn, error) // opens a stream to a Server
+	Connection func() string                           // describes the connection once it is open
+	Rounds     int                                     // default 5
+	Slice      time.Duration                           // length of each measurement; default 200 ms
 }
 
-// ends are the two streams to the other end.
+// ends holds the two streams to the Server.
 type ends struct {
 	put, get *Stream
 	rounds   int
 	slice    time.Duration
 }
 
-// Run measures, which takes some seconds, and tells the other end that this was all. Its error is that of Open, of a stream,
-// or of ctx.
+// Run measures the connection for a few seconds, then tells the Server that it has finished. It fails if Open or a
+// stream fails, or if ctx is cancelled.
 func Run(ctx context.Context, c Config) (*Result, error) {
 	r, err := run(ctx, c)
 	if ctx.Err() != nil {
@@ -87,7 +87,7 @@ func run(ctx context.Context, c Config) (*Result, error) {
 	return r, e.get.End()
 }
 
-// echoes is the median of small messages for about a slice, in microseconds.
+// echoes sends small messages for about one slice and returns their median round trip in microseconds.
 func (e *ends) echoes(ctx context.Context) (float64, error) {
 	var took []float64
 	for start := time.Now(); len(took) < 3 || time.Since(start) < e.slice; {
@@ -103,7 +103,7 @@ func (e *ends) echoes(ctx context.Context) (float64, error) {
 	return median.Of(took), nil
 }
 
-// behind is echoes while the other stream moves size bytes again and again.
+// behind runs echoes while the other stream repeatedly sends size bytes.
 func (e *ends) behind(ctx context.Context, size int64) (us float64, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -122,7 +122,7 @@ func (e *ends) behind(ctx context.Context, size int64) (us float64, err error) {
 	return us, cmp.Or(err, <-bulk)
 }
 
-// rates fills in what bulk transfers reach, and says how many bytes take a slice there.
+// rates fills in the bulk transfer rates, and returns how many bytes can be sent in one slice.
 func (e *ends) rates(r *Result) (put int64, err error) {
 	if put, err = Fill(e.slice, e.put.Put); err != nil {
 		return 0, err
@@ -169,7 +169,7 @@ func (e *ends) both(n int64) (time.Duration, error) {
 	return time.Since(start), cmp.Or(err, back)
 }
 
-// costing is move with the processor time that it takes at both ends; 0 where one of the systems can't be asked.
+// costing runs move and also returns the CPU time used at both ends, or 0 if either cannot report it.
 func (e *ends) costing(move func() (time.Duration, error)) (took, cpu time.Duration, err error) {
 	there, err := e.get.CPU()
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package wirebench measures a connection between two peers: round trips, throughput and what it costs, and which packing
-// pays on it. One end serves, the other one measures.
+// Package wirebench measures a connection between two peers: round-trip time, throughput, CPU cost, and whether packing
+// pays. One end serves and the other measures.
 package wirebench
 
 import (
@@ -12,19 +12,19 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// Protocol is the id of the streams.
+// Protocol is the protocol id of the benchmark's streams.
 const Protocol = "/shoal/bench/1"
 
-// message is how many bytes a bulk transfer writes, and packing takes, at a time: as many as a frame may have.
+// message is the number of bytes written or packed at a time. It equals the largest frame.
 const message = 1 << 20
 
-// What a request asks for, in its first byte. The next 7 are 0, and the last 8 a number, little-endian.
+// Request types. A request is one type byte, 7 zero bytes, and a little-endian 64-bit number n.
 const (
-	askEcho = 1 // the request itself
-	askTake = 2 // so many bytes follow; answered by the request, once they are there
-	askGive = 3 // so many bytes
-	askCPU  = 4 // the request with the process's processor time in nanoseconds as its number
-	askEnd  = 5 // the request itself; then nothing more is measured
+	askEcho = 1 // echo the request
+	askTake = 2 // read n bytes, then echo the request
+	askGive = 3 // send n bytes
+	askCPU  = 4 // reply with the process's CPU time in nanoseconds as n
+	askEnd  = 5 // echo the request and end the measurement
 
 	requestSize = 16
 	maxBulk     = 1 << 40 // bytes of one transfer
@@ -40,7 +40,7 @@ func newRequest(ask byte, n uint64) (r request) {
 
 func (r *request) number() uint64 { return binary.LittleEndian.Uint64(r[8:]) }
 
-// Server is the end that answers. The zero Server is not usable, see NewServer.
+// Server is the answering end. Create one with NewServer.
 type Server struct {
 	once sync.Once
 	done chan struct{}
@@ -49,7 +49,7 @@ type Server struct {
 // NewServer makes a Server.
 func NewServer() *Server { return &Server{done: make(chan struct{})} }
 
-// Done is closed when somebody has measured and says that this was all.
+// Done returns a channel that is closed when a client has finished measuring.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
 // Serve answers the requests of a stream until it ends, and closes it.
@@ -68,7 +68,7 @@ func (s *Server) Serve(c net.Conn) error {
 			return err
 		}
 		if r[0] == askEnd {
-			c.Close() // first, so that the answer gets through before the process may end
+			c.Close() // close first, so that the answer is delivered before the process can exit
 			s.once.Do(func() { close(s.done) })
 			return nil
 		}
@@ -88,13 +88,13 @@ func (s *Server) answer(c net.Conn, r request, bulk []byte) error {
 	case ask == askCPU:
 		r = newRequest(askCPU, uint64(sysinfo.CPU()))
 	default:
-		return fmt.Errorf("wirebench: request %d with %d makes no sense; are both ends of the same version?", ask, n)
+		return fmt.Errorf("wirebench: request %d with %d makes no sense; do both ends run the same version?", ask, n)
 	}
 	_, err := c.Write(r[:])
 	return err
 }
 
-// send writes n bytes, bulk by bulk.
+// send writes n bytes by repeating bulk.
 func send(c io.Writer, n int64, bulk []byte) error {
 	for ; n > 0; n -= int64(len(bulk)) {
 		if _, err := c.Write(bulk[:min(n, int64(len(bulk)))]); err != nil {

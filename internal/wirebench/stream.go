@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// Stream is the end of a stream that measures; at the other one is a Server. One goroutine at a time may use it.
+// Stream is the measuring end of a stream to a Server. It is not safe for concurrent use.
 type Stream struct {
 	c    net.Conn
 	bulk []byte
 }
 
-// NewStream makes a Stream of an open connection, which stays its caller's to close.
+// NewStream wraps an open connection. The caller remains responsible for closing it.
 func NewStream(c net.Conn) *Stream { return &Stream{c: c, bulk: make([]byte, message)} }
 
-// Echo says how long a small message takes there and back.
+// Echo returns the round-trip time of a small message.
 func (s *Stream) Echo() (time.Duration, error) {
 	start := time.Now()
 	_, err := s.ask(askEcho, 0)
 	return time.Since(start), err
 }
 
-// Put says how long n bytes take there, until the other end says that it has all of them.
+// Put sends n bytes and returns the time until the Server acknowledges them.
 func (s *Stream) Put(n int64) (time.Duration, error) {
 	start := time.Now()
 	r := newRequest(askTake, uint64(n))
@@ -37,7 +37,7 @@ func (s *Stream) Put(n int64) (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// Get says how long n bytes take from there, the request for them included.
+// Get requests n bytes and returns the time until all have arrived.
 func (s *Stream) Get(n int64) (time.Duration, error) {
 	start := time.Now()
 	r := newRequest(askGive, uint64(n))
@@ -48,13 +48,13 @@ func (s *Stream) Get(n int64) (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// CPU is the processor time that the other end's process has used; 0 where its system can't be asked.
+// CPU returns the CPU time used by the Server's process, or 0 if its system cannot report it.
 func (s *Stream) CPU() (time.Duration, error) {
 	r, err := s.ask(askCPU, 0)
 	return time.Duration(r.number()), err
 }
 
-// End tells the Server that this was all.
+// End tells the Server that the measurement has finished.
 func (s *Stream) End() error {
 	_, err := s.ask(askEnd, 0)
 	return err
@@ -73,12 +73,12 @@ func (s *Stream) answer(what byte) (r request, err error) {
 		return r, fmt.Errorf("wirebench: waiting for an answer: %w", err)
 	}
 	if r[0] != what {
-		return r, fmt.Errorf("wirebench: answer %d to request %d; are both ends of the same version?", r[0], what)
+		return r, fmt.Errorf("wirebench: answer %d to request %d; do both ends run the same version?", r[0], what)
 	}
 	return r, nil
 }
 
-// Fill says how many bytes f, which moves so many, takes about d for: at least 1 MiB.
+// Fill returns a byte count n, at least 1 MiB, for which the transfer f(n) takes about d.
 func Fill(d time.Duration, f func(n int64) (time.Duration, error)) (int64, error) {
 	for n := int64(message); ; {
 		took, err := f(n)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// server serves streams that open returns, until the test ends.
+// server starts a Server for the duration of the test. open connects to it.
 func server(t *testing.T) (s *Server, open func(context.Context) (net.Conn, error)) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -40,7 +40,8 @@ func server(t *testing.T) (s *Server, open func(context.Context) (net.Conn, erro
 
 func TestRun(t *testing.T) {
 	s, open := server(t)
-	r, err := Run(t.Context(), Config{Open: open, Connection: func() string { return "a line" }, Rounds: 2, Slice: time.Millisecond})
+	r, err := Run(t.Context(), Config{Open: open, Connection: func() string { return "a line" },
+		Rounds: 2, Slice: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +64,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// A slow link is worth packing for, one faster than any packing is not.
+// Packing pays on a slow link, but not on one that is faster than the packer.
 func TestPackingFollowsLink(t *testing.T) {
 	for _, speed := range []float64{0.1, 1e6} {
 		all, err := packing(t.Context(), Rate{MBS: speed})
@@ -90,10 +91,11 @@ func TestRunEndsWithContext(t *testing.T) {
 
 func TestRunFails(t *testing.T) {
 	broken := errors.New("no way")
-	if _, err := Run(t.Context(), Config{Open: func(context.Context) (net.Conn, error) { return nil, broken }}); !errors.Is(err, broken) {
+	fail := func(context.Context) (net.Conn, error) { return nil, broken }
+	if _, err := Run(t.Context(), Config{Open: fail}); !errors.Is(err, broken) {
 		t.Errorf("got %v", err)
 	}
-	// Somebody answers who is no Server.
+	// The other end answers, but is not a Server.
 	open := func(context.Context) (net.Conn, error) {
 		here, there := net.Pipe()
 		go func() {
@@ -112,7 +114,8 @@ func TestRunFails(t *testing.T) {
 }
 
 func TestServeRefuses(t *testing.T) {
-	for _, r := range []request{newRequest(0, 0), newRequest(77, 0), newRequest(askTake, maxBulk+1), newRequest(askGive, maxBulk+1)} {
+	for _, r := range []request{newRequest(0, 0), newRequest(77, 0),
+		newRequest(askTake, maxBulk+1), newRequest(askGive, maxBulk+1)} {
 		here, there := net.Pipe()
 		go func() {
 			here.Write(r[:])
