@@ -1,6 +1,6 @@
 #!/bin/sh
-# venv.sh FOLDER REQUIREMENTS makes a Python environment in FOLDER of what the file REQUIREMENTS names. Does nothing if it is
-# there and of the same requirements.
+# venv.sh FOLDER REQUIREMENTS creates a Python environment in FOLDER from a requirements file. It does nothing if the
+# environment is up to date.
 set -eu
 cd "$(dirname "$0")/.."
 if cmp -s "$2" "$1/requirements.txt"; then

@@ -9,7 +9,7 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// about is what the other side says of itself.
+// about describes the Python process and its libraries.
 type about struct {
 	Python, Torch, NumPy string
 	Threads              int
@@ -18,7 +18,7 @@ type about struct {
 	Libraries            []library
 }
 
-// library is one that computes on several threads, as threadpoolctl sees it.
+// library is a multithreaded library, as reported by threadpoolctl.
 type library struct {
 	API          string `json:"internal_api"`
 	Version      string
@@ -27,15 +27,15 @@ type library struct {
 	Threads      int    `json:"num_threads"`
 }
 
-// compares says why products can't be compared with OpenBLAS, which NumPy brings along.
-func (a *about) compares() error {
+// checkOpenBLAS returns an error if NumPy lacks OpenBLAS, the baseline for matrix products.
+func (a *about) checkOpenBLAS() error {
 	if !slices.ContainsFunc(a.Libraries, func(l library) bool { return l.API == "openblas" }) {
-		return fmt.Errorf("numpy %s has no OpenBLAS, with which products are compared: %+v", a.NumPy, a.Libraries)
+		return fmt.Errorf("numpy %s has no OpenBLAS, the baseline for matrix products: %+v", a.NumPy, a.Libraries)
 	}
 	return nil
 }
 
-// startTorch starts the process with so many threads. It ends with ctx or Close.
+// startTorch starts the Python process with the given number of threads. Cancelling ctx or calling Close ends it.
 func startTorch(ctx context.Context, python string, threads int) (match.Torch, error) {
 	p, err := torch.Start(ctx, python, "scripts/bench/torch_side.py", threads)
 	return match.Torch{Process: p}, err

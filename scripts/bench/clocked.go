@@ -7,7 +7,7 @@ import (
 	"shoal/kernel"
 )
 
-// clocked is a device that takes the time of its products and attention ops. kernel/cpu has computed when a call returns.
+// clocked is a device that times its matrix products and attention ops. It relies on kernel/cpu being synchronous.
 type clocked struct {
 	kernel.Device
 	products, attention time.Duration
@@ -28,7 +28,7 @@ func (d *clocked) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s ker
 	d.Device.AttentionBackward(dqkv, dy, y, qkv, stats, s)
 }
 
-// Each implements kernel.Parallel. What calls took at the same time counts as the time that passed meanwhile.
+// Each implements kernel.Parallel. It scales the times of concurrent calls down to the elapsed wall time.
 func (d *clocked) Each(n, most int, f func(kernel.Device, int)) {
 	var mu sync.Mutex
 	var products, attention, all time.Duration

@@ -52,20 +52,20 @@ func run() error {
 	return errors.Join(page.Write(*file, "make bench", text), missed)
 }
 
-// outcome is what was measured.
+// outcome holds the settings and the measurements.
 type outcome struct {
-	only          string // what the matches' names and shapes contain
+	only          string // measure only matches whose name or shape contains this
 	rounds        int
 	slice         time.Duration
-	backend       string    // ours
-	about         about     // theirs
-	peak          []float64 // by round: operations a second of one core
-	copied        []float64 // by round: seconds of kernelbench.Copy
+	backend       string    // Shoal's kernel backend
+	about         about     // the Python side
+	peak          []float64 // one core's FLOP/s in each round
+	copied        []float64 // seconds per kernelbench.Copy in each round
 	products, ops []*opMatch
 	steps         []*stepMatch
 }
 
-// measure runs the matches with so many threads on both sides, of which the ops have one.
+// measure runs the matches with n threads on both sides. Single ops are measured only when n is 1.
 func (o *outcome) measure(ctx context.Context, python string, n int) (err error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(n))
 	t, err := startTorch(ctx, python, n)
@@ -112,7 +112,7 @@ func (o *outcome) prepareOps(b *kernelbench.Bench, t match.Torch) (all []*match.
 	if err := t.Ask(match.Request{Ask: "about"}, &o.about); err != nil {
 		return nil, err
 	}
-	if err := o.about.compares(); err != nil {
+	if err := o.about.checkOpenBLAS(); err != nil {
 		return nil, err
 	}
 	other := func(m *opMatch) bool { return !m.Contains(o.only) }

@@ -9,7 +9,7 @@ import (
 	"shoal/scripts/internal/match"
 )
 
-// opMatch is an op of package kernel against the same of other libraries.
+// opMatch compares an op of package kernel with the same op in other libraries.
 type opMatch struct {
 	match.Match
 	op    kernelbench.Op
@@ -20,8 +20,8 @@ func newOpMatch(o kernelbench.Op) *opMatch {
 	return &opMatch{Match: match.Match{Name: o.Name, Shape: o.Shape}, op: o}
 }
 
-// productShapes are m, n and k of the products, and how many come at once: those of a larger model's layers, and those of
-// attention on heads of 64, in groups of 64 rows.
+// productShapes lists m, n, k and the batch count of each product. The first row is typical of a larger model's layers,
+// the second of attention with heads of 64, in groups of 64 rows.
 var productShapes = []struct{ m, n, k, count int }{
 	{512, 512, 512, 1}, {512, 384, 1536, 1},
 	{64, 64, 64, 16}, {64, 256, 64, 8}, {64, 64, 256, 8},
@@ -38,7 +38,7 @@ func products() (list []*opMatch) {
 	return list
 }
 
-// untargeted are ops that have no target of their own: most of an attention are its products and its softmax, which do.
+// untargeted lists the ops without a target. Attention is mostly products and softmax, which have their own.
 var untargeted = []string{"Attention", "AttentionBackward"}
 
 func ops() (list []*opMatch) {
@@ -50,7 +50,7 @@ func ops() (list []*opMatch) {
 	return list
 }
 
-// prepare has both sides ready.
+// prepare sets up both sides.
 func (m *opMatch) prepare(b *kernelbench.Bench, t match.Torch) (err error) {
 	m.Ours = &match.Side{Name: "shoal", Turn: func(d time.Duration) (float64, error) { return b.Seconds(m.op, d) }}
 	_, m.Theirs, err = t.Make(match.Request{Ask: "op", Op: m.Name, Shape: m.Shape})

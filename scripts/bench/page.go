@@ -15,7 +15,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// What is to be reached, see docs/bench.md.
+// The targets. See docs/speed.md.
 const (
 	largeOfOpenBLAS, smallOfOpenBLAS = 0.90, 0.80
 	largeOfPeak                      = 0.85
@@ -23,13 +23,13 @@ const (
 	stepOfCompiled                   = 1.0
 )
 
-// table is a page's table in the making, and the targets that it shows to be missed.
+// table accumulates Markdown text and missed targets.
 type table struct {
 	bytes.Buffer
 	missed []error
 }
 
-// tables is what goes into the page, and an error that names the targets that were missed.
+// tables returns the Markdown tables, and an error that lists the missed targets.
 func tables(o *outcome) ([]byte, error) {
 	var t table
 	t.machine(o)
@@ -39,7 +39,7 @@ func tables(o *outcome) ([]byte, error) {
 	return t.Bytes(), errors.Join(t.missed...)
 }
 
-// verdict says whether a target is met, and keeps it in mind if not.
+// verdict returns the cell of the target column, and records a miss.
 func (t *table) verdict(m *match.Match, met bool, format string, args ...any) string {
 	if met {
 		return "met"
@@ -49,11 +49,12 @@ func (t *table) verdict(m *match.Match, met bool, format string, args ...any) st
 }
 
 func (t *table) machine(o *outcome) {
-	fmt.Fprintf(t, "\nBy `make bench`, on %s: %s built with %s, Python %s, PyTorch %s, NumPy %s. %d rounds of about %v.\n\n",
+	fmt.Fprintf(t, "\nMeasured on %s: %s built with %s, Python %s, PyTorch %s, NumPy %s. %d rounds of about %v.\n\n",
 		page.Machine(), o.backend, runtime.Version(), o.about.Python, o.about.Torch, o.about.NumPy, o.rounds, o.slice)
 	for _, l := range o.about.Libraries {
 		if l.API == "openblas" {
-			fmt.Fprintf(t, "- NumPy's OpenBLAS %s with its kernels for %s, %s by %s\n", l.Version, l.Architecture, threads(l.Threads), l.Layer)
+			fmt.Fprintf(t, "- NumPy's OpenBLAS %s with its kernels for %s, %s by %s\n",
+				l.Version, l.Architecture, threads(l.Threads), l.Layer)
 		}
 	}
 	fmt.Fprintf(t, "- PyTorch's own kernels: %s, %s\n", o.about.Capability, threads(o.about.Threads))
@@ -62,14 +63,17 @@ func (t *table) machine(o *outcome) {
 			fmt.Fprintf(t, "- PyTorch's %s\n", line)
 		}
 	}
-	fmt.Fprintf(t, "- One core's peak: %.0f GFLOP/s of fused multiply-adds on registers; a copy: %.0f GB/s read and written\n",
+	fmt.Fprintf(t, "- One core's peak: %.0f GFLOP/s of fused multiply-adds on registers; "+
+		"a copy: %.0f GB/s read and written\n",
 		median.Of(o.peak)/1e9, kernelbench.Copy().Bytes/median.Of(o.copied)/1e9)
 }
 
 func (t *table) products(o *outcome) {
 	t.WriteString("\n## Products, one thread\n\n")
-	fmt.Fprintf(t, "Target: %v of OpenBLAS and %v of the peak; with 64 rows %v of OpenBLAS.\n\n", largeOfOpenBLAS, largeOfPeak, smallOfOpenBLAS)
-	t.WriteString("| product | m x n x k | GFLOP/s | OpenBLAS | PyTorch | of OpenBLAS | of peak | of PyTorch | target |\n" +
+	fmt.Fprintf(t, "Target: %v of OpenBLAS and %v of the peak; with 64 rows %v of OpenBLAS.\n\n",
+		largeOfOpenBLAS, largeOfPeak, smallOfOpenBLAS)
+	t.WriteString("| product | m x n x k | GFLOP/s | OpenBLAS | PyTorch | " +
+		"of OpenBLAS | of peak | of PyTorch | target |\n" +
 		"| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	for _, p := range o.products {
 		blas, torch := p.Side("numpy"), p.Side("torch")
@@ -78,13 +82,14 @@ func (t *table) products(o *outcome) {
 		if p.small {
 			met = ofBLAS >= smallOfOpenBLAS
 		}
-		fmt.Fprintf(t, "| %s | %s | %.0f | %.0f | %.0f | %.2f | %.2f | %.2f | %s |\n", strings.TrimPrefix(p.Name, "MatMul "), p.Shape,
+		fmt.Fprintf(t, "| %s | %s | %.0f | %.0f | %.0f | %.2f | %.2f | %.2f | %s |\n",
+			strings.TrimPrefix(p.Name, "MatMul "), p.Shape,
 			p.rate(p.Ours), p.rate(blas), p.rate(torch), ofBLAS, ofPeak, p.Ratio(torch),
 			t.verdict(&p.Match, met, "%.2f of OpenBLAS, %.2f of the peak", ofBLAS, ofPeak))
 	}
 }
 
-// rate is in GFLOP/s.
+// rate returns the speed of s in GFLOP/s.
 func (m *opMatch) rate(s *match.Side) float64 {
 	if s == nil {
 		return math.NaN()
@@ -92,7 +97,7 @@ func (m *opMatch) rate(s *match.Side) float64 {
 	return m.op.FLOPs / median.Of(s.Seconds) / 1e9
 }
 
-// ofPeak is the share of a core's peak, the median over the rounds.
+// ofPeak returns the median fraction of a core's peak that the op reaches.
 func (m *opMatch) ofPeak(peak []float64) float64 {
 	shares := make([]float64, len(peak))
 	for i := range shares {
@@ -101,7 +106,7 @@ func (m *opMatch) ofPeak(peak []float64) float64 {
 	return median.Of(shares)
 }
 
-// ofCopy is the share of a copy's bandwidth, the median over the rounds; NaN where memory is not the limit.
+// ofCopy returns the median fraction of copy bandwidth that the op reaches, or NaN if the op is not memory-bound.
 func (m *opMatch) ofCopy(copied []float64) float64 {
 	if m.op.Bytes == 0 {
 		return math.NaN()
@@ -127,36 +132,42 @@ func (t *table) ops(o *outcome) {
 		}
 		verdict := "none"
 		if !slices.Contains(untargeted, p.Name) {
-			verdict = t.verdict(&p.Match, ratio >= opOfPyTorch || ofCopy >= opOfCopy, "%.2f times PyTorch, %.2f of a copy", ratio, ofCopy)
+			verdict = t.verdict(&p.Match, ratio >= opOfPyTorch || ofCopy >= opOfCopy,
+				"%.2f times PyTorch, %.2f of a copy", ratio, ofCopy)
 		}
 		fmt.Fprintf(t, "| %s | %s | %.0f | %.0f | %s | %.2f | %s | %s |\n", p.Name, p.Shape, median.Of(p.Ours.Seconds)*1e6,
 			median.Of(best.Seconds)*1e6, best.Name, ratio, shares, verdict)
 	}
 	for _, p := range o.ops {
 		if s := p.Side(match.Kept); s != nil {
-			fmt.Fprintf(t, "\nPyTorch's part of %s %s from weights that it kept: %.0f us.\n", p.Name, p.Shape, median.Of(s.Seconds)*1e6)
+			fmt.Fprintf(t, "\nPyTorch's part of %s %s from weights that it kept: %.0f us.\n",
+				p.Name, p.Shape, median.Of(s.Seconds)*1e6)
 		}
 	}
 }
 
 func (t *table) steps(o *outcome) {
 	t.WriteString("\n## Training steps\n\n")
-	fmt.Fprintf(t, "Forward, backward and AdamW in float32. Ours takes the batch in as many microbatches as there are threads. Target: %v times `torch.compile`, and so many times eager as the table says.\n\n", stepOfCompiled)
-	t.WriteString("| model | parameters | batch | threads | ms | eager, ms | compiled, ms | times eager | at least | times compiled | target |\n" +
+	fmt.Fprintf(t, "Forward, backward and AdamW in float32. Shoal splits the batch into one microbatch per thread. "+
+		"Target: %v times `torch.compile`, and the multiple of eager mode under *at least*.\n\n", stepOfCompiled)
+	t.WriteString("| model | parameters | batch | threads | ms | eager, ms | compiled, ms | " +
+		"times eager | at least | times compiled | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	for _, s := range o.steps {
 		eager, compiled := s.Side("eager"), s.Side("compiled")
 		ofEager, ofCompiled := s.Ratio(eager), s.Ratio(compiled)
-		fmt.Fprintf(t, "| %s %s | %d | %d | %d | %s | %s | %s | %.2f | %v | %.2f | %s |\n", s.Name, s.Shape, s.parameters, s.batch, s.threads,
+		fmt.Fprintf(t, "| %s %s | %d | %d | %d | %s | %s | %s | %.2f | %v | %.2f | %s |\n",
+			s.Name, s.Shape, s.parameters, s.batch, s.threads,
 			millis(s.Ours), millis(eager), millis(compiled), ofEager, s.eager, ofCompiled,
-			t.verdict(&s.Match, ofEager >= s.eager && ofCompiled >= stepOfCompiled, "with %s %.2f times eager, %.2f times compiled",
-				threads(s.threads), ofEager, ofCompiled))
+			t.verdict(&s.Match, ofEager >= s.eager && ofCompiled >= stepOfCompiled,
+				"with %s %.2f times eager, %.2f times compiled", threads(s.threads), ofEager, ofCompiled))
 	}
 	t.WriteString("\nWhere our time goes: products of matrices in layers, attention with its own products, and the rest.\n\n" +
 		"| model | threads | products | attention | rest |\n| --- | ---: | ---: | ---: | ---: |\n")
 	for _, s := range o.steps {
 		products, attention := s.share()
-		fmt.Fprintf(t, "| %s %s | %d | %.0f%% | %.0f%% | %.0f%% |\n", s.Name, s.Shape, s.threads, 100*products, 100*attention, 100*(1-products-attention))
+		fmt.Fprintf(t, "| %s %s | %d | %.0f%% | %.0f%% | %.0f%% |\n",
+			s.Name, s.Shape, s.threads, 100*products, 100*attention, 100*(1-products-attention))
 	}
 	for _, s := range o.steps {
 		if s.missing != "" {
@@ -166,7 +177,7 @@ func (t *table) steps(o *outcome) {
 	t.WriteString("\n")
 }
 
-// millis is the time of a call, - without a side.
+// millis formats the time of one call, or "-" if s is nil.
 func millis(s *match.Side) string {
 	if s == nil {
 		return "-"

@@ -10,7 +10,7 @@ import (
 	"shoal/scripts/internal/trainer"
 )
 
-// TestClocked: the time that products and attention take is part of a turn's.
+// A turn adds to the time recorded for products and attention.
 func TestClocked(t *testing.T) {
 	m, err := vit.New(vit.Config{Image: 6, Patch: 3, Channels: 1, Dim: 4, Depth: 1, Heads: 2, Classes: 3})
 	if err != nil {
@@ -35,7 +35,7 @@ func TestClocked(t *testing.T) {
 	}
 }
 
-// TestModels: what is compared are models that there are.
+// All compared models are valid.
 func TestModels(t *testing.T) {
 	for _, s := range steps(1) {
 		m, classes, err := s.model()

@@ -1,4 +1,4 @@
-"""The other side of scripts/bench: PyTorch and, for products, NumPy. See side.py for what it is told; besides:
+"""The PyTorch and NumPy side of `measure compute`. It answers the requests listed in side.py, and also:
 
     {"ask": "about"}        {"python": ..., "torch": ..., "numpy": ..., "libraries": [...]}
 """
@@ -14,7 +14,7 @@ import side
 
 
 def product(trans):
-    """The ways of NumPy and PyTorch, on matrices of their own."""
+    """Returns NumPy's and PyTorch's variants of a product, each with its own matrices."""
 
     def make(shape):
         a, b, c = (x.numpy() for x in ops.operands(trans, shape))

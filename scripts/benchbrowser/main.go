@@ -57,7 +57,7 @@ func run() error {
 	return missed
 }
 
-// outcome is what the page says at the end.
+// outcome is the result that the web page posts.
 type outcome struct {
 	Fail        string
 	Browser     string
@@ -70,7 +70,7 @@ type contestant struct {
 	GFLOPS              [3][]float64 // NN, NT, TN; by round
 }
 
-// check fails if the page has failed, or has not measured everybody.
+// check returns an error if the web page failed or its measurements are incomplete.
 func (o *outcome) check(rounds int) (*outcome, error) {
 	if o.Fail != "" {
 		return nil, fmt.Errorf("the page says: %s", o.Fail)
@@ -93,7 +93,7 @@ func (o *outcome) check(rounds int) (*outcome, error) {
 	return o, nil
 }
 
-// buildStep builds the program that trains in the page into dir, with what Go needs there.
+// buildStep builds the WebAssembly training program into dir, and copies Go's wasm_exec.js there.
 func buildStep(ctx context.Context, dir string) error {
 	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "main.wasm"), "./scripts/benchbrowser/step")
 	build.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm")
@@ -112,7 +112,7 @@ func buildStep(ctx context.Context, dir string) error {
 	return os.WriteFile(filepath.Join(dir, glue), text, 0o644)
 }
 
-// measure opens the page and waits for what it says.
+// measure opens the web page and waits for its result.
 func measure(ctx context.Context, rounds, slice int) (*outcome, error) {
 	const folder = "scripts/benchbrowser"
 	packages := filepath.Join(folder, "node_modules")
@@ -160,7 +160,8 @@ func measure(ctx context.Context, rounds, slice int) (*outcome, error) {
 	go func() { _ = server.Serve(l) }() // ends with Close
 	defer server.Close()
 
-	b, err := chromium.Start(chromium.Options{URL: fmt.Sprintf("http://%s/?m=%d&n=%d&k=%d&rounds=%d&slice=%d", l.Addr(), rows, cols, inner, rounds, slice)})
+	url := fmt.Sprintf("http://%s/?m=%d&n=%d&k=%d&rounds=%d&slice=%d", l.Addr(), rows, cols, inner, rounds, slice)
+	b, err := chromium.Start(chromium.Options{URL: url})
 	if err != nil {
 		return nil, err
 	}
@@ -171,13 +172,13 @@ func measure(ctx context.Context, rounds, slice int) (*outcome, error) {
 	case o := <-done:
 		return o.check(rounds)
 	case <-b.Exited():
-		return nil, errors.New("the browser has ended")
+		return nil, errors.New("the browser exited early")
 	case <-ctx.Done():
-		return nil, fmt.Errorf("nothing from the page: %w", ctx.Err())
+		return nil, fmt.Errorf("no result from the page: %w", ctx.Err())
 	}
 }
 
-// isolated adds the headers with which a page may share memory between its workers.
+// isolated adds the headers that allow a page to share memory between its workers.
 func isolated(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")

@@ -16,9 +16,9 @@ import (
 	"shoal/scripts/internal/trainer"
 )
 
-// native computes the product, and takes training steps, on one core of this machine when the page asks for it.
+// native runs products and training steps on one CPU core when the web page asks for them.
 type native struct {
-	mu      sync.Mutex // for the device
+	mu      sync.Mutex // guards the device
 	device  *cpu.Device
 	a, b, c kernel.Buffer
 	trainer *trainer.Trainer
@@ -27,7 +27,7 @@ type native struct {
 func newNative() (*native, error) {
 	const path = "avx2"
 	if !slices.Contains(gemm.Paths(), path) {
-		return nil, fmt.Errorf("this machine has no %s, with which the browser is compared", path)
+		return nil, fmt.Errorf("this machine has no %s, the baseline for the browser", path)
 	}
 	d, err := cpu.New(cpu.Config{Threads: 1, Path: path})
 	if err != nil {
@@ -55,11 +55,11 @@ func newNative() (*native, error) {
 
 func (n *native) close() error { return errors.Join(n.trainer.Close(), n.device.Close()) }
 
-// step tells how many milliseconds a training step takes, on average over about as many as it is asked for.
+// step trains for about the requested time and replies with the mean milliseconds per step.
 func (n *native) step(w http.ResponseWriter, r *http.Request) {
 	var ask struct{ MS float64 }
 	if err := json.NewDecoder(r.Body).Decode(&ask); err != nil || !(ask.MS > 0 && ask.MS < 60_000) {
-		http.Error(w, fmt.Sprintf("no turn: %+v, %v", ask, err), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("bad step request: %+v, %v", ask, err), http.StatusBadRequest)
 		return
 	}
 	n.mu.Lock()
@@ -72,14 +72,15 @@ func (n *native) step(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"ms": 1000 * seconds})
 }
 
-// ServeHTTP tells the name, and how many milliseconds so many products take.
+// ServeHTTP runs the requested number of products and replies with its name and the total milliseconds.
 func (n *native) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var ask struct {
 		Trans kernel.Trans
 		Times int
 	}
-	if err := json.NewDecoder(r.Body).Decode(&ask); err != nil || ask.Trans > kernel.TN || ask.Times < 0 || ask.Times > 10_000 {
-		http.Error(w, fmt.Sprintf("no product: %+v, %v", ask, err), http.StatusBadRequest)
+	err := json.NewDecoder(r.Body).Decode(&ask)
+	if err != nil || ask.Trans > kernel.TN || ask.Times < 0 || ask.Times > 10_000 {
+		http.Error(w, fmt.Sprintf("bad product request: %+v, %v", ask, err), http.StatusBadRequest)
 		return
 	}
 	n.mu.Lock()
@@ -93,5 +94,6 @@ func (n *native) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(map[string]any{"name": "native, AVX2, one core", "ms": float64(took) / float64(time.Millisecond)})
+	ms := float64(took) / float64(time.Millisecond)
+	_ = json.NewEncoder(w).Encode(map[string]any{"name": "native, AVX2, one core", "ms": ms})
 }

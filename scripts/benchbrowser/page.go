@@ -22,7 +22,7 @@ const (
 	onnxruntime
 )
 
-// limits are what kernel/wasm must reach.
+// limits lists the speed targets of kernel/wasm.
 var limits = []struct {
 	what    string
 	of, to  int // contestants
@@ -36,19 +36,17 @@ var limits = []struct {
 	{"two workers / one worker", twoWorkers, oneWorker, []int{0, 1, 2}, 1.7},
 }
 
-// stepAtLeast is how fast a training step in the browser must be, as a part of the native speed.
+// stepAtLeast is the target speed of a training step in the browser, as a fraction of native speed.
 const stepAtLeast = 0.40
 
 var trans = [...]string{"NN", "NT", "TN"}
 
-// write is the page, and an error that names the limits that were missed.
+// write returns the Markdown tables, and an error that lists the missed targets.
 func write(o *outcome, rounds, slice int) ([]byte, error) {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, `# How fast a browser computes
-
-By `+"`make bench-browser`"+`: products of matrices, %d x %d times %d x %d, as a transformer has them in its forward pass (NN) and
-its backward pass (NT, TN), in float32, in one page of a headless %s on %s/%s with %d cores. Everybody computes in turn, %d times
-over, for about %d milliseconds. What else the machine does can only slow them down, so the best turns are compared.
+	fmt.Fprintf(&b, `
+Matrix products in float32, %d x %d times %d x %d, in headless %s on %s/%s with %d cores.
+%d rounds of about %d ms.
 
 `, rows, inner, inner, cols, browser(o.Browser), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), rounds, slice)
 	b.WriteString("GFLOP/s: best (median) |")
@@ -64,9 +62,7 @@ over, for about %d milliseconds. What else the machine does can only slow them d
 		b.WriteString("\n")
 	}
 	fmt.Fprintf(&b, `
-The kernels of kernel/wasm here: %s. One thread each, but for Shoal's two workers. ONNX Runtime's figures include that its operands
-are copied in and its results out, 7 MB each time; the others' are in place. TensorFlow.js and ONNX Runtime don't promise an order
-of summation; Shoal's products have the same bits as kernel/ref.
+Variant of kernel/wasm: %s.
 
 Ratio of the best turns | NN | NT | TN | at least
 --- | ---: | ---: | ---: | ---:
@@ -90,8 +86,7 @@ Ratio of the best turns | NN | NT | TN | at least
 	native, tab := o.Steps[0], o.Steps[1]
 	r := slices.Min(native) / slices.Min(tab)
 	fmt.Fprintf(&b, `
-A whole training step, forward, backward and AdamW in float32: %s as one microbatch, in a run with one member, that is
-package fsdp in both cases. In the browser it runs as Go compiled to WebAssembly in a Worker, with one compute worker.
+A whole training step of %s.
 
 milliseconds: best (median) | a step
 --- | ---:
@@ -108,7 +103,7 @@ one worker / native | %.2f | %.2f
 	return b.Bytes(), errors.Join(missed...)
 }
 
-// browser is the name in a user agent.
+// browser extracts the browser's name and version from a user agent.
 func browser(agent string) string {
 	if s := regexp.MustCompile(`(Headless)?Chrome/([0-9]+)`).FindStringSubmatch(agent); s != nil {
 		return "Chromium " + s[2]

@@ -56,14 +56,14 @@ func run() error {
 	return errors.Join(page.Write(*file, "make bench-mesh", text), missed)
 }
 
-// config is how it is measured.
+// config holds the values of the flags.
 type config struct {
 	program, python string
 	rounds, cores   int
-	without         string // what the names of ways that are left out contain
+	without         string // skip PyTorch variants whose name contains this
 }
 
-// measure measures the parts whose names contain only, and keeps each in the file as soon as it is there.
+// measure runs the parts whose names contain only, and saves the results to file after each one.
 func (c *config) measure(ctx context.Context, only string, results map[string]*result, file string) error {
 	for _, p := range parts() {
 		if !p.contains(only) {

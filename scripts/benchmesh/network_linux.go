@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inside is set where the network is this program's own.
+// inside is the environment variable that marks the process in the new network namespace.
 const inside = "SHOAL_BENCHMESH_INSIDE"
 
-// ownNetwork says whether this process has a network of its own, whose loopback carries nothing but what is measured. If
-// not, it runs the program again in one, and returns how that went.
+// ownNetwork reports whether this process has its own network namespace, where the loopback carries only the measured
+// traffic. If not, it reruns the program in a new namespace and waits for it.
 func ownNetwork(ctx context.Context) (bool, error) {
 	if os.Getenv(inside) != "" {
 		return true, upLoopback()
@@ -38,13 +38,13 @@ func ownNetwork(ctx context.Context) (bool, error) {
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}},
 	}
 	err = cmd.Run()
-	if exited := (*exec.ExitError)(nil); errors.As(err, &exited) { // it has said why
+	if exited := (*exec.ExitError)(nil); errors.As(err, &exited) { // the child has printed the error
 		os.Exit(exited.ExitCode())
 	}
 	return false, err
 }
 
-// upLoopback switches the loopback of a new network on.
+// upLoopback brings up the loopback interface of a new namespace.
 func upLoopback() error {
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
@@ -62,7 +62,7 @@ func upLoopback() error {
 	return nil
 }
 
-// loopback is how many bytes have gone over this network's loopback.
+// loopback returns the number of bytes that the loopback interface has carried.
 func loopback() (int64, error) {
 	text, err := os.ReadFile("/proc/self/net/dev")
 	if err != nil {
@@ -71,7 +71,7 @@ func loopback() (int64, error) {
 	return received(string(text), "lo")
 }
 
-// received takes an interface's bytes out of what /proc/net/dev says.
+// received extracts an interface's received bytes from the text of /proc/net/dev.
 func received(dev, name string) (n int64, err error) {
 	for line := range strings.Lines(dev) {
 		if key, values, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == name {
@@ -82,7 +82,7 @@ func received(dev, name string) (n int64, err error) {
 	return 0, fmt.Errorf("/proc/net/dev has no interface %s:\n%s", name, dev)
 }
 
-// endedCPU is the processor time, in seconds, of this process's children that have ended.
+// endedCPU returns the CPU seconds used by child processes that have exited.
 func endedCPU() float64 {
 	var r unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_CHILDREN, &r); err != nil {

@@ -8,7 +8,7 @@ import (
 	"math"
 )
 
-var errLinux = errors.New("bytes are counted in a network of this program's own, which needs Linux")
+var errLinux = errors.New("this measurement needs Linux: it counts bytes in a network namespace")
 
 func ownNetwork(context.Context) (bool, error) { return false, errLinux }
 

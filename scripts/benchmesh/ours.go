@@ -11,23 +11,23 @@ import (
 	"shoal/testnet"
 )
 
-// ours are peers: processes of the program, which are started for each turn.
+// ours is Shoal's side. Its peers are processes that are started again for each turn.
 type ours struct {
 	*config
 	run    *shoal.RunFile
 	result *result
-	hash   string // of the state after the steps of a turn, the same for any number of peers
+	hash   string // state hash after a turn, which must not depend on the number of peers
 }
 
-// spent is what a whole run took: bytes over the loopback, and seconds of processor time.
+// spent is the cost of a whole run: bytes over the loopback, and CPU seconds.
 type spent struct {
 	bytes int64
 	cpu   float64
 }
 
-func (s spent) less(t spent) spent { return spent{s.bytes - t.bytes, s.cpu - t.cpu} }
+func (s spent) minus(t spent) spent { return spent{s.bytes - t.bytes, s.cpu - t.cpu} }
 
-// train trains with n peers for so many steps after the first one.
+// train runs n peers for one warm-up step plus the given number of steps.
 func (o *ours) train(ctx context.Context, run shoal.RunFile, n, steps int) (*shoal.Report, spent, error) {
 	run.Train.Steps = 1 + steps
 	before, err := soFar()
@@ -39,16 +39,16 @@ func (o *ours) train(ctx context.Context, run shoal.RunFile, n, steps int) (*sho
 		return nil, spent{}, err
 	}
 	after, err := soFar()
-	return r, after.less(before), err
+	return r, after.minus(before), err
 }
 
-// soFar is what has gone over the loopback, and what processes have used that were started here and have ended.
+// soFar returns the loopback's byte count and the CPU time of all children that have exited.
 func soFar() (spent, error) {
 	bytes, err := loopback()
 	return spent{bytes, endedCPU()}, err
 }
 
-// contender prepares n peers: what the beginning and the first step cost is left out of what a step sends.
+// contender prepares n peers. It measures the cost of startup and the first step, to subtract it from each turn.
 func (o *ours) contender(ctx context.Context, n int) (contender, error) {
 	first, begin, err := o.train(ctx, *o.run, n, 0)
 	if err != nil {
@@ -70,14 +70,14 @@ func (o *ours) contender(ctx context.Context, n int) (contender, error) {
 			o.hash = r.StateHash
 		}
 		if r.StateHash != o.hash {
-			return turn{}, fmt.Errorf("it ends with the state hash %s, another turn with %s", r.StateHash, o.hash)
+			return turn{}, fmt.Errorf("the state hash is %s, but an earlier turn ended with %s", r.StateHash, o.hash)
 		}
-		used := all.less(begin)
+		used := all.minus(begin)
 		return turn{r.StepSeconds(), used.cpu / float64(steps), float64(used.bytes) / float64(steps*n), peakMemory(r)}, nil
 	}}, nil
 }
 
-// packed is how many bytes a peer sends in a step where everything is packed.
+// packed returns the bytes that a peer sends per step with packing on.
 func (o *ours) packed(ctx context.Context, n, steps int) (float64, error) {
 	run := *o.run
 	run.Wire.Packing = "on"
@@ -86,10 +86,10 @@ func (o *ours) packed(ctx context.Context, n, steps int) (float64, error) {
 		return 0, err
 	}
 	_, all, err := o.train(ctx, run, n, steps)
-	return float64(all.less(begin).bytes) / float64(steps*n), err
+	return float64(all.minus(begin).bytes) / float64(steps*n), err
 }
 
-// bare is the most memory of a peer that trains next to nothing.
+// bare returns the peak memory of a peer that trains a tiny model.
 func (o *ours) bare(ctx context.Context) (int64, error) {
 	run := runfile.Default()
 	run.Model.Dim, run.Model.Depth, run.Data.Eval, run.Train.Batch, run.Train.Warmup = 4, 1, 0, 8, 0

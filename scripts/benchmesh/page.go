@@ -10,16 +10,16 @@ import (
 	"shoal/report"
 )
 
-// scale is how many samples a second several peers are to reach, of those of one peer with all cores.
+// scale is the target throughput by number of peers, as a fraction of one peer that uses all cores.
 var scale = map[int]float64{2: 0.85, 4: 0.75}
 
-// table is the page's tables in the making, and the targets that they show to be missed.
+// table accumulates Markdown text and missed targets.
 type table struct {
 	bytes.Buffer
 	missed []error
 }
 
-// tables is what goes into the page, and an error that names the targets that were missed.
+// tables returns the Markdown tables, and an error that lists the missed targets.
 func tables(results map[string]*result) ([]byte, error) {
 	var t table
 	for _, p := range parts() {
@@ -38,7 +38,7 @@ func tables(results map[string]*result) ([]byte, error) {
 	return t.Bytes(), errors.Join(t.missed...)
 }
 
-// verdict says whether targets are met, and keeps in mind which are not.
+// verdict returns the cell of the target column, and records the misses.
 func (t *table) verdict(p part, side string, wrong []string) string {
 	if len(wrong) == 0 {
 		return "met"
@@ -54,7 +54,8 @@ func (t *table) where(r *result) {
 	if r.Theirs != "" {
 		fmt.Fprintf(t, "; %s", r.Theirs)
 	}
-	fmt.Fprintf(t, ". %d parameters, %d samples a step, %d rounds of %d steps.\n\n", r.Parameters, r.Batch, len(r.Sides[0].Seconds), r.Steps)
+	fmt.Fprintf(t, ". %d parameters, %d samples a step, %d rounds of %d steps.\n\n",
+		r.Parameters, r.Batch, len(r.Sides[0].Seconds), r.Steps)
 }
 
 // peers compares several peers with one.
@@ -73,7 +74,8 @@ func (t *table) peers(p part, r *result) {
 		if !(ratio >= least) {
 			wrong = append(wrong, fmt.Sprintf("%.2f of the samples per second of one peer, at least %v", ratio, least))
 		}
-		fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | %.2f | %v | %s |\n", s.Name, s.Threads, s.millis(), s.cpuMillis(), s.rate(r), ratio, least,
+		fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | %.2f | %v | %s |\n",
+			s.Name, s.Threads, s.millis(), s.cpuMillis(), s.rate(r), ratio, least,
 			t.verdict(p, s.Name, wrong))
 	}
 }
@@ -86,21 +88,24 @@ func megabytes(n float64) string       { return fmt.Sprintf("%.1f", n/1e6) }
 // frameworks compares peers with PyTorch.
 func (t *table) frameworks(p part, r *result) {
 	t.where(r)
-	t.WriteString("| | threads each | ms a step | CPU ms | samples/s | times as fast | MB sent | at least | raw | packed | peak memory | of it | target |\n" +
+	t.WriteString("| | threads each | ms a step | CPU ms | samples/s | times as fast | " +
+		"MB sent | at least | raw | packed | peak memory | of it | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	our := r.Sides[0]
-	fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | | %s, packed %s | | | | %s | | |\n", our.Name, our.Threads, our.millis(), our.cpuMillis(), our.rate(r),
+	fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | | %s, packed %s | | | | %s | | |\n",
+		our.Name, our.Threads, our.millis(), our.cpuMillis(), our.rate(r),
 		megabytes(our.Bytes), megabytes(our.Packed), report.Bytes(our.Memory))
-	for _, w := range ways {
+	for _, w := range variants {
 		if i := slices.IndexFunc(r.Sides, func(s *side) bool { return s.Name == w.name }); i > 0 {
 			t.framework(p, r, w, r.Sides[i])
 		}
 	}
-	fmt.Fprintf(t, "\nA process without a model takes %s, a peer with a model of a few parameters %s.\n", report.Bytes(r.BareBase), report.Bytes(r.Bare))
+	fmt.Fprintf(t, "\nA process without a model takes %s, a peer with a model of a few parameters %s.\n",
+		report.Bytes(r.BareBase), report.Bytes(r.Bare))
 }
 
-// framework is a row: s is one of PyTorch's ways.
-func (t *table) framework(p part, r *result, w way, s *side) {
+// framework writes the row of one PyTorch variant.
+func (t *table) framework(p part, r *result, w variant, s *side) {
 	our, least := r.Sides[0], w.least(r.Parameters, p.model.inBlocks(), s.Processes)
 	faster, raw, packed, memory := our.faster(s), our.Bytes/least, our.Packed/least, float64(our.Memory)/float64(s.Memory)
 	var wrong []string
@@ -110,11 +115,16 @@ func (t *table) framework(p part, r *result, w way, s *side) {
 	for _, x := range []struct {
 		got, most float64
 		what      string
-	}{{raw, w.raw, "of its bytes"}, {packed, w.packed, "of its bytes where all is packed"}, {memory, w.memory, "of its peak memory"}} {
+	}{
+		{raw, w.raw, "of its bytes"},
+		{packed, w.packed, "of its bytes where all is packed"},
+		{memory, w.memory, "of its peak memory"},
+	} {
 		if x.most > 0 && !(x.got <= x.most) {
 			wrong = append(wrong, fmt.Sprintf("%.2f %s, at most %v", x.got, x.what, x.most))
 		}
 	}
-	fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | %.2f | %s | %s | %.3f | %.3f | %s | %.2f | %s |\n", s.Name, s.Threads, s.millis(), s.cpuMillis(), s.rate(r), faster,
+	fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | %.2f | %s | %s | %.3f | %.3f | %s | %.2f | %s |\n",
+		s.Name, s.Threads, s.millis(), s.cpuMillis(), s.rate(r), faster,
 		megabytes(s.Bytes), megabytes(least), raw, packed, report.Bytes(s.Memory), memory, t.verdict(p, s.Name, wrong))
 }

@@ -9,7 +9,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// sample has every part, with each target just met: peers are as fast as they must be, and send and hold as much as they may.
+// sample returns results for every part that just meet the targets for speed, traffic and memory.
 func sample() map[string]*result {
 	all := map[string]*result{}
 	for _, p := range parts() {
@@ -17,30 +17,33 @@ func sample() map[string]*result {
 		all[p.name()] = r
 		if p.processes == 0 {
 			for i, n := range sizes {
-				r.Sides = append(r.Sides, &side{Name: "peers", Processes: n, Threads: 1, Seconds: []float64{1, 1.1 + 0.2*float64(i), 1}, CPU: []float64{2}})
+				r.Sides = append(r.Sides, &side{Name: "peers", Processes: n, Threads: 1,
+					Seconds: []float64{1, 1.1 + 0.2*float64(i), 1}, CPU: []float64{2}})
 			}
 			continue
 		}
 		r.Theirs, r.BareBase, r.Bare = "PyTorch 2", 500<<20, 40<<20
 		ours := &side{Name: "peers", Processes: p.processes, Seconds: []float64{1, 10, 2}, Memory: 100 << 20}
-		ours.Bytes = 0.98 * ways[0].least(r.Parameters, p.model.inBlocks(), p.processes)
+		ours.Bytes = 0.98 * variants[0].least(r.Parameters, p.model.inBlocks(), p.processes)
 		ours.Packed = 0.7 * ours.Bytes
 		r.Sides = append(r.Sides, ours)
-		for _, w := range ways {
-			r.Sides = append(r.Sides, &side{Name: w.name, Processes: p.processes, Threads: 1, Seconds: []float64{1.6, 15, 3}, CPU: []float64{4}, Bytes: 5e7, Memory: 200 << 20})
+		for _, w := range variants {
+			r.Sides = append(r.Sides, &side{Name: w.name, Processes: p.processes, Threads: 1,
+				Seconds: []float64{1.6, 15, 3}, CPU: []float64{4}, Bytes: 5e7, Memory: 200 << 20})
 		}
 	}
 	return all
 }
 
-// A way that was left out has no row, and takes no other's targets.
+// A skipped variant has no row, and the other variants keep their own targets.
 func TestTablesWithoutAWay(t *testing.T) {
 	all := sample()
 	for _, r := range all {
 		r.Sides = slices.DeleteFunc(r.Sides, func(s *side) bool { return s.Name == "DDP" })
 	}
 	text, missed := tables(all)
-	if missed != nil || strings.Contains(string(text), "| DDP |") || !strings.Contains(string(text), "| FSDP2, float32 |") {
+	if missed != nil || strings.Contains(string(text), "| DDP |") ||
+		!strings.Contains(string(text), "| FSDP2, float32 |") {
 		t.Errorf("%v, and\n%s", missed, text)
 	}
 }
@@ -64,29 +67,33 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// TestMissed: what is below its target is marked, and named in the error; what is not measured is neither.
+// A missed target is marked in the table and named in the error. An unmeasured part is not a miss.
 func TestMissed(t *testing.T) {
 	scaled, two := parts()[0].name(), parts()[1].name()
 	for _, c := range []struct {
 		name   string
 		change func(map[string]*result)
-		want   string // in the error; nothing if the target is met
+		want   string // part of the error; empty if the target is met
 	}{
 		{"not measured", func(all map[string]*result) { delete(all, two) }, ""},
 		{"several peers are slow", func(all map[string]*result) { all[scaled].Sides[1].Seconds = []float64{1.2, 1.2, 1.2} },
 			"one peer and several, peers: 0.83 of the samples per second of one peer, at least 0.85"},
 		{"not 1.5 times", func(all map[string]*result) { all[two].Sides[1].Seconds = []float64{1.4, 14, 2.8} },
 			"2 processes, DDP: 1.40 times as fast, at least 1.5"},
-		{"more bytes", func(all map[string]*result) { all[two].Sides[0].Bytes *= 1.03 }, "2 processes, DDP: 1.01 of its bytes, at most 1"},
-		{"more packed bytes", func(all map[string]*result) { all[two].Sides[0].Packed *= 1.05 }, "0.48 of its bytes where all is packed, at most 0.47"},
-		{"more memory", func(all map[string]*result) { all[two].Sides[4].Memory /= 3 }, "bf16/float32: 1.50 of its peak memory"},
+		{"more bytes", func(all map[string]*result) { all[two].Sides[0].Bytes *= 1.03 },
+			"2 processes, DDP: 1.01 of its bytes, at most 1"},
+		{"more packed bytes", func(all map[string]*result) { all[two].Sides[0].Packed *= 1.05 },
+			"0.48 of its bytes where all is packed, at most 0.47"},
+		{"more memory", func(all map[string]*result) { all[two].Sides[4].Memory /= 3 },
+			"bf16/float32: 1.50 of its peak memory"},
 		{"more memory than one without a target", func(all map[string]*result) { all[two].Sides[3].Memory /= 3 }, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			all := sample()
 			c.change(all)
 			text, missed := tables(all)
-			if marks := strings.Count(string(text), "**missed**"); (missed == nil) != (marks == 0) || (missed == nil) != (c.want == "") {
+			marks := strings.Count(string(text), "**missed**")
+			if (missed == nil) != (marks == 0) || (missed == nil) != (c.want == "") {
 				t.Fatalf("%d marks, error %v", marks, missed)
 			}
 			if c.want != "" && !strings.Contains(missed.Error(), c.want) {
@@ -96,19 +103,19 @@ func TestMissed(t *testing.T) {
 	}
 }
 
-// TestLeast: bytes by hand, for 100 parameters of which 80 are in blocks.
+// The expected bytes are for 100 parameters, 80 of them in blocks.
 func TestLeast(t *testing.T) {
 	for i, want := range []float64{800, 1120, 800, 760, 600} {
-		if got := ways[i].least(100, 80, 2); got != want/2 {
-			t.Errorf("%s: %v bytes of two processes, want %v", ways[i].name, got, want/2)
+		if got := variants[i].least(100, 80, 2); got != want/2 {
+			t.Errorf("%s: %v bytes of two processes, want %v", variants[i].name, got, want/2)
 		}
-		if got := ways[i].least(100, 80, 4); got != want*3/4 {
-			t.Errorf("%s: %v bytes of four processes, want %v", ways[i].name, got, want*3/4)
+		if got := variants[i].least(100, 80, 4); got != want*3/4 {
+			t.Errorf("%s: %v bytes of four processes, want %v", variants[i].name, got, want*3/4)
 		}
 	}
 }
 
-// TestResults: what is kept comes back; where nothing was kept, nothing.
+// Saved results load unchanged, and a missing file loads as no results.
 func TestResults(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "new", "results.json")
 	if all, err := load(file); err != nil || len(all) != 0 {
@@ -123,7 +130,7 @@ func TestResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, _ := tables(all); string(got) != string(want) {
-		t.Errorf("it comes back as\n%s", got)
+		t.Errorf("tables after loading:\n%s", got)
 	}
 }
 

@@ -12,19 +12,19 @@ import (
 	"shoal/runfile"
 )
 
-// part is one table: a model, and who trains it.
+// part is one table: a model and the number of processes that train it.
 type part struct {
 	model     model
-	processes int // of both sides; 0 compares peers with peers
+	processes int // on each side; 0 compares one peer with several instead
 }
 
-// model is what is trained.
+// model describes the same model for Shoal and for PyTorch.
 type model struct {
 	name   string
-	run    func(text string) *shoal.RunFile // text is a file to read
+	run    func(text string) *shoal.RunFile // text is the path of the training text
 	kind   string                           // its name in models.py
 	config map[string]int                   // its keys there
-	steps  int                              // of a turn, after the first one
+	steps  int                              // steps per turn, not counting the first
 }
 
 var (
@@ -34,16 +34,16 @@ var (
 		config: map[string]int{"image": 28, "patch": 7, "channels": 1, "dim": 192, "depth": 12, "heads": 3, "classes": 10}}
 )
 
-// sizes are the numbers of peers that are compared with the first of them.
+// sizes lists the peer counts to compare. The first is the baseline.
 var sizes = []int{1, 2, 4}
 
-// inBlocks is how many parameters the transformer blocks have: their matrices of 12 squares of the width, biases and norms.
+// inBlocks returns the number of parameters in the transformer blocks: 12*d*d weights each, plus biases and norms.
 func (m model) inBlocks() int64 {
 	d, depth := int64(m.config["dim"]), int64(m.config["depth"])
 	return depth * (12*d*d + 13*d)
 }
 
-// parts are all tables, in the order of the page.
+// parts returns all parts in page order.
 func parts() []part {
 	return []part{{gpt, 0}, {gpt, 2}, {gpt, 4}, {vit, 2}, {vit, 4}}
 }
@@ -55,7 +55,8 @@ func (p part) name() string {
 	return fmt.Sprintf("%s, %d processes", p.model.name, p.processes)
 }
 
-// run is the run file. Each of the most processes has one microbatch, as theirs have; two have two.
+// run returns the run file. With four processes each computes one microbatch, as PyTorch's do; with two, each computes
+// two.
 func (p part) run(text string) *shoal.RunFile {
 	r := p.model.run(text)
 	r.Train.Microbatch = r.Train.Batch / slices.Max(sizes)
@@ -64,7 +65,7 @@ func (p part) run(text string) *shoal.RunFile {
 
 func (p part) contains(text string) bool { return strings.Contains(p.name(), text) }
 
-// gptRun trains on 16 x 256 tokens a step, vitRun on 64 images. Nobody keeps copies for others, as PyTorch's processes don't.
+// gptRun trains on 16 x 256 tokens per step, and vitRun on 64 images. Backups are off because PyTorch has none.
 func gptRun(text string) *shoal.RunFile {
 	r := baseRun("gpt", 16)
 	r.Model = runfile.Model{Type: "gpt", Vocab: 256, Context: 256, Dim: 384, Depth: 6, Heads: 6}
@@ -86,11 +87,11 @@ func baseRun(name string, batch int) *shoal.RunFile {
 	return &r
 }
 
-// contender is who takes turns.
+// contender is a side and the function that runs its turns.
 type contender struct {
 	*side
 	turn  func(ctx context.Context, steps int) (turn, error)
-	close func() error // nil for nothing
+	close func() error // may be nil
 }
 
 // measure gives every side its turns.
@@ -117,7 +118,7 @@ func (p part) measure(ctx context.Context, c *config) (r *result, err error) {
 	return o.result, p.rounds(ctx, c, all)
 }
 
-// peers prepares ours alone. What is there is returned with an error, too, and must be closed.
+// peers prepares Shoal with each peer count. The caller must close the contenders, even after an error.
 func (p part) peers(ctx context.Context, o *ours) (all []contender, err error) {
 	for _, n := range sizes {
 		x, err := o.contender(ctx, n)
@@ -129,7 +130,7 @@ func (p part) peers(ctx context.Context, o *ours) (all []contender, err error) {
 	return all, nil
 }
 
-// frameworks prepares ours, and after it theirs, as peers does.
+// frameworks prepares Shoal and then PyTorch's variants. The caller must close the contenders, even after an error.
 func (p part) frameworks(ctx context.Context, o *ours) (all []contender, err error) {
 	x, err := o.contender(ctx, p.processes)
 	if err != nil {
@@ -142,7 +143,7 @@ func (p part) frameworks(ctx context.Context, o *ours) (all []contender, err err
 		return nil, err
 	}
 	all = append(all, x)
-	for _, w := range ways {
+	for _, w := range variants {
 		if o.without != "" && strings.Contains(w.name, o.without) {
 			continue
 		}
@@ -164,7 +165,7 @@ func closeAll(all []contender) (err error) {
 	return err
 }
 
-// rounds has the sides take turns. Every other round they come in the opposite order.
+// rounds lets the sides take turns, reversing their order after each round.
 func (p part) rounds(ctx context.Context, c *config, all []contender) error {
 	all = slices.Clone(all)
 	for i := range c.rounds {
@@ -183,7 +184,7 @@ func (p part) rounds(ctx context.Context, c *config, all []contender) error {
 	return nil
 }
 
-// textFile is a text that is long enough for a run.
+// textFile writes a temporary text that is long enough for a run.
 func textFile() (path string, remove func(), err error) {
 	text, err := os.ReadFile("examples/harbour.txt")
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestParts: the runs are allowed, their batches can be dealt evenly, and their names differ.
+// The run files are valid, their batches divide evenly, and the parts have unique names.
 func TestParts(t *testing.T) {
 	seen := map[string]bool{}
 	for _, p := range parts() {
@@ -18,7 +18,8 @@ func TestParts(t *testing.T) {
 		if err := run.Validate(); err != nil {
 			t.Errorf("%s: %v", p.name(), err)
 		}
-		if n := run.Train.Batch / run.Train.Microbatch; n*run.Train.Microbatch != run.Train.Batch || n%max(1, p.processes) != 0 {
+		n := run.Train.Batch / run.Train.Microbatch
+		if n*run.Train.Microbatch != run.Train.Batch || n%max(1, p.processes) != 0 {
 			t.Errorf("%s: %d microbatches for %d processes", p.name(), n, p.processes)
 		}
 		m := run.Model
@@ -30,7 +31,7 @@ func TestParts(t *testing.T) {
 	}
 }
 
-// TestRounds: everybody has a turn in a round, in the opposite order in every other one.
+// Each side gets one turn per round, and the order reverses after each round.
 func TestRounds(t *testing.T) {
 	var order []string
 	made := func(name string, seconds float64) contender {

@@ -11,36 +11,36 @@ import (
 	"shoal/internal/median"
 )
 
-// result is what a part came to.
+// result holds the measurements of one part.
 type result struct {
 	Where      string // machine and program
-	Theirs     string // versions; empty where peers are compared with peers
+	Theirs     string // Python and PyTorch versions; empty if only Shoal was measured
 	Parameters int64
-	Batch      int // samples of a step, of all processes together
-	Steps      int // of a turn
+	Batch      int // samples per step, over all processes
+	Steps      int // steps per turn
 	Sides      []*side
-	Bare       int64 // bytes of a peer's process with a model of a few parameters
-	BareBase   int64 // bytes of a process of theirs before it has a model
+	Bare       int64 // peak memory in bytes of a peer with a tiny model
+	BareBase   int64 // peak memory in bytes of a PyTorch process without a model
 }
 
-// side is one of those who train the same model. What is of a step is of an average one.
+// side holds the measurements of one contender. Per-step figures are averages over a turn.
 type side struct {
 	Name      string
 	Processes int
-	Threads   int       // of each process
-	Seconds   []float64 // of a step, by round
-	CPU       []float64 // seconds of processor time of all processes in a step, by round
-	Bytes     float64   // that a process sends in a step, with all overhead
-	Packed    float64   // the same where everything is packed; 0 if it isn't measured
-	Memory    int64     // the most bytes that a process ever had
+	Threads   int       // per process
+	Seconds   []float64 // wall time per step, by round
+	CPU       []float64 // CPU seconds per step over all processes, by round
+	Bytes     float64   // sent per process and step, including all overhead
+	Packed    float64   // Bytes with packing on; 0 if not measured
+	Memory    int64     // peak bytes of the largest process
 }
 
-// turn is what a side's turn came to.
+// turn holds the measurements of one turn.
 type turn struct {
-	seconds float64 // of a step
-	cpu     float64 // of all processes in it
-	bytes   float64 // that a process sent in it
-	memory  int64   // the most that a process ever had
+	seconds float64 // wall time per step
+	cpu     float64 // CPU seconds per step over all processes
+	bytes   float64 // sent per process and step
+	memory  int64   // peak bytes of the largest process
 }
 
 func (s *side) add(t turn) {
@@ -48,7 +48,7 @@ func (s *side) add(t turn) {
 	s.Bytes, s.Memory = t.bytes, max(s.Memory, t.memory)
 }
 
-// faster is how many times as fast as other s is: the median over the rounds.
+// faster returns the median speedup of s over other.
 func (s *side) faster(other *side) float64 {
 	ratios := make([]float64, min(len(s.Seconds), len(other.Seconds)))
 	for i := range ratios {
@@ -57,7 +57,7 @@ func (s *side) faster(other *side) float64 {
 	return median.Of(ratios)
 }
 
-// load reads what was measured before; nothing if there is no file.
+// load reads earlier results. A missing file is not an error.
 func load(file string) (map[string]*result, error) {
 	results := map[string]*result{}
 	text, err := os.ReadFile(file)
@@ -68,7 +68,7 @@ func load(file string) (map[string]*result, error) {
 		err = json.Unmarshal(text, &results)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; remove it to begin anew", file, err)
+		return nil, fmt.Errorf("%s: %w; remove it to start over", file, err)
 	}
 	return results, nil
 }

@@ -11,19 +11,19 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// way is one of PyTorch's ways to train on several processes, and what we are to reach beside it.
-type way struct {
+// variant is one form of PyTorch's distributed training, with Shoal's targets relative to it.
+type variant struct {
 	key, name   string
-	root, block float64 // bytes that its collectives move for each parameter of the root unit, and of a block
-	speed       float64 // how many times as fast we are to be
-	raw         float64 // the most of its bytes that ours may be; 0 for no target
+	root, block float64 // bytes that its collectives move per parameter of the root unit and of a block
+	speed       float64 // target speedup
+	raw         float64 // upper limit for Shoal's bytes as a fraction of its bytes; 0 for no target
 	packed      float64
 	memory      float64
 }
 
-// ways: parameters are gathered once, those of blocks twice where they are resharded; gradients are reduced and scattered, for
-// DDP gathered, too.
-var ways = []way{
+// variants lists them all. FSDP2 gathers parameters once, or twice for resharded blocks, and reduce-scatters gradients.
+// DDP reduce-scatters gradients and then gathers them.
+var variants = []variant{
 	{key: "ddp", name: "DDP", root: 8, block: 8, speed: 1.5, raw: 1, memory: 1},
 	{key: "fsdp", name: "FSDP2, float32", root: 8, block: 12, speed: 1.5, raw: 0.68, packed: 0.47, memory: 1},
 	{key: "fsdp keep", name: "FSDP2, float32, not resharded", root: 8, block: 8, speed: 1.5},
@@ -31,16 +31,16 @@ var ways = []way{
 	{key: "fsdp bf16 keep", name: "FSDP2, bf16/float32, not resharded", root: 6, block: 6, speed: 1.5},
 }
 
-// least is how many bytes each of n processes must send in a step, with parameters of which so many are in blocks.
-func (w way) least(parameters, inBlocks int64, n int) float64 {
+// least returns the minimum number of bytes that each of n processes must send per step.
+func (w variant) least(parameters, inBlocks int64, n int) float64 {
 	return (w.block*float64(inBlocks) + w.root*float64(parameters-inBlocks)) * float64(n-1) / float64(n)
 }
 
-// group is a process group of PyTorch's: processes that live until all turns are over, and do nothing between them.
+// group is a PyTorch process group. Its processes live for all rounds and are idle between turns.
 type group struct {
 	processes []*torch.Process
 	kill      context.CancelFunc
-	folder    string // of the file by which they find one another
+	folder    string // holds the rendezvous file
 }
 
 type begin struct {
@@ -51,12 +51,12 @@ type begin struct {
 	Way    string         `json:"way"`
 	Model  string         `json:"model"`
 	Config map[string]int `json:"config"`
-	Batch  int            `json:"batch"` // of one process
+	Batch  int            `json:"batch"` // samples per process
 }
 
 type begun struct {
 	Parameters    int64
-	Memory        int64 // before the model
+	Memory        int64 // peak bytes before the model is built
 	Python, Torch string
 	Threads       int
 }
@@ -67,32 +67,34 @@ type steps struct {
 }
 
 type took struct {
-	Seconds float64 // of all of them
-	CPU     float64 // of this process in them
-	Memory  int64   // the most so far
+	Seconds float64 // wall time of all steps
+	CPU     float64 // CPU seconds of this process
+	Memory  int64   // peak bytes so far
 }
 
-// theirs starts the processes of a way. r gets to know what they say of themselves.
-func (p part) theirs(ctx context.Context, c *config, w way, r *result) (contender, error) {
+// theirs starts the processes of a variant, and stores their versions and base memory in r.
+func (p part) theirs(ctx context.Context, c *config, w variant, r *result) (contender, error) {
 	n, threads := p.processes, max(1, c.cores/p.processes)
 	g, err := start(ctx, c.python, n, threads)
 	if err != nil {
 		return contender{}, err
 	}
-	said, err := ask[begun](g, func(rank int) any {
-		return begin{Ask: "begin", Rank: rank, World: n, File: filepath.Join(g.folder, "meet"), Way: w.key, Model: p.model.kind,
-			Config: p.model.config, Batch: r.Batch / n}
+	answers, err := ask[begun](g, func(rank int) any {
+		return begin{Ask: "begin", Rank: rank, World: n, File: filepath.Join(g.folder, "meet"),
+			Way: w.key, Model: p.model.kind, Config: p.model.config, Batch: r.Batch / n}
 	})
 	if err != nil {
 		return contender{}, errors.Join(err, g.close())
 	}
-	r.BareBase = said[0].Memory
-	r.Theirs = fmt.Sprintf("Python %s, PyTorch %s", said[0].Python, said[0].Torch)
-	if said[0].Parameters != r.Parameters {
-		return contender{}, errors.Join(fmt.Errorf("PyTorch's model has %d parameters, ours %d", said[0].Parameters, r.Parameters), g.close())
+	r.BareBase = answers[0].Memory
+	r.Theirs = fmt.Sprintf("Python %s, PyTorch %s", answers[0].Python, answers[0].Torch)
+	if answers[0].Parameters != r.Parameters {
+		err := fmt.Errorf("PyTorch's model has %d parameters, ours %d", answers[0].Parameters, r.Parameters)
+		return contender{}, errors.Join(err, g.close())
 	}
-	s := &side{Name: w.name, Processes: n, Threads: said[0].Threads}
-	return contender{side: s, close: g.close, turn: func(_ context.Context, count int) (turn, error) { return g.turn(count) }}, nil
+	s := &side{Name: w.name, Processes: n, Threads: answers[0].Threads}
+	return contender{side: s, close: g.close,
+		turn: func(_ context.Context, count int) (turn, error) { return g.turn(count) }}, nil
 }
 
 // start starts n processes.
@@ -113,7 +115,7 @@ func start(ctx context.Context, python string, n, threads int) (*group, error) {
 	return g, nil
 }
 
-// ask asks all processes at once, since each of them waits for the others. If one fails, all are ended.
+// ask queries all processes concurrently, because each waits for the others. If one fails, it kills them all.
 func ask[A any](g *group, question func(rank int) any) ([]A, error) {
 	answers, errs := make([]A, len(g.processes)), make([]error, len(g.processes))
 	var all sync.WaitGroup
@@ -145,7 +147,7 @@ func (g *group) turn(count int) (turn, error) {
 	return t, err
 }
 
-// close ends the processes: all at once, since each of them may wait for the others.
+// close ends the processes concurrently, because each may wait for the others.
 func (g *group) close() error {
 	errs := make([]error, len(g.processes))
 	var all sync.WaitGroup

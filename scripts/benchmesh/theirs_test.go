@@ -10,7 +10,7 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// fakeGroup is a group whose processes answer every request with these lines.
+// fakeGroup returns a group in which process i replies to every request with answers[i].
 func fakeGroup(t *testing.T, answers ...string) (*group, chan string) {
 	g, asked := &group{kill: func() {}}, make(chan string, len(answers))
 	for _, answer := range answers {
@@ -39,7 +39,8 @@ func fakeGroup(t *testing.T, answers ...string) (*group, chan string) {
 func TestAsk(t *testing.T) {
 	g, asked := fakeGroup(t, `{"seconds": 2, "memory": 5}`, `{"seconds": 3, "cpu": 1, "memory": 4}`)
 	got, err := ask[took](g, func(rank int) any { return begin{Ask: "begin", Rank: rank, World: 2} })
-	if err != nil || len(got) != 2 || got[0] != (took{Seconds: 2, Memory: 5}) || got[1] != (took{Seconds: 3, CPU: 1, Memory: 4}) {
+	if err != nil || len(got) != 2 ||
+		got[0] != (took{Seconds: 2, Memory: 5}) || got[1] != (took{Seconds: 3, CPU: 1, Memory: 4}) {
 		t.Fatalf("%v, %v", got, err)
 	}
 	ranks := map[int]bool{}
@@ -55,15 +56,16 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// TestAskFails: an error of one process is told, and ends the others, who would wait for it.
+// An error in one process is reported and kills the others, which would otherwise wait for it.
 func TestAskFails(t *testing.T) {
 	g, _ := fakeGroup(t, `{"seconds": 2}`, `{"error": "steps: RuntimeError: no"}`)
 	killed := false
 	g.kill = func() { killed = true }
-	if _, err := ask[took](g, func(int) any { return steps{"steps", 1} }); err == nil || !strings.Contains(err.Error(), "rank: steps: RuntimeError: no") {
+	_, err := ask[took](g, func(int) any { return steps{"steps", 1} })
+	if err == nil || !strings.Contains(err.Error(), "rank: steps: RuntimeError: no") {
 		t.Errorf("error %v", err)
 	}
 	if !killed {
-		t.Error("the other process goes on")
+		t.Error("the other process was not killed")
 	}
 }

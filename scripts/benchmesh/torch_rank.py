@@ -1,14 +1,14 @@
-"""One process of the other side of scripts/benchmesh: PyTorch's distributed training over gloo.
+"""One rank of the PyTorch side of `measure mesh`: distributed training over gloo.
 
 Each line of standard input is a request as JSON, each line of standard output its answer:
 
     {"ask": "begin", "rank": 0, "world": 2, "file": ..., "way": "ddp", "model": "gpt", "config": {...}, "batch": 8}
         {"parameters": ..., "memory": ..., "python": ..., "torch": ..., "threads": 1}
     {"ask": "steps", "count": 3}
-        {"seconds": 2.5, "cpu": 2.4, "memory": ...}, of all steps together
+        {"seconds": 2.5, "cpu": 2.4, "memory": ...}, totals over the steps
 
-Memory is the most bytes that this process ever had. A request that fails is answered with {"error": "..."}. The process
-ends with its input.
+"memory" is the peak resident size in bytes. A failed request is answered with {"error": "..."}. The process exits
+when its input ends.
 """
 
 import json
@@ -33,7 +33,7 @@ def peak_memory():
 
 
 def shared_out(model, way):
-    """The model as it is trained in a way: "ddp", or "fsdp" with or without "bf16" and "keep"."""
+    """Wraps the model for a variant: "ddp", or "fsdp" with or without "bf16" and "keep"."""
     if way == "ddp":
         return DistributedDataParallel(model, gradient_as_bucket_view=True)
     policy = MixedPrecisionPolicy()
@@ -69,7 +69,7 @@ class Rank:
 
 
 def main():
-    out = os.fdopen(os.dup(1), "w")  # what libraries print goes to standard error
+    out = os.fdopen(os.dup(1), "w")  # redirect library output to standard error
     os.dup2(2, 1)
     rank = Rank()
     asks = {f.__name__: f for f in (rank.begin, rank.steps)}

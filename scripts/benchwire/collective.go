@@ -14,7 +14,7 @@ import (
 	"shoal/swarm"
 )
 
-// world are the processes of one side, by rank.
+// world holds the processes of one side, by rank.
 type world []*process
 
 func (w world) close() error {
@@ -25,24 +25,24 @@ func (w world) close() error {
 	return errors.Join(errs...)
 }
 
-// turn has all ranks do the collective, and says how many seconds pass until the last one is done.
+// turn runs the collective on all ranks and returns the seconds until the last one finishes.
 func (w world) turn(what any) (float64, error) {
 	start := time.Now()
 	for _, p := range w {
-		if err := p.tell(what); err != nil {
+		if err := p.send(what); err != nil {
 			return 0, err
 		}
 	}
 	for _, p := range w {
 		var done struct{}
-		if err := p.hear(&done); err != nil {
+		if err := p.receive(&done); err != nil {
 			return 0, err
 		}
 	}
 	return time.Since(start).Seconds(), nil
 }
 
-// startMembers starts ranks that reduce-scatter and all-gather so many elements over libp2p, and checks their sums once.
+// startMembers starts ranks that reduce-scatter and all-gather over libp2p, and checks their sums once.
 func startMembers(ctx context.Context, ranks, elements int) (w world, err error) {
 	defer func() {
 		if err != nil {
@@ -56,7 +56,7 @@ func startMembers(ctx context.Context, ranks, elements int) (w world, err error)
 			return w, err
 		}
 		w = append(w, p)
-		if err := p.hear(&members[r]); err != nil {
+		if err := p.receive(&members[r]); err != nil {
 			return w, err
 		}
 	}
@@ -67,7 +67,7 @@ func startMembers(ctx context.Context, ranks, elements int) (w world, err error)
 	return w, err
 }
 
-// startGloo starts ranks of gloo_side.py, and says which PyTorch they have.
+// startGloo starts the ranks of gloo_side.py and returns their PyTorch version.
 func startGloo(ctx context.Context, python string, ranks, elements int) (w world, version string, err error) {
 	defer func() {
 		if err != nil {
@@ -93,8 +93,8 @@ func startGloo(ctx context.Context, python string, ranks, elements int) (w world
 	}
 	for _, p := range w {
 		var about struct{ Torch string }
-		if err := p.hear(&about); err != nil {
-			return w, "", fmt.Errorf("%w; `make bench-wire` installs what it needs", err)
+		if err := p.receive(&about); err != nil {
+			return w, "", fmt.Errorf("%w; `make measure WHAT=wire` installs what it needs", err)
 		}
 		version = about.Torch
 	}

@@ -1,9 +1,9 @@
-"""One rank of the other side of scripts/benchwire: PyTorch's all_reduce by gloo.
+"""One rank of the PyTorch side of `measure wire`: all_reduce over gloo.
 
     gloo_side.py RANK WORLD STORE ELEMENTS
 
-STORE is a file by which the ranks find one another. Once they have, it writes {"torch": its version}; then it answers each
-line of standard input with {}, after a sum of ELEMENTS float32s over all ranks. It ends with its input.
+STORE is the rendezvous file. Once connected, the rank prints {"torch": VERSION}. For each line of standard input it
+then sums ELEMENTS float32s over all ranks and prints {}. It exits when its input ends.
 """
 
 import json
@@ -21,7 +21,7 @@ def main():
     dist.all_reduce(x)
     if not bool((x == world * (world + 1) / 2).all()):
         sys.exit("gloo's sum is wrong")
-    x.zero_()  # so that many sums stay finite
+    x.zero_()  # keeps repeated sums finite
     print(json.dumps({"torch": torch.__version__}), flush=True)
     for _ in sys.stdin:
         dist.all_reduce(x)

@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// link is what lies between two ends of a stream. The zero link is this machine's loopback.
+// link describes a simulated network link. The zero value is plain loopback.
 type link struct {
 	delay time.Duration // one way
-	rate  float64       // bytes a second each way
+	rate  float64       // bytes per second in each direction
 }
 
-// longLink is a good line to the other side of an ocean: 100 ms there and back, 1 Gbit/s.
+// longLink is a good intercontinental link: 100 ms round trip, 1 Gbit/s.
 var longLink = link{delay: 50 * time.Millisecond, rate: 1e9 / 8}
 
-// proxy takes connections in place of an address and carries their bytes as slowly as a link would. Not every kernel can
-// delay packets; what a proxy can't show is what lost packets cost.
+// proxy forwards TCP connections with a link's delay and rate, because not every kernel can delay packets. It cannot
+// simulate packet loss.
 type proxy struct {
 	link
 	to       string       // host:port
-	listener net.Listener // nil: there is nothing between
+	listener net.Listener // nil for a direct connection
 
 	tasks sync.WaitGroup
 	mu    sync.Mutex
@@ -51,7 +51,7 @@ func (l link) proxy(to string) (*proxy, error) {
 	return p, nil
 }
 
-// address is where to dial in place of the original one.
+// address returns the address to dial instead of the original one.
 func (p *proxy) address() string {
 	if p.listener == nil {
 		return p.to
@@ -59,7 +59,7 @@ func (p *proxy) address() string {
 	return p.listener.Addr().String()
 }
 
-// close ends all connections and waits for what carries them.
+// close closes all connections and waits for their goroutines.
 func (p *proxy) close() error {
 	if p.listener == nil {
 		return nil
@@ -74,7 +74,7 @@ func (p *proxy) close() error {
 	return err
 }
 
-// carry connects a connection with the original address.
+// carry forwards a connection to the original address.
 func (p *proxy) carry(near net.Conn) {
 	far, err := net.Dial("tcp", p.to)
 	if err != nil {
@@ -88,15 +88,15 @@ func (p *proxy) carry(near net.Conn) {
 	p.tasks.Go(func() { p.oneWay(far, near) })
 }
 
-// packet is some bytes on their way.
+// packet is a chunk of bytes in flight.
 type packet struct {
 	bytes []byte
-	due   time.Time // at the other end
+	due   time.Time // arrival time
 }
 
 // oneWay carries bytes until either end closes, and then closes both.
 func (p *proxy) oneWay(from, to net.Conn) {
-	const queue = 2048 // packets: more than the line holds
+	const queue = 2048 // more packets than the link can have in flight
 	sent := make(chan packet, queue)
 	p.tasks.Go(func() {
 		defer close(sent)
@@ -104,7 +104,7 @@ func (p *proxy) oneWay(from, to net.Conn) {
 	})
 	broken := false
 	for x := range sent {
-		if broken { // let enter end
+		if broken { // keep draining so that enter can return
 			continue
 		}
 		time.Sleep(time.Until(x.due))
@@ -116,12 +116,12 @@ func (p *proxy) oneWay(from, to net.Conn) {
 	to.Close()
 }
 
-// slack is how far enter may be ahead of the line: the system doesn't wake sleepers to the microsecond.
+// slack is how far enter may run ahead of the link, because sleeps are imprecise.
 const slack = 2 * time.Millisecond
 
-// enter reads as fast as the line takes bytes.
+// enter reads from a connection at the link's rate.
 func (p *proxy) enter(from net.Conn, sent chan<- packet) {
-	free := time.Now() // when the line will have taken all there is
+	free := time.Now() // when the link finishes sending the queued bytes
 	for {
 		b := make([]byte, 64<<10)
 		n, err := from.Read(b)
@@ -139,11 +139,11 @@ func (p *proxy) enter(from net.Conn, sent chan<- packet) {
 	}
 }
 
-// hostPort is a multiaddr of TCP as host:port.
+// hostPort converts a TCP multiaddr to host:port.
 func hostPort(addr string) (string, error) {
 	parts := strings.Split(addr, "/") // "", ip4, host, tcp, port
 	if len(parts) != 5 || parts[1] != "ip4" || parts[3] != "tcp" {
-		return "", fmt.Errorf("%q is no address of TCP over IPv4", addr)
+		return "", fmt.Errorf("%q is not an IPv4 TCP address", addr)
 	}
 	return net.JoinHostPort(parts[2], parts[4]), nil
 }

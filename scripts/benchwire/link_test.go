@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// What goes in comes out, no sooner than the line allows, and close leaves nothing behind.
+// Bytes arrive unchanged and no sooner than the link allows, and close ends the connections.
 func TestProxy(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +38,7 @@ func TestProxy(t *testing.T) {
 	start := time.Now()
 	go c.Write(sent)
 	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(sent, got) {
-		t.Fatalf("other bytes came back, %v", err)
+		t.Fatalf("different bytes came back, %v", err)
 	}
 	if took, least := time.Since(start), 2*long.delay+30*time.Millisecond; took < least {
 		t.Errorf("it took %v, want at least %v", took, least)
@@ -47,7 +47,7 @@ func TestProxy(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := c.Read(got); err == nil {
-		t.Error("the connection is still there")
+		t.Error("the connection is still open")
 	}
 }
 
@@ -68,10 +68,10 @@ func TestMultiaddr(t *testing.T) {
 	}
 	for _, text := range []string{"", "localhost:1", "[::1]:1"} {
 		if _, err := multiaddr(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 	if _, err := hostPort("/ip4/127.0.0.1/udp/1/quic-v1"); err == nil {
-		t.Error("QUIC is taken")
+		t.Error("QUIC was accepted")
 	}
 }

@@ -71,39 +71,39 @@ func run(ctx context.Context) error {
 	return errors.Join(page.Write(*file, "make bench-wire", text), missed)
 }
 
-// ranks is how many processes a collective has.
+// ranks is the number of processes in a collective.
 const ranks = 4
 
-// outcome is what was measured.
+// outcome holds the settings and the measurements.
 type outcome struct {
 	rounds   int
 	slice    time.Duration
 	elements int
 	torch    string // version
 
-	members, gloo side // seconds of a collective
-	near, far     pair // one stream, of this machine and on the long link
+	members, gloo side // seconds per collective
+	near, far     pair // one stream over loopback and one over longLink
 }
 
-// side is one of those who do the same work. Its figures are by round.
+// side is one contender, with its time in each round.
 type side struct {
 	turn    func() (seconds float64, err error)
 	seconds []float64
 }
 
-// pair is a stream between two peers, and plain TCP on the same link. Both move as many bytes.
+// pair is a stream between two peers and a plain TCP connection over the same link. Both move the same bytes.
 type pair struct {
 	shoal, tcp side
 	bytes      int64
-	cpu        []float64 // seconds for 10^9 bytes of shoal's, both ends together
+	cpu        []float64 // Shoal's CPU seconds per 10^9 bytes, summed over both ends
 	tcpCPU     []float64
 	close      func() error
 }
 
-// settle is the pause after a turn, in which what it has left behind ends.
+// settle is the pause after a turn that lets its background work finish.
 const settle = 20 * time.Millisecond
 
-// measure has all sides take turns. Every other round they come in the opposite order.
+// measure lets the sides take turns, reversing their order after each round.
 func (o *outcome) measure(ctx context.Context, python string) (err error) {
 	members, err := startMembers(ctx, ranks, o.elements)
 	if err != nil {

@@ -15,29 +15,29 @@ import (
 	"shoal/swarm/codec"
 )
 
-// member is a process that reduces and gathers with others, over its own host. It belongs to one goroutine; others only add.
+// member is one rank of a collective, with its own host. One goroutine owns it; others only call Add and Done.
 type member struct {
 	rank    int
 	members []swarm.Contact
 	fixed   *swarm.Fixed
 	attempt uint64
 
-	gives, gets [][]byte // by rank: parts of mine and of whole
-	mine, whole []int32  // what it gives, and the sums of what all give
+	gives, gets [][]byte // mine and whole, split by rank
+	mine, whole []int32  // this rank's input, and the sum over all ranks
 
 	mu    sync.Mutex
-	sum   []int32 // of its own part
+	sum   []int32 // this rank's part of whole
 	owed  int     // members whose part has not been added
 	added chan struct{}
 }
 
-// memberRound is what a member is told for each round.
+// memberRound is the request that starts a round.
 type memberRound struct {
-	Check bool // look at the sums afterwards
+	Check bool // verify the sums afterwards
 }
 
-// serveMember is the process of one rank: it prints its contact, reads those of all, connects with them, and then answers each
-// line with {} after it has summed and gathered.
+// serveMember runs one rank. It prints its contact, reads all contacts and connects to them. For each further line it
+// runs the collective and prints {}.
 func serveMember(ctx context.Context, in io.Reader, out io.Writer, rank, elements int) error {
 	h, err := peer.New(ctx, peer.Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}})
 	if err != nil {
@@ -80,7 +80,7 @@ func serveMember(ctx context.Context, in io.Reader, out io.Writer, rank, element
 	}
 }
 
-// helloProtocol is that of a stream that makes a connection, one for each pair, as members of a run have it.
+// helloProtocol is used to open one connection per pair of members, as in a real run.
 const helloProtocol = "/shoal/bench/hello"
 
 func (m *member) connect(ctx context.Context, h *peer.Host) error {
@@ -94,10 +94,10 @@ func (m *member) connect(ctx context.Context, h *peer.Host) error {
 	return nil
 }
 
-// start is where the part of a rank begins.
+// start returns the index at which a rank's part begins.
 func (m *member) start(rank int) int { return len(m.whole) * rank / len(m.members) }
 
-// cut is the bytes of x, part by part.
+// cut returns the bytes of x, split by rank.
 func (m *member) cut(x []int32) (parts [][]byte) {
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(&x[0])), 4*len(x))
 	for r := range m.members {
@@ -106,13 +106,13 @@ func (m *member) cut(x []int32) (parts [][]byte) {
 	return parts
 }
 
-// given is element i of what a rank gives: a number of 24 bits, which packing makes no shorter.
+// given returns element i of a rank's input: a 24-bit number that packing does not shrink.
 func given(rank, i int) int32 {
 	x := uint32(i)*2654435761 + uint32(rank)*40503
 	return int32(x^x>>15) >> 8
 }
 
-// round adds up what all give and has everybody get the sums.
+// round runs one reduce-scatter and one all-gather.
 func (m *member) round(ctx context.Context, check bool) error {
 	m.attempt++
 	own := m.whole[m.start(m.rank):m.start(m.rank+1)]
@@ -138,7 +138,7 @@ func (m *member) round(ctx context.Context, check bool) error {
 	return m.check()
 }
 
-// check compares the sums with what they must be.
+// check compares the sums with the expected values.
 func (m *member) check() error {
 	for i, got := range m.whole {
 		want := int32(0)

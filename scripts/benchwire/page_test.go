@@ -8,8 +8,9 @@ import (
 func TestTables(t *testing.T) {
 	o := &outcome{rounds: 3, elements: 10_000_000, torch: "2.15.0",
 		members: side{seconds: []float64{0.2, 0.1, 0.3}}, gloo: side{seconds: []float64{0.1, 0.1, 0.1}},
-		near: pair{bytes: 1e9, shoal: side{seconds: []float64{2, 2, 2}}, tcp: side{seconds: []float64{1, 1, 1}}, cpu: []float64{1, 1, 1}, tcpCPU: []float64{0.5, 0.5, 0.5}},
-		far:  pair{bytes: 1e8, shoal: side{seconds: []float64{2, 2, 2}}, tcp: side{seconds: []float64{1, 1, 1}}},
+		near: pair{bytes: 1e9, shoal: side{seconds: []float64{2, 2, 2}}, tcp: side{seconds: []float64{1, 1, 1}},
+			cpu: []float64{1, 1, 1}, tcpCPU: []float64{0.5, 0.5, 0.5}},
+		far: pair{bytes: 1e8, shoal: side{seconds: []float64{2, 2, 2}}, tcp: side{seconds: []float64{1, 1, 1}}},
 	}
 	text, err := tables(o)
 	for _, want := range []string{

@@ -11,7 +11,7 @@ import (
 	"os/exec"
 )
 
-// process is one that answers lines of JSON with lines of JSON. One goroutine at a time may use it.
+// process is a child that answers lines of JSON with lines of JSON. It is not safe for concurrent use.
 type process struct {
 	name string
 	cmd  *exec.Cmd
@@ -19,7 +19,7 @@ type process struct {
 	out  *json.Decoder
 }
 
-// start starts a program. It ends with ctx or close.
+// start starts a program. Cancelling ctx or calling close ends it.
 func start(ctx context.Context, env []string, program string, args ...string) (*process, error) {
 	p := &process{name: args[0], cmd: exec.CommandContext(ctx, program, args...)}
 	p.cmd.Env, p.cmd.Stderr = env, os.Stderr
@@ -44,17 +44,17 @@ func startSelf(ctx context.Context, role string, args ...string) (*process, erro
 	return start(ctx, os.Environ(), self, append([]string{role}, args...)...)
 }
 
-// close has the process end, and waits for it.
+// close closes the process's input and waits for it to exit.
 func (p *process) close() error { return errors.Join(p.in.Close(), p.cmd.Wait()) }
 
-func (p *process) tell(v any) error {
+func (p *process) send(v any) error {
 	if err := json.NewEncoder(p.in).Encode(v); err != nil {
 		return fmt.Errorf("%s: %w", p.name, err)
 	}
 	return nil
 }
 
-func (p *process) hear(v any) error {
+func (p *process) receive(v any) error {
 	if err := p.out.Decode(v); err != nil {
 		return fmt.Errorf("%s has ended: %w", p.name, err)
 	}

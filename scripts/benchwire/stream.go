@@ -13,14 +13,14 @@ import (
 	"shoal/peer"
 )
 
-// server is where a server's process listens: for plain TCP, and with its host.
+// server holds the addresses of a server process.
 type server struct {
-	TCP  string // host:port
+	TCP  string // host:port for plain TCP
 	Peer string // peer id
-	Host string // host:port of the host, by TCP
+	Host string // host:port of the libp2p host
 }
 
-// serveStreams is the other end of streams, until its input ends. It prints where it listens.
+// serveStreams prints its addresses and serves streams until its input ends.
 func serveStreams(ctx context.Context, in io.Reader, out io.Writer) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -54,7 +54,7 @@ func serveStreams(ctx context.Context, in io.Reader, out io.Writer) error {
 	return err
 }
 
-// open starts the other end and opens both streams to it, over a link.
+// open starts a server process and opens both streams to it over the link.
 func (p *pair) open(ctx context.Context, l link, slice time.Duration) (err error) {
 	var ends []func() error
 	p.close = func() (err error) {
@@ -74,7 +74,7 @@ func (p *pair) open(ctx context.Context, l link, slice time.Duration) (err error
 	}
 	ends = append(ends, other.close)
 	var at server
-	if err := other.hear(&at); err != nil {
+	if err := other.receive(&at); err != nil {
 		return err
 	}
 	for _, address := range []*string{&at.TCP, &at.Host} {
@@ -106,7 +106,7 @@ func (p *pair) open(ctx context.Context, l link, slice time.Duration) (err error
 	return p.prepare(wirebench.NewStream(shoal), wirebench.NewStream(tcp), slice)
 }
 
-// prepare finds out how many bytes fill a slice of plain TCP's, and has the other stream's windows grow.
+// prepare finds how many bytes plain TCP moves in one slice, and warms up the windows of Shoal's stream.
 func (p *pair) prepare(shoal, tcp *wirebench.Stream, slice time.Duration) (err error) {
 	if p.bytes, err = wirebench.Fill(slice, tcp.Put); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (p *pair) prepare(shoal, tcp *wirebench.Stream, slice time.Duration) (err e
 	return nil
 }
 
-// put says how many seconds n bytes take, and adds what they cost to cpu: seconds for 10^9 of them.
+// put sends n bytes and returns the seconds that took. It appends the CPU seconds per 10^9 bytes to cpu.
 func put(s *wirebench.Stream, n int64, cpu *[]float64) (float64, error) {
 	there, err := s.CPU()
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command buildwasm builds the browser's peer and compresses it into wasm/web/dist, from where the program takes it in when it
-// is built. `make wasm` runs it, from the module's root.
+// Command buildwasm builds the browser peer and compresses it into wasm/web/dist, which later builds of the program
+// embed. `make wasm` runs it from the repository root.
 package main
 
 import (
@@ -16,16 +16,16 @@ import (
 	"shoal/internal/buildwasm"
 )
 
-// mostBytes is how large the peer may be for those who open a link, compressed by brotli.
+// mostBytes limits the download size of the peer, compressed with brotli.
 const mostBytes = 5_500_000
 
-// Packed quickly the peer is larger: 5.71 MB where the best takes it to 4.85.
+// Quick compression gives a larger file: 5.71 MB instead of 4.85 MB.
 const (
 	quickQuality = 6
-	quickSize    = 117 // percent of the best
+	quickSize    = 117 // percent of the size at best quality
 )
 
-// window is the largest that browsers take, as a power of two.
+// window is log2 of the largest brotli window that browsers accept.
 const window = 24
 
 func main() {
@@ -37,7 +37,7 @@ func main() {
 
 func run() error {
 	out := flag.String("out", "wasm/web/dist", "`folder` for the peer")
-	quick := flag.Bool("quick", false, "pack in seconds instead of a minute or two, a sixth larger: for tests")
+	quick := flag.Bool("quick", false, "for tests: compress in seconds instead of minutes, about 17% larger")
 	flag.Parse()
 	quality, most := brotli.BestCompression, mostBytes
 	if *quick {
@@ -58,9 +58,10 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s: the browser's peer, %.1f MB, brotli %.2f MB, gzip %.2f MB\n", *out, mega(size), mega(packed[".br"]), mega(packed[".gz"]))
+	fmt.Printf("%s: the browser's peer, %.1f MB, brotli %.2f MB, gzip %.2f MB\n",
+		*out, mega(size), mega(packed[".br"]), mega(packed[".gz"]))
 	if packed[".br"] > most {
-		return fmt.Errorf("it is larger than %.1f MB with brotli: too much for somebody who opens a link", mega(most))
+		return fmt.Errorf("the browser peer exceeds the download limit of %.1f MB with brotli", mega(most))
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestInnerLoop: a product's loop is the innermost that multiplies, however many are around it, before it or after it.
+// The inner loop is the innermost loop that multiplies, whatever loops surround, precede or follow it.
 func TestInnerLoop(t *testing.T) {
 	const code = `
 .text.matmul:
@@ -42,7 +42,7 @@ func TestInnerLoop(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	const told = `ptxas info    : 0 bytes gmem
+	const stderrText = `ptxas info    : 0 bytes gmem
 ptxas info    : Compiling entry function '%' for 'sm_80'
 ptxas info    : Function properties for %
     16 bytes stack frame, 0 bytes spill stores, 0 bytes spill loads
@@ -51,7 +51,7 @@ ptxas info    : Used 122 registers, used 1 barriers, 49152 bytes smem, 388 bytes
 	for _, tc := range []struct {
 		name  string
 		loop  loop
-		fault string // in the first
+		fault string // part of the first error
 		count int
 	}{
 		{"matmul_nn", loop{100, 85}, "16 bytes", 1},
@@ -59,7 +59,7 @@ ptxas info    : Used 122 registers, used 1 barriers, 49152 bytes smem, 388 bytes
 		{"attention", loop{100, 10}, "16 bytes", 1},
 		{"gelu", loop{}, "", 0},
 	} {
-		list, err := parseKernels("sm_80", strings.ReplaceAll(told, "%", tc.name))
+		list, err := parseKernels("sm_80", strings.ReplaceAll(stderrText, "%", tc.name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,24 +7,25 @@ import (
 	"strings"
 )
 
-// kernel is what the assembler made of one for one generation of cards.
+// kernel describes one kernel as assembled for one GPU generation.
 type kernel struct {
 	card, name      string
-	registers       int // of a thread
-	shared, spilled int // bytes of a block; of a thread, in memory for want of registers
+	registers       int // per thread
+	shared, spilled int // bytes of shared memory per block, and of spilled registers per thread
 	loop            loop
 }
 
-// leastShare of a product's inner loop are multiply-adds: the rest waits for no data and costs few turns.
+// leastShare is the minimum fraction of a matrix product's inner loop that must be multiply-adds.
 const leastShare = .85
 
 func (k *kernel) faults() (list []error) {
 	product := strings.Contains(k.name, "matmul")
 	if k.spilled > 0 && (product || strings.Contains(k.name, "attention")) {
-		list = append(list, fmt.Errorf("%s on %s keeps %d bytes of a thread's registers in memory: give it smaller tiles or fewer threads", k.name, k.card, k.spilled))
+		list = append(list, fmt.Errorf("%s on %s spills %d bytes of registers per thread: use smaller tiles or fewer threads",
+			k.name, k.card, k.spilled))
 	}
 	if product && k.loop.share() < leastShare {
-		list = append(list, fmt.Errorf("%s on %s: %d of the %d turns of its inner loop multiply, want %.0f%%",
+		list = append(list, fmt.Errorf("%s on %s: %d of the %d cycles of its inner loop multiply, want %.0f%%",
 			k.name, k.card, k.loop.multiplying, k.loop.length, 100*leastShare))
 	}
 	return list
@@ -37,14 +38,15 @@ var (
 	shared    = regexp.MustCompile(`(\d+) bytes smem`)
 )
 
-// parseKernels reads what ptxas -v tells. A stack is memory, too: that of arrays that don't fit into registers.
-func parseKernels(card, told string) (list []*kernel, err error) {
+// parseKernels parses the output of ptxas -v. A stack frame counts as spilled: it holds arrays that don't fit in
+// registers.
+func parseKernels(card, stderrText string) (list []*kernel, err error) {
 	number := func(e *regexp.Regexp, line string, at *int) {
 		if m := e.FindStringSubmatch(line); m != nil {
-			*at, _ = strconv.Atoi(m[1]) // digits
+			*at, _ = strconv.Atoi(m[1]) // the pattern matches only digits
 		}
 	}
-	for line := range strings.Lines(told) {
+	for line := range strings.Lines(stderrText) {
 		if m := compiling.FindStringSubmatch(line); m != nil {
 			list = append(list, &kernel{card: card, name: m[1]})
 		}
@@ -57,11 +59,11 @@ func parseKernels(card, told string) (list []*kernel, err error) {
 	}
 	for _, k := range list {
 		if k.registers == 0 {
-			return nil, fmt.Errorf("nothing is told of %s's registers: %s", k.name, told)
+			return nil, fmt.Errorf("no register count for %s: %s", k.name, stderrText)
 		}
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("no kernels: %s", told)
+		return nil, fmt.Errorf("no kernels: %s", stderrText)
 	}
 	return list, nil
 }
@@ -71,7 +73,7 @@ var (
 	parameter = regexp.MustCompile(`\.param\s+(?:\.align \d+\s+)?\.(\w+)`)
 )
 
-// signatures are the types of each kernel's parameters in PTX.
+// signatures returns the parameter types of each kernel in a PTX module.
 func signatures(ptx string) map[string]string {
 	all := map[string]string{}
 	for _, m := range entry.FindAllStringSubmatch(ptx, -1) {

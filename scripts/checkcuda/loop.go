@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// loop is a kernel's inner loop: of those without another inside, the one that multiplies most. Both are turns of a scheduler,
-// of which most instructions take one. Zero is none.
+// loop describes a kernel's inner loop: the innermost loop that multiplies the most. Both fields count scheduler
+// cycles, and most instructions take one cycle. The zero value means that there is no such loop.
 type loop struct{ length, multiplying int }
 
 func (l loop) share() float64 { return float64(l.multiplying) / float64(max(l.length, 1)) }
@@ -18,10 +18,10 @@ var (
 	wide        = regexp.MustCompile(`HGMMA\.64x(\d+)x16`)
 )
 
-// turns of an instruction, and whether it multiplies and adds what products are made of. Those for tensor cores keep these busy
-// for so long that others have their turns beside them: 16x8x16 products take 8, at an A100's 256 a turn, 64xNx16 half of N, at
-// an H100's 512 from each of four.
-func turns(name, line string) (n int, multiplies bool) {
+// cycles returns the cycles that an instruction takes, and whether it is a multiply-add. Tensor core instructions count
+// as several cycles, because other instructions can issue while they run. A 16x8x16 product takes 8 cycles on an A100
+// (256 per cycle). A 64xNx16 product takes N/2 on an H100 (512 per cycle on each of four cores).
+func cycles(name, line string) (n int, multiplies bool) {
 	switch {
 	case strings.HasPrefix(name, "FFMA"):
 		return 1, true
@@ -30,7 +30,7 @@ func turns(name, line string) (n int, multiplies bool) {
 	case name == "HGMMA":
 		n := 8
 		if m := wide.FindStringSubmatch(line); m != nil {
-			n, _ = strconv.Atoi(m[1]) // digits
+			n, _ = strconv.Atoi(m[1]) // the pattern matches only digits
 		}
 		return n / 2, true
 	}
@@ -47,10 +47,10 @@ func parseLoops(code string) map[string]loop {
 	return loops
 }
 
-// innerLoop reads the code of one kernel.
+// innerLoop finds the inner loop in the code of one kernel.
 func innerLoop(body string) (most loop) {
-	var now loop                // from the beginning
-	before := map[string]loop{} // at each label
+	var now loop                // totals so far
+	before := map[string]loop{} // totals at each label
 	inside := 0                 // where the last loop ended
 	for line := range strings.Lines(body) {
 		if label, ok := strings.CutSuffix(strings.TrimSpace(line), ":"); ok {
@@ -61,7 +61,7 @@ func innerLoop(body string) (most loop) {
 		if m == nil {
 			continue
 		}
-		n, multiplies := turns(m[1], line)
+		n, multiplies := cycles(m[1], line)
 		now.length += n
 		if multiplies {
 			now.multiplying += n
@@ -70,7 +70,7 @@ func innerLoop(body string) (most loop) {
 		if m[1] != "BRA" || to == nil {
 			continue
 		}
-		// A jump back ends a loop. One that started before the last loop's end has that inside.
+		// A backward jump ends a loop. If it began before the previous loop ended, it is an outer loop.
 		if start, ok := before[to[1]]; ok && start.length >= inside {
 			if l := (loop{now.length - start.length, now.multiplying - start.multiplying}); l.multiplying > most.multiplying {
 				most = l

@@ -1,9 +1,11 @@
-// Command checkcuda looks at what becomes of kernel/cuda's kernels on real cards, where there is none: it assembles the PTX for
-// several generations and compiles the sources with a second compiler. It fails if a product or an attention keeps registers in
-// memory, or if a product's inner loop does much else than multiply. `make check-cuda` runs it, from the module's root, after
-// it has got the tools. For whoever writes kernels it prints what it found:
+// Command checkcuda checks how the kernels of kernel/cuda compile for real GPUs, without needing one. It assembles the
+// PTX for several GPU generations and compiles the sources with a second compiler. It fails if a matrix product or
+// attention kernel spills registers, or if a product's inner loop does too much besides multiplying.
 //
-//	go run ./scripts/checkcuda -only gelu
+// `make check-cuda` installs the tools, builds this command and runs it from the repository root. To see the figures of
+// other kernels afterwards:
+//
+//	build/tools/checkcuda -only gelu
 package main
 
 import (
@@ -30,8 +32,8 @@ func main() {
 }
 
 func run() error {
-	venv := flag.String("venv", "build/venv-cuda", "the Python environment in `folder` has what requirements.txt names")
-	only := flag.String("only", "matmul|attention", "print the kernels whose names match this `expression`; all are checked")
+	venv := flag.String("venv", "build/venv-cuda", "`folder` of a Python environment made from requirements.txt")
+	only := flag.String("only", "matmul|attention", "print only kernels that match this `regexp`; all are checked")
 	flag.Parse()
 	shown, err := regexp.Compile(*only)
 	if err != nil {
@@ -85,7 +87,8 @@ func table(w io.Writer, all []*kernel, shown *regexp.Regexp) {
 	n := 0
 	for _, k := range all {
 		if shown.MatchString(k.name) {
-			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%.0f%%\t\n", k.card, k.name, k.registers, k.shared, k.spilled, k.loop.length, 100*k.loop.share())
+			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%.0f%%\t\n",
+				k.card, k.name, k.registers, k.shared, k.spilled, k.loop.length, 100*k.loop.share())
 			n++
 		}
 	}

@@ -1,6 +1,6 @@
-"""Compiles CUDA from standard input to PTX on standard output with NVRTC, for the architecture that is its argument.
+"""Compiles CUDA from standard input to PTX on standard output with NVRTC. The argument is the target architecture.
 
-Arithmetic is not fused, as generate.sh has it. Warnings are errors.
+As in generate.sh, multiplies and adds are not fused. Warnings are errors.
 """
 
 import ctypes

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// tools are programs of the CUDA SDK that PyPI has, too.
+// tools holds the paths of the CUDA tools installed from PyPI.
 type tools struct{ python, ptxas, nvdisasm string }
 
 func findTools(venv string) (*tools, error) {
@@ -18,14 +18,14 @@ func findTools(venv string) (*tools, error) {
 	for name, at := range map[string]*string{"ptxas": &t.ptxas, "nvdisasm": &t.nvdisasm} {
 		found, err := filepath.Glob(filepath.Join(venv, "lib/python*/site-packages/nvidia/*/bin", name))
 		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("%s has no %s: make check-cuda gets it", venv, name)
+			return nil, fmt.Errorf("%s has no %s: run `make check-cuda` to install it", venv, name)
 		}
 		*at = found[0]
 	}
 	return t, nil
 }
 
-// cards are the generations that a module is made for: A100, H100 and RTX 50, or H100 alone.
+// cards returns the GPU generations that a module targets: A100, H100 and RTX 50, or only H100.
 func cards(module string) []string {
 	if strings.Contains(module, "sm90a") {
 		return []string{"sm_90a"}
@@ -33,7 +33,7 @@ func cards(module string) []string {
 	return []string{"sm_80", "sm_90", "sm_120"}
 }
 
-// assemble does what a card's driver does with a module.
+// assemble assembles a module as the GPU's driver would.
 func (t *tools) assemble(ctx context.Context, module, card string) ([]*kernel, error) {
 	cubin, err := os.CreateTemp("", "*.cubin")
 	if err != nil {
@@ -43,11 +43,11 @@ func (t *tools) assemble(ctx context.Context, module, card string) ([]*kernel, e
 	if err := cubin.Close(); err != nil {
 		return nil, err
 	}
-	_, told, err := output(exec.CommandContext(ctx, t.ptxas, "-v", "-arch="+card, "-o", cubin.Name(), module))
+	_, stderrText, err := output(exec.CommandContext(ctx, t.ptxas, "-v", "-arch="+card, "-o", cubin.Name(), module))
 	if err != nil {
 		return nil, err
 	}
-	list, err := parseKernels(card, told)
+	list, err := parseKernels(card, stderrText)
 	if err != nil {
 		return nil, fmt.Errorf("ptxas on %s for %s: %w", module, card, err)
 	}
@@ -62,7 +62,7 @@ func (t *tools) assemble(ctx context.Context, module, card string) ([]*kernel, e
 	return list, nil
 }
 
-// compareCompilers fails if NVRTC refuses the sources of a module, or makes other kernels of them than clang.
+// compareCompilers fails if NVRTC rejects a module's sources, or if its kernel signatures differ from clang's.
 func (t *tools) compareCompilers(ctx context.Context, module string) error {
 	ptx, err := os.ReadFile(module)
 	if err != nil {
@@ -79,7 +79,8 @@ func (t *tools) compareCompilers(ctx context.Context, module string) error {
 			fmt.Fprintf(&source, "#include %q\n", f)
 		}
 	}
-	cmd := exec.CommandContext(ctx, t.python, "scripts/checkcuda/nvrtc.py", strings.Replace(cards(module)[0], "sm", "compute", 1))
+	arch := strings.Replace(cards(module)[0], "sm", "compute", 1)
+	cmd := exec.CommandContext(ctx, t.python, "scripts/checkcuda/nvrtc.py", arch)
 	cmd.Stdin = strings.NewReader(source.String())
 	other, _, err := output(cmd)
 	if err != nil {
@@ -97,8 +98,8 @@ func (t *tools) compareCompilers(ctx context.Context, module string) error {
 	return nil
 }
 
-// output runs a tool and returns what it wrote to both streams. An error has all that it said.
-func output(cmd *exec.Cmd) (out, told string, err error) {
+// output runs a tool and returns its stdout and stderr. An error includes both.
+func output(cmd *exec.Cmd) (out, stderrText string, err error) {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {

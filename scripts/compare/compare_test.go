@@ -13,13 +13,15 @@ import (
 	"shoal/report"
 )
 
-// sample is a report of two peers, of which the second one holds more.
+// sample returns a report of two peers in which the second holds more.
 func sample() *shoal.Report {
 	return &shoal.Report{
 		Loss: report.Losses{2, 1}, StateHash: "abc", Steps: 2, ModelParameters: 1024, SamplesPerSecond: 12.4,
 		Peers: []report.Peer{
-			{Backend: "cpu", ParameterBytes: 1000, GradientBytes: 1000, OptimizerBytes: 2000, BytesSent: 8192, BytesReceived: 2048},
-			{Backend: "cpu", ParameterBytes: 2048, GradientBytes: 1024, OptimizerBytes: 1024, GatheredPeakBytes: 1024, GradientPeakBytes: 2048,
+			{Backend: "cpu", ParameterBytes: 1000, GradientBytes: 1000, OptimizerBytes: 2000,
+				BytesSent: 8192, BytesReceived: 2048},
+			{Backend: "cpu", ParameterBytes: 2048, GradientBytes: 1024, OptimizerBytes: 1024,
+				GatheredPeakBytes: 1024, GradientPeakBytes: 2048,
 				ActivationPeakBytes: 3072, BytesSent: 8192, BytesReceived: 6144},
 		},
 	}
@@ -27,7 +29,7 @@ func sample() *shoal.Report {
 
 func samples() []*shoal.Report {
 	var all []*shoal.Report
-	for range ways {
+	for range variants {
 		all = append(all, sample())
 	}
 	return all
@@ -47,7 +49,8 @@ func TestTables(t *testing.T) {
 	text := string(tables(samples(), sampleMemory()))
 	for _, want := range []string{
 		"1024 parameters, 2 steps, 2 peers",
-		"| `fsdp`, `reshard: false` | 2.00 KiB | 1.00 KiB | 1.95 KiB | 0 B | 4.00 KiB | 1.00 KiB | 2.00 KiB | 3.00 KiB | 10.0 KiB | 4.00 KiB | 2.00 KiB | 12 |\n",
+		"| `fsdp`, `reshard: false` | 2.00 KiB | 1.00 KiB | 1.95 KiB | 0 B | 4.00 KiB | " +
+			"1.00 KiB | 2.00 KiB | 3.00 KiB | 10.0 KiB | 4.00 KiB | 2.00 KiB | 12 |\n",
 		"| `ddp` | 2.00 KiB |",
 		"| `fsdp` | 16.00 | 8.00 | 4.00 | 2.01 |\n",
 		"the state hash `abc`",
@@ -80,14 +83,14 @@ func TestPlot(t *testing.T) {
 func TestSame(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		w      way
+		w      variant
 		change func(*shoal.Report)
 		ok     bool
 	}{
-		{"the same", ways[1], func(*shoal.Report) {}, true},
-		{"another loss", ways[1], func(r *shoal.Report) { r.Loss[1] = math.Nextafter(1, 2) }, false},
-		{"a loss is missing", ways[1], func(r *shoal.Report) { r.Loss = r.Loss[:1] }, false},
-		{"another hash", ways[1], func(r *shoal.Report) { r.StateHash = "def" }, false},
+		{"the same", variants[1], func(*shoal.Report) {}, true},
+		{"another loss", variants[1], func(r *shoal.Report) { r.Loss[1] = math.Nextafter(1, 2) }, false},
+		{"a loss is missing", variants[1], func(r *shoal.Report) { r.Loss = r.Loss[:1] }, false},
+		{"another hash", variants[1], func(r *shoal.Report) { r.StateHash = "def" }, false},
 	} {
 		got := sample()
 		tc.change(got)
@@ -106,10 +109,10 @@ func TestHeldIsChecked(t *testing.T) {
 	}
 }
 
-// The ways are run files that are allowed, and differ.
+// The variants are valid run files, and all differ.
 func TestWays(t *testing.T) {
 	seen := map[string]bool{}
-	for _, w := range ways {
+	for _, w := range variants {
 		run := defaultRun(5)
 		run.Mesh.Strategy = w.strategy
 		if w.change != nil {

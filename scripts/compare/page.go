@@ -13,17 +13,17 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// atRest is what a peer holds between two steps.
+// atRest returns the bytes that a peer holds between steps.
 func atRest(p *report.Peer) int64 {
 	return p.ParameterBytes + p.GradientBytes + p.OptimizerBytes + p.BackupBytes
 }
 
-// atMost is that and the most of what comes for moments of a step; the three peaks need not be at the same moment.
+// atMost adds the three peaks of a step to atRest. It is an upper bound, because the peaks need not coincide.
 func atMost(p *report.Peer) int64 {
 	return atRest(p) + p.GatheredPeakBytes + p.GradientPeakBytes + p.ActivationPeakBytes
 }
 
-// most is the highest of the peers' values, each is the mean.
+// most returns the maximum of a value over the peers.
 func most(r *shoal.Report, of func(*report.Peer) int64) (n int64) {
 	for i := range r.Peers {
 		n = max(n, of(&r.Peers[i]))
@@ -31,14 +31,14 @@ func most(r *shoal.Report, of func(*report.Peer) int64) (n int64) {
 	return n
 }
 
-func each(r *shoal.Report, of func(*report.Peer) int64) (n int64) {
+func mean(r *shoal.Report, of func(*report.Peer) int64) (n int64) {
 	for i := range r.Peers {
 		n += of(&r.Peers[i])
 	}
 	return n / int64(len(r.Peers))
 }
 
-// columns of the table of strategies, and how each is taken from a report.
+// columns defines the table of strategies.
 var columns = []struct {
 	title string
 	cell  func(*shoal.Report) string
@@ -62,21 +62,22 @@ func peak(of func(*report.Peer) int64) func(*shoal.Report) string {
 }
 
 func perStep(of func(*report.Peer) int64) func(*shoal.Report) string {
-	return func(r *shoal.Report) string { return report.Bytes(each(r, of) / int64(r.Steps)) }
+	return func(r *shoal.Report) string { return report.Bytes(mean(r, of) / int64(r.Steps)) }
 }
 
-// tables is what goes into the page.
+// tables returns the Markdown tables.
 func tables(reports []*shoal.Report, memory []held) []byte {
 	var b bytes.Buffer
 	first := reports[0]
-	fmt.Fprintf(&b, "\nThe default run's model of %d parameters, %d steps, %d peers as processes on one machine: %s, `%s`.\n\n",
+	fmt.Fprintf(&b,
+		"\nThe default run's model of %d parameters, %d steps, %d peers as processes on one machine: %s, `%s`.\n\n",
 		first.ModelParameters, first.Steps, len(first.Peers), page.Machine(), first.Peers[0].Backend)
 	b.WriteString("| `mesh` |")
 	for _, c := range columns {
 		fmt.Fprintf(&b, " %s |", c.title)
 	}
 	fmt.Fprintf(&b, "\n| --- |%s\n", strings.Repeat(" ---: |", len(columns)))
-	for i, w := range ways {
+	for i, w := range variants {
 		fmt.Fprintf(&b, "| %s |", w.name)
 		for _, c := range columns {
 			fmt.Fprintf(&b, " %s |", c.cell(reports[i]))
@@ -85,7 +86,8 @@ func tables(reports []*shoal.Report, memory []held) []byte {
 	}
 	fmt.Fprintf(&b, "\nAll have the same losses, bit for bit, and the state hash `%s`.\n",
 		first.StateHash)
-	b.WriteString("\nParameters, gradients and optimizer state at rest, the most that any of the peers holds, in bytes for each of the model's parameters:\n\n| `strategy` |")
+	b.WriteString("\nParameters, gradients and optimizer state at rest on the peer that holds the most, " +
+		"in bytes per model parameter:\n\n| `strategy` |")
 	for _, n := range sizes {
 		fmt.Fprintf(&b, " %s |", peers(n))
 	}

@@ -17,14 +17,14 @@ import (
 	"shoal/report"
 )
 
-// A part of a bar.
+// part is one segment of a stacked bar.
 type part struct {
 	name  string
 	color color.Color
 	of    func(*report.Peer) int64
 }
 
-// memoryParts are the kinds of memory, those at rest first; trafficParts what a peer sends and receives.
+// memoryParts lists the kinds of memory, starting with memory at rest. trafficParts has only the received bytes.
 var (
 	memoryParts = []part{
 		{"parameters", color.RGBA{8, 84, 99, 255}, func(p *report.Peer) int64 { return p.ParameterBytes }},
@@ -35,16 +35,18 @@ var (
 		{"gradients on their way", color.RGBA{240, 173, 78, 255}, func(p *report.Peer) int64 { return p.GradientPeakBytes }},
 		{"activations", color.Gray{190}, func(p *report.Peer) int64 { return p.ActivationPeakBytes }},
 	}
-	trafficParts = []part{{"received", color.RGBA{11, 114, 133, 255}, func(p *report.Peer) int64 { return p.BytesReceived }}}
+	trafficParts = []part{
+		{"received", color.RGBA{11, 114, 133, 255}, func(p *report.Peer) int64 { return p.BytesReceived }},
+	}
 )
 
 const (
 	barWidth = 26  // points
-	width    = 720 // of the picture, in points
+	width    = 720 // picture size in points
 	height   = 620
 )
 
-// plotSVG draws two panels over the same ways: memory of the peer that holds most, and bytes received a step.
+// plotSVG draws two panels with one bar per variant: the largest peer's memory, and bytes received per step.
 func plotSVG(reports []*shoal.Report) ([]byte, error) {
 	memory, err := bars("Memory of a peer: at rest, and on top for moments of a step", reports, memoryParts,
 		func(r *shoal.Report, of func(*report.Peer) int64) float64 { return float64(most(r, of)) / (1 << 20) })
@@ -53,7 +55,7 @@ func plotSVG(reports []*shoal.Report) ([]byte, error) {
 	}
 	traffic, err := bars("Received by a peer in a step", reports, trafficParts,
 		func(r *shoal.Report, of func(*report.Peer) int64) float64 {
-			return float64(each(r, of)) / float64(r.Steps) / (1 << 20)
+			return float64(mean(r, of)) / float64(r.Steps) / (1 << 20)
 		})
 	if err != nil {
 		return nil, err
@@ -73,13 +75,15 @@ func plotSVG(reports []*shoal.Report) ([]byte, error) {
 	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans;"), []byte("Liberation Sans,Arial,sans-serif;")), nil
 }
 
-// bars draws one bar per report, its parts on top of one another, in MiB.
-func bars(title string, reports []*shoal.Report, parts []part, value func(*shoal.Report, func(*report.Peer) int64) float64) (*plot.Plot, error) {
+// bars draws one stacked bar per report, in MiB.
+func bars(title string, reports []*shoal.Report, parts []part,
+	value func(*shoal.Report, func(*report.Peer) int64) float64) (*plot.Plot, error) {
 	p := plot.New()
 	p.Title.Text, p.Y.Label.Text = title, "MiB"
 	p.Title.Padding, p.Y.Padding = vg.Points(6), vg.Points(4)
 	p.Y.Min = 0
-	for _, f := range []*font.Font{&p.Title.TextStyle.Font, &p.Y.Label.TextStyle.Font, &p.X.Tick.Label.Font, &p.Y.Tick.Label.Font, &p.Legend.TextStyle.Font} {
+	for _, f := range []*font.Font{&p.Title.TextStyle.Font, &p.Y.Label.TextStyle.Font,
+		&p.X.Tick.Label.Font, &p.Y.Tick.Label.Font, &p.Legend.TextStyle.Font} {
 		f.Variant = "Sans"
 	}
 	grid := plotter.NewGrid()
@@ -109,7 +113,7 @@ func bars(title string, reports []*shoal.Report, parts []part, value func(*shoal
 	p.Legend.Top, p.Legend.Left, p.Legend.XOffs = true, true, vg.Points(8)
 	p.Legend.Padding, p.Legend.ThumbnailWidth = vg.Points(3), vg.Points(12)
 	var names []string
-	for _, w := range ways {
+	for _, w := range variants {
 		names = append(names, strings.ReplaceAll(w.name, "`", ""))
 	}
 	p.NominalX(names...)

@@ -12,18 +12,19 @@ import (
 	"shoal/testnet"
 )
 
-// A way is one way to share out the same run.
-type way struct {
+// A variant is one way of sharding the same run.
+type variant struct {
 	name     string
 	strategy string
-	change   func(*shoal.RunFile) // nil for nothing more
+	change   func(*shoal.RunFile) // further settings; may be nil
 }
 
-// ways are all that there are; the first one is what the others are compared with.
-var ways = []way{
+// variants lists the compared settings. The first is the baseline.
+var variants = []variant{
 	{name: "`fsdp`, `reshard: true`", strategy: "fsdp", change: func(r *shoal.RunFile) { r.Mesh.Reshard = "true" }},
 	{name: "`fsdp`, `reshard: false`", strategy: "fsdp", change: func(r *shoal.RunFile) { r.Mesh.Reshard = "false" }},
-	{name: "`fsdp`, `wrap: layers:3`", strategy: "fsdp", change: func(r *shoal.RunFile) { r.Mesh.Reshard, r.Mesh.Wrap = "true", "layers:3" }},
+	{name: "`fsdp`, `wrap: layers:3`", strategy: "fsdp",
+		change: func(r *shoal.RunFile) { r.Mesh.Reshard, r.Mesh.Wrap = "true", "layers:3" }},
 	{name: "`zero2`", strategy: "zero2"},
 	{name: "`zero1`", strategy: "zero1"},
 	{name: "`ddp`", strategy: "ddp"},
@@ -32,7 +33,7 @@ var ways = []way{
 // sizes are the numbers of peers whose memory at rest is compared.
 var sizes = []int{1, 2, 4, 8}
 
-// defaultRun is the default run of fewer steps, without packing, evaluation and backups, so that bytes are those of training.
+// defaultRun returns a shorter default run. Packing, evaluation and backups are off, so only training traffic counts.
 func defaultRun(steps int) *shoal.RunFile {
 	r := runfile.Default()
 	r.Train.Steps, r.Train.Warmup = steps, min(steps, r.Train.Warmup)
@@ -47,8 +48,8 @@ type runner struct {
 	log     io.Writer
 }
 
-// run trains as w says, with n peers.
-func (r *runner) run(ctx context.Context, w way, n, steps int) (*shoal.Report, error) {
+// run trains variant w with n peers.
+func (r *runner) run(ctx context.Context, w variant, n, steps int) (*shoal.Report, error) {
 	run := defaultRun(steps)
 	run.Mesh.Strategy = w.strategy
 	if w.change != nil {
@@ -58,19 +59,19 @@ func (r *runner) run(ctx context.Context, w way, n, steps int) (*shoal.Report, e
 	if err != nil {
 		return nil, fmt.Errorf("%s with %d peers: %w", w.name, n, err)
 	}
-	fmt.Fprintf(r.log, "%s, %d peers: %.1f s, %.0f samples/s, state hash %s\n", w.name, n, report.WallSeconds, report.SamplesPerSecond, report.StateHash)
+	fmt.Fprintf(r.log, "%s, %d peers: %.1f s, %.0f samples/s, state hash %s\n",
+		w.name, n, report.WallSeconds, report.SamplesPerSecond, report.StateHash)
 	return report, nil
 }
 
-// rounds is how often each way is trained; the fastest time counts, since others may want the machine as well.
+// rounds is how often each variant is trained. The fastest run counts, because the machine may have other load.
 const rounds = 2
 
-// strategies trains each way with the same number of peers. All must end with the same losses, and those with the same
-// units with the same hash.
+// strategies trains each variant with n peers. All must end with the same losses and state hash.
 func (r *runner) strategies(ctx context.Context, n, steps int) ([]*shoal.Report, error) {
-	all := make([]*shoal.Report, len(ways))
+	all := make([]*shoal.Report, len(variants))
 	for range rounds {
-		for i, w := range ways {
+		for i, w := range variants {
 			report, err := r.run(ctx, w, n, steps)
 			if err != nil {
 				return nil, err
@@ -86,29 +87,29 @@ func (r *runner) strategies(ctx context.Context, n, steps int) ([]*shoal.Report,
 	return all, nil
 }
 
-// same checks that a way trained the same run as the first one.
-func same(w way, want, got *shoal.Report) error {
+// same checks that a variant has the baseline's losses and state hash.
+func same(w variant, want, got *shoal.Report) error {
 	bits := func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
 	if !slices.EqualFunc(want.Loss, got.Loss, bits) {
-		return fmt.Errorf("%s: losses %v, those of %s are %v", w.name, got.Loss, ways[0].name, want.Loss)
+		return fmt.Errorf("%s: losses %v, but %s has %v", w.name, got.Loss, variants[0].name, want.Loss)
 	}
 	if got.StateHash != want.StateHash {
-		return fmt.Errorf("%s: state hash %s, that of %s is %s", w.name, got.StateHash, ways[0].name, want.StateHash)
+		return fmt.Errorf("%s: state hash %s, but %s has %s", w.name, got.StateHash, variants[0].name, want.StateHash)
 	}
 	return nil
 }
 
-// held is the memory at rest of one way with each number of peers.
+// held is one strategy's memory at rest for each peer count.
 type held struct {
 	strategy   string
 	parameters int64
-	bytes      map[int][]int64 // by number of peers: what each of them holds
+	bytes      map[int][]int64 // bytes by peer count and rank
 }
 
-// memory measures it for each strategy, in two steps.
+// memory measures each strategy's memory at rest, using runs of two steps.
 func (r *runner) memory(ctx context.Context) ([]held, error) {
 	var all []held
-	for _, w := range ways {
+	for _, w := range variants {
 		if slices.ContainsFunc(all, func(h held) bool { return h.strategy == w.strategy }) {
 			continue
 		}
@@ -131,11 +132,11 @@ func (r *runner) memory(ctx context.Context) ([]held, error) {
 	return all, nil
 }
 
-// perParameter is how many bytes at rest docs/memory.md promises for each parameter of the model, with n equal peers.
+// perParameter returns the bytes at rest per model parameter that docs/costs.md promises for n equal peers.
 func perParameter(strategy string, n int) float64 {
 	share := 1 / float64(n)
 	switch {
-	case n == 1: // nothing is shared out
+	case n == 1: // nothing is sharded
 		return 16
 	case strategy == "fsdp":
 		return 16 * share
@@ -147,12 +148,13 @@ func perParameter(strategy string, n int) float64 {
 	return 16
 }
 
-// check compares what each of n peers holds with the promise: within a tenth.
+// check verifies that each of n peers is within 10% of the promised memory.
 func (h *held) check(n int) error {
 	want := perParameter(h.strategy, n) * float64(h.parameters)
 	for rank, got := range h.bytes[n] {
 		if math.Abs(float64(got)-want) > 0.1*want {
-			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/memory.md says %.0f", h.strategy, n, rank, got, want)
+			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/memory.md says %.0f",
+				h.strategy, n, rank, got, want)
 		}
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A file of an archive. Its time is that of the commit, and its owner nobody, so that the same commit gives the same bytes.
+// file is an archive entry. It gets the commit's time and no owner, so that archives are reproducible.
 type file struct {
 	name string
 	mode fs.FileMode
@@ -27,7 +27,8 @@ func tarGz(folder string, files []file, at time.Time) ([]byte, error) {
 	}
 	t := tar.NewWriter(z)
 	for _, f := range files {
-		h := &tar.Header{Name: folder + "/" + f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: at, Format: tar.FormatUSTAR}
+		h := &tar.Header{Name: folder + "/" + f.name, Mode: int64(f.mode), Size: int64(len(f.data)),
+			ModTime: at, Format: tar.FormatUSTAR}
 		if err := t.WriteHeader(h); err != nil {
 			return nil, fmt.Errorf("pack %s: %w", f.name, err)
 		}

@@ -73,11 +73,11 @@ func TestArchives(t *testing.T) {
 			if !slices.EqualFunc(got, packed, func(a, b file) bool {
 				return a.name == "shoal-1/"+b.name && a.mode == b.mode && bytes.Equal(a.data, b.data)
 			}) {
-				t.Errorf("it has %v, want %v", got, packed)
+				t.Errorf("the archive has %v, want %v", got, packed)
 			}
 			again, err := format.pack("shoal-1", packed, at.In(time.FixedZone("elsewhere", 3600)))
 			if err != nil || !bytes.Equal(archive, again) {
-				t.Errorf("packed again, in another time zone, it differs (%v)", err)
+				t.Errorf("the archive differs in another time zone (%v)", err)
 			}
 		})
 	}

@@ -1,6 +1,6 @@
-// Command dist builds the program for each platform and packs it with licence and README, one archive each, and their
-// checksums in SHA256SUMS. The same commit and Go version give the same bytes, wherever they are built. `make dist` runs
-// it, from the module's root.
+// Command dist builds one archive per platform with the program, licence and README, and writes their checksums to
+// SHA256SUMS. The same commit and Go version give the same bytes on any machine. `make dist` runs it from the
+// repository root.
 package main
 
 import (
@@ -32,7 +32,7 @@ func main() {
 
 func run() error {
 	out := flag.String("out", "build/dist", "`folder` for the archives")
-	platforms := flag.String("platforms", allPlatforms, "what to build for, as GOOS-GOARCH, with spaces between")
+	platforms := flag.String("platforms", allPlatforms, "space-separated list of GOOS-GOARCH targets")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -62,11 +62,11 @@ func run() error {
 	return os.WriteFile(filepath.Join(*out, "SHA256SUMS"), []byte(sums.String()), 0o644)
 }
 
-// commitTime is when the checked-out commit was made.
+// commitTime returns the time of the checked-out commit.
 func commitTime(ctx context.Context) (time.Time, error) {
 	text, err := exec.CommandContext(ctx, "git", "log", "-1", "--format=%ct").Output()
 	if err != nil {
-		return time.Time{}, fmt.Errorf("git log: %w: archives are built from a git checkout, whose commit they name", err)
+		return time.Time{}, fmt.Errorf("git log: %w: build from a git checkout, because archives name their commit", err)
 	}
 	seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil {
@@ -90,7 +90,7 @@ func read(names ...string) (files []file, err error) {
 func pack(ctx context.Context, platform string, texts []file, at time.Time) (name string, archive []byte, err error) {
 	system, arch, ok := strings.Cut(platform, "-")
 	if !ok {
-		return "", nil, errors.New("it is not of the form GOOS-GOARCH")
+		return "", nil, errors.New("the platform must have the form GOOS-GOARCH")
 	}
 	program := file{name: "shoal", mode: 0o755}
 	if system == "windows" {
@@ -110,7 +110,7 @@ func pack(ctx context.Context, platform string, texts []file, at time.Time) (nam
 	return folder + ".tar.gz", archive, err
 }
 
-// build returns the program for a platform, and the version that it tells of itself.
+// build returns the program for a platform and the version recorded in it.
 func build(ctx context.Context, system, arch string) (program []byte, built string, err error) {
 	dir, err := os.MkdirTemp("", "shoal-dist-")
 	if err != nil {
@@ -118,8 +118,9 @@ func build(ctx context.Context, system, arch string) (program []byte, built stri
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "shoal")
-	// -buildvcs=true: an error where the commit can't be told.
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w", "-o", path, "./cmd/shoal")
+	// -buildvcs=true makes the build fail if the commit is unknown.
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w",
+		"-o", path, "./cmd/shoal")
 	cmd.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {

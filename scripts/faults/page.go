@@ -10,13 +10,13 @@ import (
 	"shoal/testnet"
 )
 
-// words say what the kinds of faults are.
+// words maps each kind of fault to its signal.
 var words = map[string]string{testnet.Kill: "SIGKILL", testnet.Stop: "SIGSTOP"}
 
-// tables are one for each signal: roles down, phases across.
+// tables returns one table per signal, with a row per role and a column per phase.
 func tables(cells []testnet.Cell, done []testnet.Outcome) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "\nBy `make faults`, with %d peers as processes on one machine: %s, %d cores, %.0f GiB of memory.\n",
+	fmt.Fprintf(&b, "\nMeasured with %d peers as processes on one machine: %s, %d cores, %.0f GiB of memory.\n",
 		testnet.MatrixPeers, runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU(), float64(sysinfo.Memory())/(1<<30))
 	for _, kind := range []string{testnet.Kill, testnet.Stop} {
 		of := slices.DeleteFunc(slices.Clone(cells), func(c testnet.Cell) bool { return c.Kind != kind })
@@ -58,13 +58,13 @@ func table(b *bytes.Buffer, kind string, cells []testnet.Cell, done []testnet.Ou
 	}
 }
 
-// limit is what is promised of a kind of fault, in seconds.
+// limit returns the promised recovery time for a kind of fault, in seconds.
 func limit(kind string) float64 {
 	o := testnet.Outcome{Cell: testnet.Cell{Kind: kind}}
 	return o.Limit().Seconds()
 }
 
-// entry is what a table says of a cell.
+// entry returns the text of one table cell.
 func entry(c testnet.Cell, cells []testnet.Cell, done []testnet.Outcome) string {
 	i := slices.IndexFunc(done, func(o testnet.Outcome) bool { return o.Cell == c })
 	switch {
@@ -78,7 +78,7 @@ func entry(c testnet.Cell, cells []testnet.Cell, done []testnet.Outcome) string 
 	return fmt.Sprint(done[i].Next.Milliseconds())
 }
 
-// notes say what the tables mean, what can't be, and what was not as promised.
+// notes writes the step times, the failed cases and the impossible cases.
 func notes(b *bytes.Buffer, cells []testnet.Cell, done []testnet.Outcome) {
 	if len(done) > 0 {
 		steps := make([]float64, len(done))
@@ -99,7 +99,8 @@ func notes(b *bytes.Buffer, cells []testnet.Cell, done []testnet.Outcome) {
 		}
 	}
 	if len(bad) == 0 {
-		fmt.Fprintf(b, "In all %d cases no step and no sample was lost or doubled, and the run ended with the state hash of an undisturbed\none on one peer.\n", len(done))
+		fmt.Fprintf(b, "In all %d cases no step or sample was lost or repeated, "+
+			"and the state hash matched an undisturbed run on one peer.\n", len(done))
 	} else {
 		fmt.Fprintf(b, "Of %d cases these %d were not as promised:\n\n%s", len(done), len(bad), join(bad))
 	}

@@ -24,7 +24,7 @@ func TestTables(t *testing.T) {
 		"SIGSTOP: milliseconds until the next commit; at most 4000 and one step",
 		"| | ready | checkpoint |", "| leader | 123 | not tried |", "| joiner | not tried | - |", "| owner | **5000** |",
 		"took 10.0 to 20.0 ms. Of 2 cases these 1 were not as promised", "- stop owner in ready: too late\n",
-		"- kill joiner in checkpoint: who is still being filled owns nothing",
+		"- kill joiner in checkpoint: " + never.Impossible() + "\n",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the tables lack %q:\n%s", want, text)

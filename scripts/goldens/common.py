@@ -1,8 +1,8 @@
-"""What the goldens have in common: the file format and the training loop.
+"""The file format and training loop that all goldens share.
 
-A golden is a pair of files. NAME.f32 is a run of little-endian float32; NAME.json has "tensors", each tensor's name,
-shape and offset in elements, next to what the script that wrote it explains. Everything is computed in float64 from
-float32 parameters, and rounded at the end, so that the goldens are nearer to the truth than any float32 run.
+A golden is a pair of files. NAME.f32 is a sequence of little-endian float32s. NAME.json lists each tensor's name, shape
+and offset in elements under "tensors"; the script that writes it explains the other keys. Everything is computed in
+float64 from float32 parameters and rounded at the end, so the goldens are more accurate than any float32 run.
 """
 
 import json
@@ -32,14 +32,16 @@ class Writer:
 
 
 def hyper():
-    """The settings of train, for the record."""
-    return {"beta1": BETAS[0], "beta2": BETAS[1], "eps": EPS, "weight_decay": WEIGHT_DECAY, "clip": CLIP, "warmup": WARMUP}
+    """Returns the settings that train uses, for the JSON file."""
+    return {"beta1": BETAS[0], "beta2": BETAS[1], "eps": EPS,
+            "weight_decay": WEIGHT_DECAY, "clip": CLIP, "warmup": WARMUP}
 
 
 def train(named, decays, steps, loss_of):
-    """Takes AdamW steps on the named parameters with warmup, then a constant rate; decay where decays(name); the norm
-    clipped to CLIP. loss_of(step) is the mean loss. Returns the losses before each step, the norms before clipping and
-    the rates."""
+    """Takes AdamW steps on the named parameters, with warmup and then a constant learning rate.
+
+    A parameter decays if decays(name) is true. The gradient norm is clipped to CLIP. loss_of(step) is the mean loss.
+    Returns the losses before each step, the norms before clipping, and the learning rates."""
     groups = [
         {"params": [p for n, p in named if decays(n)], "weight_decay": WEIGHT_DECAY},
         {"params": [p for n, p in named if not decays(n)], "weight_decay": 0.0},

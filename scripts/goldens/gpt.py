@@ -11,9 +11,9 @@ For each configuration NAME it writes NAME.json and NAME.f32 (see common.py) wit
 
 and "tokens", "labels" (STEPS x BATCH x context), "losses" (BATCH x context, of batch 0), "step_losses" (mean loss over
 the batch's labels before each AdamW step), "norms" (gradient norm of the mean loss before clipping) and "lr" (STEPS).
-Samples end early, each at its own length, and have the label -1 from there on: it is ignored. "frozen" has "names",
-"step_losses", "norms" and "lr" of a second run from the same start, in which the parameters of these names don't
-change and don't count in the norm.
+Samples have different lengths and are padded with the label -1, which is ignored. "frozen" holds "step_losses",
+"norms" and "lr" of a second run from the same start. In that run, the parameters listed in "names" don't change and
+don't count toward the norm.
 
 The model is written here a second time, from torch.nn alone: it shares nothing with the Go code but the names.
 """

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Makes the goldens again that come from PyTorch. Tests read the committed files and need neither this nor PyTorch.
-# Uses the system's PyTorch where there is one (Debian: apt-get install python3-torch), else a virtual environment with
-# PyTorch from pip in .venv here (some gigabytes).
+# Regenerates the goldens with PyTorch. Tests read the committed files and need neither this script nor PyTorch. It uses
+# the system's PyTorch if there is one (Debian: apt-get install python3-torch). Otherwise it installs PyTorch into .venv
+# in this folder, which takes a few gigabytes.
 set -eu
 cd "$(dirname "$0")"
 python=${PYTHON:-/usr/bin/python3}

@@ -12,19 +12,19 @@ import (
 	"shoal/kernel/cuda"
 )
 
-// card is the GPU and what is installed for it.
+// card describes the GPU and its installed software.
 type card struct {
 	Name            string  `json:"name"`
 	Capability      int     `json:"capability"` // 10*major + minor
 	Multiprocessors int     `json:"multiprocessors"`
 	Memory          int64   `json:"memory"` // bytes
-	CUDA            int     `json:"cuda"`   // that the driver knows, as 1000*major + 10*minor
-	GFLOPS          float64 `json:"gflops"` // most that float32 can do at the highest clock; 0: unknown
+	CUDA            int     `json:"cuda"`   // the driver's CUDA version, as 1000*major + 10*minor
+	GFLOPS          float64 `json:"gflops"` // float32 peak at the highest clock rate; 0 if unknown
 	PyTorch         string  `json:"pytorch,omitempty"`
 	NVCC            string  `json:"nvcc,omitempty"`
 }
 
-func tellCard(ctx context.Context, c *check) error {
+func describeCard(ctx context.Context, c *check) error {
 	gpus, err := cuda.Devices()
 	if err != nil {
 		return err
@@ -33,11 +33,13 @@ func tellCard(ctx context.Context, c *check) error {
 		return errors.New("the driver finds no GPU")
 	}
 	g := gpus[0]
-	found := found{Card: &card{Name: g.Name, Capability: g.Capability, Multiprocessors: g.Multiprocessors, Memory: g.Memory, CUDA: g.Driver}}
+	found := found{Card: &card{Name: g.Name, Capability: g.Capability, Multiprocessors: g.Multiprocessors,
+		Memory: g.Memory, CUDA: g.Driver}}
 	if !c.rehearsal {
-		found.Card.GFLOPS = float32Rate(g, said(ctx, "nvidia-smi", "--id=0", "--query-gpu=clocks.max.sm", "--format=csv,noheader,nounits"))
+		clock := lastLine(ctx, "nvidia-smi", "--id=0", "--query-gpu=clocks.max.sm", "--format=csv,noheader,nounits")
+		found.Card.GFLOPS = float32Rate(g, clock)
 	}
-	found.Card.NVCC = said(ctx, "nvcc", "--version")
+	found.Card.NVCC = lastLine(ctx, "nvcc", "--version")
 	t, err := c.startTorch(ctx, "float32")
 	if t != nil && err == nil {
 		defer t.Close()
@@ -46,11 +48,11 @@ func tellCard(ctx context.Context, c *check) error {
 			found.Card.PyTorch = about.Torch + " on " + about.Device
 		}
 	}
-	c.tell(found)
+	c.emit(found)
 	return errors.Join(err, open(c))
 }
 
-// open has the driver compile the kernels, which it keeps for the other parts.
+// open makes the driver compile the kernels. The driver caches them for the later parts.
 func open(c *check) error {
 	start := time.Now()
 	for _, fast := range []bool{false, true} {
@@ -62,11 +64,13 @@ func open(c *check) error {
 			return err
 		}
 	}
-	c.tell(found{Note: fmt.Sprintf("the GPU was ready after %.1f s: kernels that are new to the driver are compiled then", time.Since(start).Seconds())})
+	c.emit(found{Note: fmt.Sprintf("the GPU was ready after %.1f s, including the time to compile uncached kernels",
+		time.Since(start).Seconds())})
 	return nil
 }
 
-// float32Rate is in GFLOP/s, at a clock in MHz. A multiprocessor adds up 64 products at once on an A100, 128 on all others.
+// float32Rate returns the peak GFLOP/s at a clock rate in MHz. A multiprocessor does 64 multiply-adds per cycle on an
+// A100, and 128 on all other GPUs.
 func float32Rate(g cuda.Info, clock string) float64 {
 	mhz, _ := strconv.ParseFloat(clock, 64) // 0 is unknown
 	lanes := 128.
@@ -76,8 +80,8 @@ func float32Rate(g cuda.Info, clock string) float64 {
 	return 2 * lanes * float64(g.Multiprocessors) * mhz / 1e3
 }
 
-// said is the last line that a program prints, nothing if it isn't there.
-func said(ctx context.Context, program string, args ...string) string {
+// lastLine returns the last line that a program prints, or "" if it fails.
+func lastLine(ctx context.Context, program string, args ...string) string {
 	out, err := exec.CommandContext(ctx, program, args...).Output()
 	if err != nil {
 		return ""

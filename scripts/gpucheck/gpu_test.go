@@ -8,12 +8,12 @@ import (
 	"shoal/kernel/kerneltest"
 )
 
-// onGPU opens the GPU of this machine. Most have none: kernel/cuda's own tests bring a driver that computes on the CPU.
+// onGPU opens this machine's GPU, or skips the test. The tests in kernel/cuda use an emulated driver instead.
 func onGPU(t *testing.T, c cuda.Config) func(t *testing.T) kernel.Device {
 	if _, err := cuda.Devices(); err != nil {
 		t.Skip(err)
 	}
-	first, err := cuda.Open(c) // the others find its context, which takes a GPU long to make
+	first, err := cuda.Open(c) // keeps the context alive, because creating one is slow
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func onGPU(t *testing.T, c cuda.Config) func(t *testing.T) kernel.Device {
 // TestExact: each op gives the bits of kernel/ref.
 func TestExact(t *testing.T) { kerneltest.Run(t, onGPU(t, cuda.Config{})) }
 
-// TestFast: products and attention stay within the bounds of bf16, by our kernels and by what is faster here.
+// TestFast: products and attention stay within bf16 error bounds, with Shoal's kernels and with the fastest available.
 func TestFast(t *testing.T) {
 	t.Run("own", func(t *testing.T) { kerneltest.RunFast(t, onGPU(t, cuda.Config{Fast: true, OwnKernels: true})) })
 	t.Run("any", func(t *testing.T) { kerneltest.RunFast(t, onGPU(t, cuda.Config{Fast: true})) })

@@ -1,9 +1,9 @@
-// Command gpucheck finds out what kernel/cuda does on this machine's GPU: whether it computes right, and how fast it is beside
-// PyTorch. scripts/gpu-check.sh runs it, see docs/gpu.md. It writes gpu-check.json and the same as a table, gpu-check.md, and fails
-// if a check did or a goal is missed.
+// Command gpucheck checks that kernel/cuda computes correctly on this machine's GPU, and compares its speed with
+// PyTorch. scripts/gpu-check.sh runs it; see docs/gpu.md. It writes gpu-check.json and gpu-check.md, and fails if a
+// check fails or a goal is missed.
 //
-// Each part is a process of its own with a time limit, so that none takes others down, whatever a GPU's fault leaves behind. What it
-// has found by then stays, also if the whole is interrupted.
+// Each part runs in its own process with a time limit, so a GPU fault in one part cannot affect the others. Results are
+// saved after each part, so they survive an interruption.
 package main
 
 import (
@@ -26,20 +26,20 @@ func main() {
 	}
 }
 
-// check is what one part needs to know.
+// check holds the settings that all parts share.
 type check struct {
-	rehearsal bool   // sizes are small, PyTorch computes on the CPU
-	python    string // the program that has PyTorch; empty: there is none
-	bin       string // folder with the programs of make gpu-bundle
-	tell      func(found)
+	rehearsal bool   // use small sizes, and run PyTorch on the CPU
+	python    string // a Python interpreter with PyTorch; empty if there is none
+	bin       string // folder of the programs built by `make gpu-bundle`
+	emit      func(found)
 }
 
 func run() error {
 	var c check
-	flag.BoolVar(&c.rehearsal, "rehearse", false, "take small sizes, for a driver that computes on the CPU")
-	flag.StringVar(&c.python, "python", "", "the `program` that has PyTorch (default: measure without)")
+	flag.BoolVar(&c.rehearsal, "rehearse", false, "use small sizes, for a driver that computes on the CPU")
+	flag.StringVar(&c.python, "python", "", "Python `interpreter` with PyTorch (default: no comparison)")
 	out := flag.String("out", ".", "`folder` for gpu-check.json and gpu-check.md")
-	only := flag.String("part", "", "the one `part` to do, and to print what it finds line by line")
+	only := flag.String("part", "", "run only this `part` and print its findings as JSON lines")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -54,7 +54,7 @@ func run() error {
 			return fmt.Errorf("there is no part %q", *only)
 		}
 		lines := json.NewEncoder(os.Stdout)
-		c.tell = func(f found) { _ = lines.Encode(f) } // whoever reads it ends this process, too
+		c.emit = func(f found) { _ = lines.Encode(f) } // the reader is the parent, which also ends this process
 		return parts[i].do(ctx, &c)
 	}
 

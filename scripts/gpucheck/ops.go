@@ -14,34 +14,35 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// row is something measured.
+// row is one measurement.
 type row struct {
 	Name      string             `json:"name"`
 	Shape     string             `json:"shape"`
 	Precision string             `json:"precision"`
 	Seconds   float64            `json:"seconds"`
-	PyTorch   map[string]float64 `json:"pytorch_seconds,omitempty"` // by its way
-	FLOPs     float64            `json:"flops,omitempty"`           // of a call
-	Tokens    int                `json:"tokens,omitempty"`          // of a step
-	Memory    int64              `json:"memory,omitempty"`          // that it took on the GPU, bytes
+	PyTorch   map[string]float64 `json:"pytorch_seconds,omitempty"` // by variant
+	FLOPs     float64            `json:"flops,omitempty"`           // per call
+	Tokens    int                `json:"tokens,omitempty"`          // per step
+	Memory    int64              `json:"memory,omitempty"`          // bytes of GPU memory used
 }
 
-// sizes are those of the ops.
+// sizes returns the shapes at which ops are measured.
 func (c *check) sizes() kernelbench.Sizes {
 	if c.rehearsal {
-		return kernelbench.Sizes{Products: [][3]int{{64, 48, 32}}, Attention: []kernel.AttentionShape{{B: 1, T: 20, H: 2, D: 8, Causal: true}},
-			Rows: 8, Width: 32, Vocab: 16, Elements: 1000}
+		return kernelbench.Sizes{Products: [][3]int{{64, 48, 32}},
+			Attention: []kernel.AttentionShape{{B: 1, T: 20, H: 2, D: 8, Causal: true}},
+			Rows:      8, Width: 32, Vocab: 16, Elements: 1000}
 	}
 	return kernelbench.GPTSizes()
 }
 
-// rounds in which both sides have a turn, each of about slice.
+// In each round, each side gets one turn of about slice.
 const (
 	rounds = 3
 	slice  = 30 * time.Millisecond
 )
 
-// startTorch starts the other side. Without a Python that has PyTorch there is none, and nothing is compared.
+// startTorch starts the PyTorch process. It returns nil if no Python with PyTorch is available.
 func (c *check) startTorch(ctx context.Context, precision string) (*match.Torch, error) {
 	if c.python == "" {
 		return nil, nil
@@ -60,11 +61,11 @@ func (c *check) startTorch(ctx context.Context, precision string) (*match.Torch,
 // The precisions of ops.
 const (
 	inFloat32 = "float32"
-	inBF16    = "bf16" // by our kernels: PyTorch has cuBLAS
+	inBF16    = "bf16" // with Shoal's kernels; PyTorch uses cuBLAS
 	byCuBLAS  = "bf16 by cuBLAS"
 )
 
-// measured says whether an op differs from those of a precision that was measured before.
+// measured reports whether to measure op at this precision. Ops that the precision doesn't affect are measured once.
 func measured(precision, op string) bool {
 	product := strings.HasPrefix(op, "MatMul")
 	return precision == inFloat32 || product || precision == inBF16 && strings.HasPrefix(op, "Attention")
@@ -80,10 +81,10 @@ func ops(precision string) func(context.Context, *check) error {
 		b := kernelbench.On(d)
 		defer b.Close()
 		if precision == byCuBLAS && !strings.HasPrefix(d.Fast(), "cuBLAS") {
-			c.tell(found{Note: "not measured with cuBLAS: " + d.Fast()})
+			c.emit(found{Note: "not measured with cuBLAS: " + d.Fast()})
 			return nil
 		}
-		t, broken := c.startTorch(ctx, precision) // told at the end: our times come all the same
+		t, broken := c.startTorch(ctx, precision) // reported at the end, so that Shoal is still measured
 		if t != nil {
 			defer t.Close()
 		}
@@ -105,7 +106,7 @@ func ops(precision string) func(context.Context, *check) error {
 	}
 }
 
-// compare has the sides of m take turns and tells of it.
+// compare lets the sides of m take turns, and reports the resulting row.
 func (c *check) compare(m *match.Match, r row) error {
 	rounds, slice := rounds, slice
 	if c.rehearsal {
@@ -120,6 +121,6 @@ func (c *check) compare(m *match.Match, r row) error {
 	for _, s := range m.Theirs {
 		r.PyTorch[s.Name] = median.Of(s.Seconds)
 	}
-	c.tell(found{Row: &r})
+	c.emit(found{Row: &r})
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// part is something to find out.
+// part is one check or measurement.
 type part struct {
 	name  string
 	limit time.Duration
@@ -20,7 +20,7 @@ type part struct {
 
 // parts together take less than 8 minutes.
 var parts = []part{
-	{"card", 45 * time.Second, tellCard},
+	{"card", 45 * time.Second, describeCard},
 	{"exact ops", 45 * time.Second, suite("TestExact", "ops/Elementwise")},
 	{"fast ops", 40 * time.Second, suite("TestFast", "own/exact/Reductions")},
 	{"times of ops, float32", 60 * time.Second, ops(inFloat32)},
@@ -32,14 +32,14 @@ var parts = []part{
 	{"testnet", 40 * time.Second, testnet},
 }
 
-// found is something that a part tells. One field is set.
+// found is one finding of a part. Exactly one field is set.
 type found struct {
 	Card *card  `json:",omitempty"`
 	Row  *row   `json:",omitempty"`
 	Note string `json:",omitempty"`
 }
 
-// outcome is what came of a part.
+// outcome is the result of a part.
 type outcome struct {
 	Part    string  `json:"part"`
 	Seconds float64 `json:"seconds"`
@@ -47,15 +47,16 @@ type outcome struct {
 	found   []found
 }
 
-// start does a part in another process of this program.
+// start runs a part in a child process and waits for it.
 func (p part) start(ctx context.Context, self string, args []string) outcome {
 	o, start := outcome{Part: p.name}, time.Now()
-	ctx, cancel := context.WithTimeoutCause(ctx, p.limit, fmt.Errorf("it took more than %v", p.limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, p.limit, fmt.Errorf("timed out after %v", p.limit))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, self, append([]string{"-part", p.name}, args...)...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it ends what it has started, which would use the GPU
+	// An interrupt lets the child end its own children, which would otherwise keep using the GPU.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = time.Second
 	err := cmd.Run()
 	o.Seconds = time.Since(start).Seconds()
@@ -67,22 +68,22 @@ func (p part) start(ctx context.Context, self string, args []string) outcome {
 	}
 	for lines := json.NewDecoder(&stdout); ; {
 		var f found
-		if err := lines.Decode(&f); err != nil { // the end, or a line that was cut there
+		if err := lines.Decode(&f); err != nil { // end of output, or a truncated last line
 			return o
 		}
 		o.found = append(o.found, f)
 	}
 }
 
-// reason is what a process gave as its error, in a line, or how it ended.
+// reason returns a one-line explanation of why a child failed.
 func reason(err error, stderr string) string {
 	if _, text, ok := strings.Cut("\n"+stderr, "\ngpucheck: "); ok {
 		return strings.ReplaceAll(strings.TrimSpace(text), "\n", "; ")
 	}
-	for line := range strings.Lines(stderr) { // a crash tells why first, and all goroutines after it
+	for line := range strings.Lines(stderr) { // a crash prints its cause before the goroutine dump
 		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") || strings.HasPrefix(line, "SIG") {
 			return strings.TrimSpace(line)
 		}
 	}
-	return fmt.Sprintf("it ended without a word: %v", err)
+	return fmt.Sprintf("exited without a message: %v", err)
 }

@@ -12,13 +12,16 @@ import (
 	"shoal/kernel/cuda/testdriver"
 )
 
-// TestRehearsal does all that a machine with a GPU is to do, from the archive on, with small sizes and the driver of the tests.
+// TestRehearsal builds and unpacks the archive and runs the whole check, with small sizes and the test driver.
 func TestRehearsal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the program and the test driver")
+	}
 	driver, folder := testdriver.Build(t), t.TempDir()
 	run := func(dir, program string, args ...string) {
 		t.Helper()
 		cmd := exec.Command(program, args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHON=none", "CGO_ENABLED=1") // as most packages are compiled already
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHON=none", "CGO_ENABLED=1") // cgo on, to reuse the build cache
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
 		}
@@ -42,7 +45,7 @@ func TestRehearsal(t *testing.T) {
 	}
 	interrupt(t, folder, driver)
 	if text, r := found(); r.Card.Name == "" || len(r.Parts) == 0 || len(r.Parts) == len(parts) {
-		t.Errorf("when interrupted it has found %s", text)
+		t.Errorf("result after an interrupt: %s", text)
 	}
 	run(folder, "gpu-check/scripts/gpu-check.sh", "--stub", driver)
 	text, r := found()
@@ -55,8 +58,9 @@ func TestRehearsal(t *testing.T) {
 			steps++
 		}
 	}
-	if len(r.Parts) != len(parts) || r.Card.Name == "" || steps != 3 || !strings.Contains(strings.Join(r.Notes, "\n"), "end with the model") {
-		t.Errorf("it found %s", text)
+	if len(r.Parts) != len(parts) || r.Card.Name == "" || steps != 3 ||
+		!strings.Contains(strings.Join(r.Notes, "\n"), "end with the model") {
+		t.Errorf("result: %s", text)
 	}
 }
 
@@ -78,6 +82,6 @@ func interrupt(t *testing.T, folder, driver string) {
 		}
 	}
 	if cmd.Wait() == nil {
-		t.Error("it succeeds though it was interrupted")
+		t.Error("the check succeeded although it was interrupted")
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"strings"
 )
 
-// result is what gpu-check.json has.
+// result is the content of gpu-check.json.
 type result struct {
-	Rehearsal bool      `json:"rehearsal,omitempty"` // on the CPU: its times mean nothing
+	Rehearsal bool      `json:"rehearsal,omitempty"` // ran on the CPU, so the times are meaningless
 	Card      card      `json:"card"`
 	Parts     []outcome `json:"parts"`
 	Rows      []row     `json:"rows"`
@@ -24,7 +24,7 @@ type result struct {
 	Goals     []goal    `json:"goals"`
 }
 
-// goal is something to be reached. It is open where nothing was measured to judge it by.
+// goal is a speed target. It is open if the measurements for it are missing.
 type goal struct {
 	Name string   `json:"name"`
 	Want float64  `json:"want"`
@@ -41,7 +41,7 @@ func (g *goal) verdict() string {
 	return "**missed**"
 }
 
-// add takes in what a part has found. A row may come again when more is known.
+// add records a part's findings. A later row replaces an earlier one for the same measurement.
 func (r *result) add(o outcome) {
 	r.Parts = append(r.Parts, o)
 	for _, f := range o.found {
@@ -62,7 +62,7 @@ func (r *result) add(o outcome) {
 	}
 }
 
-// judge holds the rows to the goals. A goal for several rows is held to the worst.
+// judge compares the rows with the goals. If a goal covers several rows, the worst one counts.
 func (r *result) judge() {
 	r.Goals = nil
 	ofCuBLAS := .55
@@ -98,7 +98,7 @@ func (r *result) judge() {
 	}
 }
 
-// save writes what is known by now.
+// save writes the results so far.
 func (r *result) save(folder string) error {
 	r.judge()
 	data, err := json.MarshalIndent(r, "", "\t")
@@ -122,7 +122,7 @@ func (r *result) failed() error {
 	return errors.Join(list...)
 }
 
-// table is the result for people.
+// table returns the result as Markdown.
 func (r *result) table() []byte {
 	var b bytes.Buffer
 	c := r.Card
@@ -130,17 +130,21 @@ func (r *result) table() []byte {
 	if r.Rehearsal {
 		b.WriteString("A rehearsal on the CPU: the times mean nothing.\n\n")
 	}
-	fmt.Fprintf(&b, "Compute capability %d.%d, %d multiprocessors, %.0f GiB, CUDA %d.%d", c.Capability/10, c.Capability%10, c.Multiprocessors,
+	fmt.Fprintf(&b, "Compute capability %d.%d, %d multiprocessors, %.0f GiB, CUDA %d.%d",
+		c.Capability/10, c.Capability%10, c.Multiprocessors,
 		float64(c.Memory)/(1<<30), c.CUDA/1000, c.CUDA%1000/10)
 	if c.PyTorch != "" {
 		fmt.Fprintf(&b, ", PyTorch %s", c.PyTorch)
 	}
-	b.WriteString(".\n\n| precision | what | shape | ms | PyTorch, ms | times as fast | TFLOP/s | tokens/s | GPU memory, GiB |\n" +
+	b.WriteString(".\n\n| precision | what | shape | ms | PyTorch, ms | times as fast | " +
+		"TFLOP/s | tokens/s | GPU memory, GiB |\n" +
 		"| --- | --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |\n")
 	for _, m := range r.Rows {
-		theirs, times := m.besides()
-		fmt.Fprintf(&b, "| %s | %s | %s | %.3f | %s | %s | %s | %s | %s |\n", m.Precision, m.Name, m.Shape, m.Seconds*1e3, theirs, times,
-			number("%.1f", m.FLOPs/m.Seconds/1e12), number("%.0f", float64(m.Tokens)/m.Seconds), number("%.1f", float64(m.Memory)/(1<<30)))
+		theirs, times := m.comparison()
+		fmt.Fprintf(&b, "| %s | %s | %s | %.3f | %s | %s | %s | %s | %s |\n",
+			m.Precision, m.Name, m.Shape, m.Seconds*1e3, theirs, times,
+			number("%.1f", m.FLOPs/m.Seconds/1e12), number("%.0f", float64(m.Tokens)/m.Seconds),
+			number("%.1f", float64(m.Memory)/(1<<30)))
 	}
 	b.WriteString("\n| part | seconds | outcome |\n| --- | ---: | --- |\n")
 	for _, p := range r.Parts {
@@ -165,9 +169,10 @@ func (r *result) table() []byte {
 	return b.Bytes()
 }
 
-// besides are PyTorch's times and how many times as fast we are: for steps way by way, for ops with its fastest.
-func (m *row) besides() (theirs, times string) {
-	ways := slices.SortedFunc(maps.Keys(m.PyTorch), func(a, b string) int { return cmp.Compare(m.PyTorch[a], m.PyTorch[b]) })
+// comparison formats PyTorch's times and Shoal's speedups: every variant for a step, only the fastest for an op.
+func (m *row) comparison() (theirs, times string) {
+	ways := slices.SortedFunc(maps.Keys(m.PyTorch),
+		func(a, b string) int { return cmp.Compare(m.PyTorch[a], m.PyTorch[b]) })
 	if m.Tokens == 0 {
 		ways = ways[:min(1, len(ways))]
 	}
@@ -179,7 +184,7 @@ func (m *row) besides() (theirs, times string) {
 	return strings.Join(t, "; "), strings.Join(x, "; ")
 }
 
-// number is empty for 0: there is none.
+// number formats x, or returns "" for 0, which means no value.
 func number(format string, x float64) string {
 	if x == 0 {
 		return ""

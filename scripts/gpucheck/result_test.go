@@ -5,16 +5,20 @@ import (
 	"testing"
 )
 
-// sample is a result on an invented H100 that reaches every goal.
+// sample returns a made-up H100 result that meets every goal.
 func sample() *result {
 	r := &result{}
-	r.add(outcome{Part: "card", Seconds: 1, found: []found{{Card: &card{Name: "H100", Capability: 90, Multiprocessors: 100, Memory: 80 << 30, CUDA: 13020, GFLOPS: 50000}}}})
+	r.add(outcome{Part: "card", Seconds: 1, found: []found{{Card: &card{Name: "H100", Capability: 90,
+		Multiprocessors: 100, Memory: 80 << 30, CUDA: 13020, GFLOPS: 50000}}}})
 	r.add(outcome{Part: "times", Seconds: 2, found: []found{
 		{Row: &row{Name: "MatMul NN", Shape: "8x8x8", Precision: "float32", Seconds: 1e-3, FLOPs: 35e9}},
 		{Row: &row{Name: "MatMul NT", Shape: "8x8x8", Precision: "float32", Seconds: 1e-3, FLOPs: 40e9}},
-		{Row: &row{Name: "MatMul NN", Shape: "8x8x8", Precision: "bf16", Seconds: 1e-3, PyTorch: map[string]float64{"torch": .9e-3, "slower": 1}}},
-		{Row: &row{Name: "training step", Shape: "GPT", Precision: "bf16", Seconds: .2, Tokens: 8192, Memory: 3 << 30, PyTorch: map[string]float64{"eager": .18}}},
-		{Row: &row{Name: "training step", Shape: "GPT", Precision: "bf16", Seconds: .2, Tokens: 8192, Memory: 3 << 30, PyTorch: map[string]float64{"eager": .18, "compiled": .1}}},
+		{Row: &row{Name: "MatMul NN", Shape: "8x8x8", Precision: "bf16", Seconds: 1e-3,
+			PyTorch: map[string]float64{"torch": .9e-3, "slower": 1}}},
+		{Row: &row{Name: "training step", Shape: "GPT", Precision: "bf16", Seconds: .2, Tokens: 8192, Memory: 3 << 30,
+			PyTorch: map[string]float64{"eager": .18}}},
+		{Row: &row{Name: "training step", Shape: "GPT", Precision: "bf16", Seconds: .2, Tokens: 8192, Memory: 3 << 30,
+			PyTorch: map[string]float64{"eager": .18, "compiled": .1}}},
 		{Note: "a note"},
 	}})
 	return r
@@ -44,7 +48,7 @@ func TestTable(t *testing.T) {
 		}
 	}
 	if strings.Count(text, "training step | GPT") != 1 {
-		t.Errorf("a row that came again is there twice:\n%s", text)
+		t.Errorf("a replaced row appears twice:\n%s", text)
 	}
 }
 
@@ -52,11 +56,12 @@ func TestJudge(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		change func(*result)
-		mark   string // of the first goal
+		mark   string // the first goal's cells
 		fault  string
 	}{
-		{"one slow product is enough", func(r *result) { r.Rows[1].Seconds *= 2 }, "0.40 | **missed**", "of the card's float32 rate: 0.40, want 0.60"},
-		{"a clock that nobody knows", func(r *result) { r.Card.GFLOPS = 0 }, "0.60 |  | open", ""},
+		{"one slow product is enough", func(r *result) { r.Rows[1].Seconds *= 2 },
+			"0.40 | **missed**", "of the card's float32 rate: 0.40, want 0.60"},
+		{"unknown clock rate", func(r *result) { r.Card.GFLOPS = 0 }, "0.60 |  | open", ""},
 		{"nothing measured", func(r *result) { r.Rows = nil }, "0.60 |  | open", ""},
 		{"a rehearsal", func(r *result) { r.Rehearsal = true }, "0.60 |  | open", ""},
 		{"a part that failed", func(r *result) { r.Parts[1].Error = "no memory" }, "0.70 | met", "times: no memory"},

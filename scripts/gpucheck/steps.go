@@ -14,7 +14,7 @@ import (
 	"shoal/scripts/internal/trainer"
 )
 
-// gpt is the model whose steps are measured, by the keys of models.py, and the samples of a step.
+// gpt returns the measured model's configuration, with the keys of models.py, and its batch size.
 func (c *check) gpt() (config map[string]int, batch int) {
 	if c.rehearsal {
 		return map[string]int{"vocab": 32, "context": 16, "dim": 16, "depth": 1, "heads": 2}, 2
@@ -25,7 +25,8 @@ func (c *check) gpt() (config map[string]int, batch int) {
 // train starts training on a device, which it closes if that fails.
 func (c *check) train(d kernel.Device) (*trainer.Trainer, error) {
 	config, batch := c.gpt()
-	m, err := gpt.New(gpt.Config{Vocab: config["vocab"], Context: config["context"], Dim: config["dim"], Depth: config["depth"], Heads: config["heads"]})
+	m, err := gpt.New(gpt.Config{Vocab: config["vocab"], Context: config["context"],
+		Dim: config["dim"], Depth: config["depth"], Heads: config["heads"]})
 	if err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -40,7 +41,7 @@ func steps(precision string) func(context.Context, *check) error {
 			return err
 		}
 		if by := d.Fast(); by != "" {
-			c.tell(found{Note: "products of training steps in bf16: " + by})
+			c.emit(found{Note: "products of training steps in bf16: " + by})
 		}
 		free := d.FreeMemory()
 		t, err := c.train(d)
@@ -68,7 +69,7 @@ func steps(precision string) func(context.Context, *check) error {
 				return err
 			}
 			if made.Missing != "" {
-				c.tell(found{Note: precision + ", not measured with " + made.Missing})
+				c.emit(found{Note: precision + ", not measured with " + made.Missing})
 				continue
 			}
 			m.Theirs = append(m.Theirs, sides...)
@@ -80,14 +81,14 @@ func steps(precision string) func(context.Context, *check) error {
 	}
 }
 
-// step is the row of steps, without what is measured.
+// step returns the row for a training step, without the measurements.
 func (c *check) step(precision string) row {
 	config, batch := c.gpt()
 	return row{Name: "training step", Precision: precision, Tokens: batch * config["context"],
 		Shape: fmt.Sprintf("GPT %d x %d, %d of %d tokens", config["depth"], config["dim"], batch, config["context"])}
 }
 
-// offloaded measures the same where shards and optimizer state lie in the machine's memory.
+// offloaded measures training steps with shards and optimizer state in host memory.
 func offloaded(_ context.Context, c *check) error {
 	gpu, err := cuda.Open(cuda.Config{})
 	if err != nil {

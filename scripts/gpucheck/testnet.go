@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// testnet trains on one GPU and two processors, and on a processor alone: both must end with the same model.
+// testnet trains with one GPU peer and two CPU peers, and with a single CPU peer. The state hashes must match.
 func testnet(ctx context.Context, c *check) error {
 	mixed, err := c.trained(ctx, "--peers", "3", "--device", "cpu", "--device", "1=cuda")
 	if err != nil {
@@ -25,18 +25,19 @@ func testnet(ctx context.Context, c *check) error {
 	if mixed != alone {
 		return fmt.Errorf("the model's hash is %s with a GPU, %s without", mixed, alone)
 	}
-	c.tell(found{Note: "one GPU and two processors end with the model of one processor: " + mixed})
+	c.emit(found{Note: "one GPU and two processors end with the model of one processor: " + mixed})
 	return nil
 }
 
-// trained is the hash of the model that the peers of a testnet end with.
+// trained runs a testnet and returns its state hash.
 func (c *check) trained(ctx context.Context, args ...string) (string, error) {
 	folder, err := os.MkdirTemp("", "gpu-check")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(folder)
-	args = append([]string{"testnet", "--run", "examples/small.yaml", "--report", folder, "--out", "none", "--timeout", "25s", "--json"}, args...)
+	args = append([]string{"testnet", "--run", "examples/small.yaml", "--report", folder, "--out", "none",
+		"--timeout", "25s", "--json"}, args...)
 	out, err := exec.CommandContext(ctx, filepath.Join(c.bin, "shoal"), args...).Output()
 	if err != nil {
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -1,5 +1,7 @@
-"""The other side of scripts/gpucheck: PyTorch on a GPU, or on the CPU for a rehearsal. Its arguments are the device and the type
-that products are computed with, "float32" or what begins with "bf16". See side.py for what it is told; besides:
+"""The PyTorch side of scripts/gpucheck. It runs on a GPU, or on the CPU for a rehearsal.
+
+The arguments are the device and the precision of matrix products: "float32", or a string that starts with "bf16".
+It answers the requests listed in side.py, and also:
 
     {"ask": "about"}        {"python": ..., "torch": ..., "cuda": ..., "device": ...}
 """
@@ -21,7 +23,8 @@ class Side(side.Side):
 
     def about(self, _):
         device = torch.cuda.get_device_name() if self.device == "cuda" else "CPU"
-        return {"python": platform.python_version(), "torch": torch.__version__, "cuda": torch.version.cuda or "", "device": device}
+        return {"python": platform.python_version(), "torch": torch.__version__,
+                "cuda": torch.version.cuda or "", "device": device}
 
     def op(self, r):
         torch.set_default_dtype(torch.bfloat16 if self.bf16 else torch.float32)

@@ -13,7 +13,7 @@ type growth struct{ exponent, deviation float64 }
 
 func (g growth) String() string { return fmt.Sprintf("%.2f ± %.2f", g.exponent, g.deviation) }
 
-// fit puts a line of least squares through the logarithms of positive numbers, of which it needs three or more.
+// fit fits a power law by least squares on the logarithms. It needs at least three points, all positive.
 func fit(x, y []float64) growth {
 	if len(x) < 3 || len(x) != len(y) {
 		return growth{math.NaN(), math.NaN()}
@@ -35,7 +35,7 @@ func logs(x []float64) []float64 {
 	return l
 }
 
-// of lists one figure of all points.
+// of returns f of each point.
 func of(points []point, f func(*point) float64) (list []float64) {
 	for i := range points {
 		list = append(list, f(&points[i]))
@@ -44,11 +44,11 @@ func of(points []point, f func(*point) float64) (list []float64) {
 }
 
 const (
-	mostControl = 0.01 // of the bytes at 16 peers
+	mostControl = 0.01 // largest allowed share of control traffic at 16 peers
 	nearFormula = 0.05
 )
 
-// check says which promises the figures break.
+// check returns an error for each promise that the measurements break.
 func check(byPeers, bySize []point) (err error) {
 	for _, list := range [][]point{byPeers, bySize} {
 		for _, p := range list {
@@ -56,13 +56,15 @@ func check(byPeers, bySize []point) (err error) {
 				continue
 			}
 			if off := (p.received-p.control)/p.formula - 1; math.Abs(off) > nearFormula {
-				err = errors.Join(err, fmt.Errorf("%s of %.0f parameters receive %+.1f%% of what the formula says", peers(p.peers), p.parameters, 100*off))
+				err = errors.Join(err, fmt.Errorf("%s with %.0f parameters: received bytes are %+.1f%% off the formula",
+					peers(p.peers), p.parameters, 100*off))
 			}
 		}
 	}
 	last := byPeers[len(byPeers)-1]
 	if share := last.control / last.received; share > mostControl {
-		err = errors.Join(err, fmt.Errorf("the log's part of the bytes is %.2f%% at %s, want at most 1%%", 100*share, peers(last.peers)))
+		err = errors.Join(err, fmt.Errorf("the log's part of the bytes is %.2f%% at %s, want at most 1%%",
+			100*share, peers(last.peers)))
 	}
 	return err
 }

@@ -13,10 +13,11 @@ import (
 	"shoal/report"
 )
 
-// samplePoints are what peers of a run hold and receive by the formulas, with 16 MiB for one.
+// samplePoints returns points that follow the formulas, with 16 MiB at rest for a single peer.
 func samplePoints() (list []point) {
 	for _, n := range []float64{1, 2, 4, 8, 16} {
-		p := point{peers: int(n), parameters: 1e6, rate: 100 / n, cpu: 0.001, rest: 16 * mib / n, most: 20 * mib / n, resident: 50 * mib, backend: "cpu"}
+		p := point{peers: int(n), parameters: 1e6, rate: 100 / n, cpu: 0.001,
+			rest: 16 * mib / n, most: 20 * mib / n, resident: 50 * mib, backend: "cpu"}
 		p.formula = 8e6 * (n - 1) / n
 		p.received, p.control = p.formula+1000*n, 1000*n
 		list = append(list, p)
@@ -26,7 +27,8 @@ func samplePoints() (list []point) {
 
 func sampleSizes() (list []point) {
 	for _, m := range []float64{1e6, 4e6, 16e6} {
-		list = append(list, point{peers: 4, parameters: m, rate: 1e7 / m, cpu: m / 1e9, rest: 4 * m, most: 6 * m, resident: 8 * m, received: 6e6 + m,
+		list = append(list, point{peers: 4, parameters: m, rate: 1e7 / m, cpu: m / 1e9,
+			rest: 4 * m, most: 6 * m, resident: 8 * m, received: 6e6 + m,
 			formula: 6e6 + m, control: 1000, backend: "cpu"})
 	}
 	return list
@@ -41,7 +43,8 @@ func TestFit(t *testing.T) {
 		{[]float64{3, 6, 12, 24}, growth{1, 0}},
 		{[]float64{16, 4, 1, 0.25}, growth{-2, 0}},
 		{[]float64{5, 5, 5, 5}, growth{0, 0}},
-		// Logarithms to the base of 2 are 0, 2, 1, 3 at 0, 1, 2, 3: a slope of 0.8, with squares of 1.8 left over of 2 degrees of freedom.
+		// The base-2 logarithms are 0, 2, 1, 3 at 0, 1, 2, 3. The slope is 0.8, and the residual sum of squares is 1.8
+		// with 2 degrees of freedom.
 		{[]float64{1, 4, 2, 8}, growth{0.8, math.Sqrt(1.8 / 2 / 5)}},
 	} {
 		got := fit(x, tc.y)
@@ -58,16 +61,21 @@ func TestNewPoint(t *testing.T) {
 	r := &shoal.Report{Steps: 10, ModelParameters: 1000, SamplesPerSecond: 5, Views: make([]report.View, 1),
 		Plan: &report.Plan{Received: report.Compared{Planned: 9000, Measured: 8000}},
 		Peers: []report.Peer{
-			{ParameterBytes: 1, GradientBytes: 2, OptimizerBytes: 3, BackupBytes: 4, GatheredPeakBytes: 10, GradientPeakBytes: 22, ActivationPeakBytes: 30, ControlReceived: 300, RSSPeakBytes: 7, StepsComputed: 10},
-			{ParameterBytes: 2, GradientBytes: 2, OptimizerBytes: 3, BackupBytes: 4, ControlReceived: 100, RSSPeakBytes: 9, StepsComputed: 6},
+			{ParameterBytes: 1, GradientBytes: 2, OptimizerBytes: 3, BackupBytes: 4,
+				GatheredPeakBytes: 10, GradientPeakBytes: 22, ActivationPeakBytes: 30,
+				ControlReceived: 300, RSSPeakBytes: 7, StepsComputed: 10},
+			{ParameterBytes: 2, GradientBytes: 2, OptimizerBytes: 3, BackupBytes: 4,
+				ControlReceived: 100, RSSPeakBytes: 9, StepsComputed: 6},
 		}}
 	p, err := newPoint(r)
-	if want := (point{peers: 2, parameters: 1000, rate: 5, rest: 11, most: 70, resident: 9, received: 8000, computed: 0.8, formula: 2000 + 0.8*7000, control: 20}); err != nil || p != want {
+	want := point{peers: 2, parameters: 1000, rate: 5, rest: 11, most: 70, resident: 9,
+		received: 8000, computed: 0.8, formula: 2000 + 0.8*7000, control: 20}
+	if err != nil || p != want {
 		t.Errorf("%+v (%v), want %+v", p, err, want)
 	}
 	r.Views = append(r.Views, report.View{})
 	if _, err := newPoint(r); err == nil {
-		t.Error("a run with two views was taken")
+		t.Error("a run with two views was accepted")
 	}
 }
 
@@ -121,7 +129,7 @@ func TestPlot(t *testing.T) {
 	}
 }
 
-// The runs are allowed, and have the sizes that the page speaks of.
+// The run files are valid and have enough microbatches for their peers.
 func TestSettings(t *testing.T) {
 	for _, s := range append(peerRuns(), sizeRuns()...) {
 		if err := s.run.Validate(); err != nil {

@@ -11,7 +11,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// columns of both tables.
+// columns defines both tables.
 var columns = []struct {
 	title string
 	cell  func(*point) string
@@ -35,7 +35,7 @@ func percent(part, whole float64, peers int) string {
 	return fmt.Sprintf("%.2f%%", 100*part/whole)
 }
 
-// laws are what is fitted.
+// laws lists the figures to which a power law is fitted.
 var laws = []struct {
 	name string
 	of   func(*point) float64
@@ -53,10 +53,12 @@ func tables(byPeers, bySize []point) []byte {
 	table(&b, "peers", byPeers, func(p *point) string { return fmt.Sprint(p.peers) })
 	b.WriteString("\nFour peers:\n\n")
 	table(&b, "parameters", bySize, func(p *point) string { return fmt.Sprintf("%.2f million", p.parameters/1e6) })
-	b.WriteString("\nExponents of growth, with their standard errors:\n\n| | with peers, from 2 on | with parameters |\n| --- | ---: | ---: |\n")
+	b.WriteString("\nExponents of growth, with their standard errors:\n\n" +
+		"| | with peers, from 2 on | with parameters |\n| --- | ---: | ---: |\n")
 	several := byPeers[1:]
 	for _, l := range laws {
-		fmt.Fprintf(&b, "| %s | %v | %v |\n", l.name, fit(of(several, func(p *point) float64 { return float64(p.peers) }), of(several, l.of)),
+		fmt.Fprintf(&b, "| %s | %v | %v |\n", l.name,
+			fit(of(several, func(p *point) float64 { return float64(p.peers) }), of(several, l.of)),
 			fit(of(bySize, func(p *point) float64 { return p.parameters }), of(bySize, l.of)))
 	}
 	b.WriteString("\n")

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	width  = 720 // of the picture, in points
+	width  = 720 // picture size in points
 	height = 560
 	mib    = 1 << 20
 )
@@ -31,10 +31,10 @@ type curve struct {
 	name  string
 	color color.Color
 	of    func(*point) float64
-	dots  bool // what was measured, or a line for what a formula says
+	dots  bool // true for measurements; a formula is drawn as a dashed line
 }
 
-// plotSVG draws four panels whose axes are logarithmic: memory, bytes and CPU by peers, and all of them by parameters.
+// plotSVG draws four log-log panels: memory, traffic and CPU by peer count, and memory and traffic by model size.
 func plotSVG(byPeers, bySize []point) ([]byte, error) {
 	memory := []curve{
 		{"at rest", teal, func(p *point) float64 { return p.rest / mib }, true},
@@ -46,7 +46,8 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 		{"of it log and heartbeats", amber, func(p *point) float64 { return p.control / mib }, true},
 	}
 	cpu := []curve{{"", teal, func(p *point) float64 { return 1000 * p.cpu }, true}}
-	byParameters := append([]curve{{"received a step", gray, func(p *point) float64 { return p.received / mib }, true}}, memory...)
+	received := curve{"received a step", gray, func(p *point) float64 { return p.received / mib }, true}
+	byParameters := append([]curve{received}, memory...)
 	count := func(p *point) float64 { return float64(p.peers) }
 	var all []*plot.Plot
 	for _, panel := range []struct {
@@ -58,7 +59,8 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 		{"Memory of a peer", "peers", "MiB", byPeers, count, memory},
 		{"Received by a peer in a step", "peers", "MiB", byPeers[1:], count, traffic},
 		{"CPU of all peers for a sample", "peers", "ms", byPeers, count, cpu},
-		{"Four peers, larger models", "million parameters", "MiB", bySize, func(p *point) float64 { return p.parameters / 1e6 }, byParameters},
+		{"Four peers, larger models", "million parameters", "MiB", bySize,
+			func(p *point) float64 { return p.parameters / 1e6 }, byParameters},
 	} {
 		p, err := lines(panel.title, panel.x, panel.y, panel.points, panel.at, panel.curves)
 		if err != nil {
@@ -83,7 +85,7 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans;"), []byte("Liberation Sans,Arial,sans-serif;")), nil
 }
 
-// lines is one panel. A tick on the X axis stands at each point.
+// lines draws one panel, with an X tick at each point.
 func lines(title, x, y string, points []point, at func(*point) float64, curves []curve) (*plot.Plot, error) {
 	p := plot.New()
 	p.Title.Text, p.X.Label.Text, p.Y.Label.Text = title, x, y

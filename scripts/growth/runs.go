@@ -19,8 +19,8 @@ type setting struct {
 	run   *shoal.RunFile
 }
 
-// peerRuns are the default run's model with more and more peers. There are four microbatches for each of sixteen, so that
-// few get none for being a little slower.
+// peerRuns returns runs of the default model with 1 to 16 peers. Even with 16 there are four microbatches per peer, so
+// a slightly slower peer rarely gets none.
 func peerRuns() (list []setting) {
 	for _, n := range []int{1, 2, 4, 8, 16} {
 		r := bare(50)
@@ -30,7 +30,7 @@ func peerRuns() (list []setting) {
 	return list
 }
 
-// sizeRuns are models of about 1, 4 and 16 million parameters, with four peers.
+// sizeRuns returns four-peer runs with about 1, 4 and 16 million parameters.
 func sizeRuns() (list []setting) {
 	for i, width := range []int{128, 256, 512} {
 		r := bare([]int{60, 30, 10}[i])
@@ -41,7 +41,7 @@ func sizeRuns() (list []setting) {
 	return list
 }
 
-// bare is the default run of fewer steps, without packing and evaluation, so that bytes are those of training.
+// bare returns a shorter default run. Packing and evaluation are off, so only training traffic counts.
 func bare(steps int) *shoal.RunFile {
 	r := runfile.Default()
 	r.Train.Steps, r.Train.Warmup = steps, min(steps, r.Train.Warmup)
@@ -50,18 +50,18 @@ func bare(steps int) *shoal.RunFile {
 	return &r
 }
 
-// A point is what was measured of a setting. Bytes are a peer's, in a step where they travel.
+// A point holds the measurements of one setting. Memory is in bytes per peer, traffic in bytes per peer and step.
 type point struct {
 	peers      int
 	parameters float64
 	rate       float64 // samples per second of all peers
-	cpu        float64 // seconds of all peers' processors for a sample
-	rest, most float64 // memory at rest, and at most in a step: of the peer that holds most
-	resident   float64 // peak of a process, as the system counts it
-	received   float64 // the mean of all peers
-	computed   float64 // the part of all peers' steps in which they computed
-	formula    float64 // what docs/traffic.md says of received: who computes nothing fetches nothing and gives no gradient
-	control    float64 // of received: the log, its views, and heartbeats
+	cpu        float64 // CPU seconds per sample, summed over all peers
+	rest, most float64 // the largest peer's memory at rest and at its peak
+	resident   float64 // peak resident size of a process
+	received   float64 // mean over all peers
+	computed   float64 // fraction of the steps in which a peer computed
+	formula    float64 // received as predicted by docs/costs.md; an idle peer gathers nothing and sends no gradient
+	control    float64 // the part of received that is log entries, views and heartbeats
 	backend    string
 }
 
@@ -77,14 +77,16 @@ func (r *runner) all(ctx context.Context, settings []setting) (points []point, e
 		if err != nil {
 			return nil, err
 		}
-		fmt.Fprintf(r.log, "%s, %.0f parameters: %.0f samples/s, %.2f ms of CPU a sample, received a step %s, formula %s, control %s\n", peers(p.peers),
-			p.parameters, p.rate, 1000*p.cpu, report.Bytes(int64(p.received)), report.Bytes(int64(p.formula)), report.Bytes(int64(p.control)))
+		fmt.Fprintf(r.log,
+			"%s, %.0f parameters: %.0f samples/s, %.2f ms CPU per sample, received per step %s, formula %s, control %s\n",
+			peers(p.peers), p.parameters, p.rate, 1000*p.cpu,
+			report.Bytes(int64(p.received)), report.Bytes(int64(p.formula)), report.Bytes(int64(p.control)))
 		points = append(points, p)
 	}
 	return points, nil
 }
 
-// measure trains a setting twice, once for a single step only: what that takes of the processors is the start's.
+// measure trains a setting twice. The first run has a single step, and its CPU time is subtracted as startup cost.
 func (r *runner) measure(ctx context.Context, s setting) (point, error) {
 	short := *s.run
 	short.Train.Steps, short.Train.Warmup = 1, 1
@@ -102,7 +104,7 @@ func (r *runner) measure(ctx context.Context, s setting) (point, error) {
 	return p, err
 }
 
-// train has peers with a core each, and returns a run's report and what its processes took of the processors.
+// train runs a setting with one core per peer, and returns the report and the CPU time of all processes.
 func (r *runner) train(ctx context.Context, s setting) (*shoal.Report, time.Duration, error) {
 	before := sysinfo.ChildrenCPU()
 	got, err := testnet.Run(ctx, testnet.Config{RunFile: s.run, Peers: s.peers, Cores: s.peers, Program: r.program})
@@ -112,16 +114,16 @@ func (r *runner) train(ctx context.Context, s setting) (*shoal.Report, time.Dura
 	return got, sysinfo.ChildrenCPU() - before, nil
 }
 
-// sumBytes is what an element of a sum takes on its way to a backup: the runs' sums are in fixed32, and they have one backup.
+// sumBytes is the size of one summed gradient element sent to a backup. The runs use fixed32 and one backup.
 const sumBytes = 4
 
-// newPoint is what a report says.
+// newPoint extracts a point from a report.
 func newPoint(r *shoal.Report) (p point, err error) {
 	if r.Plan == nil || len(r.Views) != 1 {
 		return p, fmt.Errorf("a run of %s had %d views: this machine is too busy", peers(len(r.Peers)), len(r.Views))
 	}
-	p = point{peers: len(r.Peers), parameters: float64(r.ModelParameters), rate: r.SamplesPerSecond, received: r.Plan.Received.Measured,
-		backend: r.Peers[0].Backend}
+	p = point{peers: len(r.Peers), parameters: float64(r.ModelParameters), rate: r.SamplesPerSecond,
+		received: r.Plan.Received.Measured, backend: r.Peers[0].Backend}
 	for i := range r.Peers {
 		q := &r.Peers[i]
 		rest := float64(q.ParameterBytes + q.GradientBytes + q.OptimizerBytes + q.BackupBytes)
@@ -131,7 +133,7 @@ func newPoint(r *shoal.Report) (p point, err error) {
 		p.control += float64(q.ControlReceived) / float64(len(r.Peers)*r.Steps)
 		p.computed += float64(q.StepsComputed) / float64(len(r.Peers)*r.Steps)
 	}
-	backups := 0.0 // their part of a peer's bytes, which does not depend on who computes
+	backups := 0.0 // backup traffic, which does not depend on which peers compute
 	if p.peers > 1 {
 		backups = sumBytes * p.parameters / float64(p.peers)
 	}

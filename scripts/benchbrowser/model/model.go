@@ -1,4 +1,4 @@
-// Package model is what benchbrowser trains, in the browser and beside it.
+// Package model defines the model that `measure browser` trains, both in the browser and natively.
 package model
 
 import (
@@ -8,10 +8,10 @@ import (
 	"shoal/scripts/internal/trainer"
 )
 
-// Name says what it is.
+// Name describes the model and its batch.
 const Name = "ViT 12 x 64 (605 thousand parameters), 64 images of 28 x 28"
 
-// New starts a run of it on dev, which it takes over.
+// New starts training the model on dev. The trainer takes ownership of dev.
 func New(dev kernel.Device) (*trainer.Trainer, error) {
 	const classes, batch = 10, 64
 	m, err := vit.New(vit.Config{Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: classes})

@@ -1,7 +1,7 @@
 //go:build js
 
-// Command step trains benchbrowser's model in a Worker, on one compute worker: shoalTurn(ms) resolves to the milliseconds that
-// a step took.
+// Command step trains the model of `measure browser` in a Worker, with one compute worker. It defines shoalTurn(ms),
+// which resolves to the milliseconds per step.
 package main
 
 import (
@@ -38,7 +38,7 @@ func main() {
 	}
 }
 
-// turn is one that the page has asked for.
+// turn is a request from the web page.
 type turn struct {
 	slice      time.Duration
 	done, fail js.Value

@@ -1,11 +1,11 @@
-// Times one product of matrices by kernel/wasm, TensorFlow.js, ONNX Runtime Web and, on the same machine, the CPU's AVX2
-// kernels: in turn, a slice of time each, so that what else the machine does meets all of them. Then training steps by kernel/wasm and
-// by AVX2.
+// Times one matrix product with kernel/wasm, TensorFlow.js, ONNX Runtime Web and the native AVX2 kernels, then training
+// steps with kernel/wasm and AVX2. The contestants take short turns, so background load affects them equally.
 import * as ort from "/npm/onnxruntime-web/dist/ort.wasm.min.mjs";
 import {openCompute} from "/kernel/web/compute.mjs";
 import {onnx} from "./onnx.mjs";
 
-const {m, n, k, rounds, slice} = Object.fromEntries([...new URL(location).searchParams].map(([key, v]) => [key, Number(v)]));
+const {m, n, k, rounds, slice} =
+  Object.fromEntries([...new URL(location).searchParams].map(([key, v]) => [key, Number(v)]));
 const FLOP = 2 * m * n * k;
 const TRANS = ["NN", "NT", "TN"];
 
@@ -15,7 +15,7 @@ const post = async (path, body) => {
   return r.json();
 };
 
-// matrix holds numbers in [-1/2, 1/2), always the same ones.
+// matrix returns reproducible pseudo-random numbers in [-1/2, 1/2).
 function matrix(length, seed) {
   const x = new Float32Array(length);
   for (let i = 0; i < length; i++) {
@@ -27,10 +27,10 @@ function matrix(length, seed) {
 const A = matrix(m * k, 1);
 const B = matrix(k * n, 2);
 
-// A contestant has run(trans, times), which resolves to the milliseconds that so many products take, and result(trans), their
-// outcome.
+// A contestant has two methods. run(trans, times) repeats the product and resolves to the total milliseconds.
+// result(trans) resolves to the output matrix.
 
-// Shoal's device: commands as package kernel/wasm makes them.
+// shoal drives Shoal's device with the same commands that package kernel/wasm sends.
 async function shoal(workers) {
   const parts = workers > 1 ? 2 * workers : 1; // as kernel/wasm does
   const c = await openCompute({workers, bytes: 4 * (m * k + k * n + m * n), ops: ["mat_mul"]});
@@ -89,7 +89,7 @@ async function tensorflow() {
     name: "TensorFlow.js (wasm)", version: tf.version_core,
     async run(trans, times) {
       const start = performance.now();
-      for (let i = 0; i < times; i++) tf.matMul(...operands[trans]).dispose(); // computed at the call
+      for (let i = 0; i < times; i++) tf.matMul(...operands[trans]).dispose(); // matMul is synchronous
       return performance.now() - start;
     },
     async result(trans) {
@@ -107,7 +107,8 @@ async function onnxruntime() {
   const sessions = await Promise.all(TRANS.map(async (t) => {
     const session = await ort.InferenceSession.create(onnx(t, m, n, k), {executionProviders: ["wasm"]});
     const feeds = {
-      A: new ort.Tensor("float32", A, t === "TN" ? [k, m] : [m, k]), B: new ort.Tensor("float32", B, t === "NT" ? [n, k] : [k, n]),
+      A: new ort.Tensor("float32", A, t === "TN" ? [k, m] : [m, k]),
+        B: new ort.Tensor("float32", B, t === "NT" ? [n, k] : [k, n]),
     };
     return () => session.run(feeds);
   }));
@@ -115,7 +116,7 @@ async function onnxruntime() {
     name: "ONNX Runtime Web (wasm)", version: ort.env.versions.web,
     async run(trans, times) {
       const start = performance.now();
-      for (let i = 0; i < times; i++) await sessions[trans](); // its operands are copied in, and the result out
+      for (let i = 0; i < times; i++) await sessions[trans](); // includes copying operands and result
       return performance.now() - start;
     },
     async result(trans) { return (await sessions[trans]()).C.data; },
@@ -128,7 +129,7 @@ async function native() {
   return {name, run: async (trans, times) => (await post("/native", {trans, times})).ms, result: null};
 }
 
-// trainers take training steps: step(ms) resolves to the milliseconds that one took, on average over about ms.
+// trainers returns two functions. Each trains for about ms and resolves to the mean milliseconds per step.
 async function trainers() {
   const worker = new Worker("./step.mjs", {type: "module"});
   const answer = () => new Promise((resolve, reject) => {
@@ -142,7 +143,7 @@ async function trainers() {
   ];
 }
 
-// same fails unless all have the same product, but for rounding.
+// same throws unless all contestants compute the same product, up to rounding.
 async function same(contestants, trans) {
   let want;
   for (const c of contestants) {
@@ -151,7 +152,10 @@ async function same(contestants, trans) {
     const got = await c.result(trans);
     want ??= got;
     for (let i = 0; i < want.length; i++) {
-      if (!(Math.abs(got[i] - want[i]) < 1e-3)) throw new Error(`${TRANS[trans]}: element ${i} is ${got[i]} by ${c.name}, ${want[i]} by ${contestants[0].name}`);
+      if (!(Math.abs(got[i] - want[i]) < 1e-3)) {
+        throw new Error(
+          `${TRANS[trans]}: element ${i} is ${got[i]} with ${c.name}, ${want[i]} with ${contestants[0].name}`);
+      }
     }
   }
 }
@@ -162,10 +166,13 @@ try {
   for (let trans = 0; trans < TRANS.length; trans++) {
     await same(contestants, trans);
     const times = [];
-    for (const c of contestants) times.push(Math.max(1, Math.round(slice / Math.min(await c.run(trans, 2) / 2, await c.run(trans, 2) / 2))));
+    for (const c of contestants) {
+      const once = Math.min(await c.run(trans, 2) / 2, await c.run(trans, 2) / 2);
+      times.push(Math.max(1, Math.round(slice / once)));
+    }
     for (let r = 0; r < rounds; r++) {
       for (let i = 0; i < contestants.length; i++) {
-        const at = (i + r) % contestants.length; // nobody always follows the same one
+        const at = (i + r) % contestants.length; // rotate the order in each round
         gflops[at][trans].push(FLOP * times[at] / (await contestants[at].run(trans, times[at])) / 1e6);
       }
     }
@@ -180,7 +187,8 @@ try {
     }
   }
   await post("/done", {
-    steps, browser: navigator.userAgent, contestants: contestants.map(({name, kind, version}, i) => ({name, kind, version, gflops: gflops[i]})),
+    steps, browser: navigator.userAgent,
+    contestants: contestants.map(({name, kind, version}, i) => ({name, kind, version, gflops: gflops[i]})),
   });
 } catch (e) {
   await post("/done", {fail: String(e?.stack ?? e)});

@@ -1,4 +1,5 @@
-// onnx is a model of one product C = A*B in ONNX's format (protocol buffers), of shape (m,k)*(k,n): NN, or NT and TN by Gemm.
+// onnx returns an ONNX model (a protocol buffer) of the product C = A*B with shapes (m,k)*(k,n). NN uses MatMul; NT and
+// TN use Gemm.
 export function onnx(trans, m, n, k) {
   const attribute = (name, value) => message(5, [text(1, name), number(3, value), number(20, 2)]); // an int
   const node = [text(1, "A"), text(1, "B"), text(2, "C"), text(4, trans === "NN" ? "MatMul" : "Gemm")];

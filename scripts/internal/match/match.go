@@ -1,5 +1,5 @@
-// Package match has two sides do the same work in turn: this program, and PyTorch in a process of its own, so that a slow
-// moment of the machine is neither's bad luck.
+// Package match times the same work in this process and in a PyTorch process. The sides take turns, so background load
+// affects both equally.
 package match
 
 import (
@@ -12,10 +12,10 @@ import (
 	"shoal/internal/median"
 )
 
-// Side is one of those who do the same work.
+// Side is one contender in a match.
 type Side struct {
 	Name    string
-	Turn    func(time.Duration) (seconds float64, err error) // works for about so long; the time of one call
+	Turn    func(time.Duration) (seconds float64, err error) // runs for about the given time; returns seconds per call
 	Seconds []float64                                        // by round
 }
 
@@ -26,17 +26,18 @@ type Match struct {
 	Theirs      []*Side
 }
 
-// Kept is a way that does only a part of ours, since it keeps from the forward pass what we make again. It is never the fastest.
+// Kept names a variant that does less work than Shoal, because it saves values from the forward pass that Shoal
+// recomputes. Fastest ignores it.
 const Kept = "weights kept"
 
-// Contains says whether text is in the name and shape.
+// Contains reports whether the match's name and shape contain text.
 func (m *Match) Contains(text string) bool { return strings.Contains(m.Name+" "+m.Shape, text) }
 
-// settle is the pause after a turn in which threads that wait for more work by spinning give up their core.
+// settle is the pause after a turn that lets spinning threads give up their cores.
 const settle = 20 * time.Millisecond
 
-// Round gives every side a turn. Every other round they come in the opposite order, so that what one leaves behind, a warm
-// core or a full cache, is nobody's advantage.
+// Round gives every side one turn. The order reverses after each round, so that no side always benefits from a warm
+// core or cache.
 func (m *Match) Round(slice time.Duration) error {
 	order := append([]*Side{m.Ours}, m.Theirs...)
 	if len(m.Ours.Seconds)%2 == 1 {
@@ -53,7 +54,7 @@ func (m *Match) Round(slice time.Duration) error {
 	return nil
 }
 
-// Fastest is the one of theirs that took least for the same work, by the median; nil if there is none.
+// Fastest returns the opponent with the lowest median time, or nil if there is none.
 func (m *Match) Fastest() *Side {
 	var best *Side
 	for _, s := range m.Theirs {
@@ -67,7 +68,7 @@ func (m *Match) Fastest() *Side {
 	return best
 }
 
-// Side is the one of theirs with this name, or nil.
+// Side returns the opponent with this name, or nil.
 func (m *Match) Side(name string) *Side {
 	if i := slices.IndexFunc(m.Theirs, func(s *Side) bool { return s.Name == name }); i >= 0 {
 		return m.Theirs[i]
@@ -75,7 +76,7 @@ func (m *Match) Side(name string) *Side {
 	return nil
 }
 
-// Ratio is how many times as fast we are as s, the median over the rounds; NaN without s.
+// Ratio returns Shoal's median speedup over s, or NaN if s is nil.
 func (m *Match) Ratio(s *Side) float64 {
 	if s == nil {
 		return math.NaN()

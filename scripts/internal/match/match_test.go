@@ -10,8 +10,8 @@ import (
 	"shoal/internal/median"
 )
 
-// TestRatio: ratios are taken round by round, so that a round in which all were slow changes none; the fastest of them by the
-// median is the one that counts.
+// Ratios are taken per round, so a round in which all sides are slow changes nothing. The fastest opponent is chosen by
+// its median.
 func TestRatio(t *testing.T) {
 	m := &Match{Ours: &Side{Seconds: []float64{1, 10, 2}}, Theirs: []*Side{
 		{Name: "slow", Seconds: []float64{4, 4, 4}},
@@ -20,7 +20,7 @@ func TestRatio(t *testing.T) {
 	if best := m.Fastest(); best.Name != "fast" || m.Side("fast") != best || m.Ratio(best) != 2 {
 		t.Errorf("the fastest is %s, ratio %v", best.Name, m.Ratio(best))
 	}
-	if r := m.Ratio(m.Side("slow")); r != 2 { // of 4, 0.4 and 2
+	if r := m.Ratio(m.Side("slow")); r != 2 { // the median of 4, 0.4 and 2
 		t.Errorf("ratio to the slow one: %v", r)
 	}
 	if r := m.Ratio(m.Side("nobody")); !math.IsNaN(r) {
@@ -31,7 +31,7 @@ func TestRatio(t *testing.T) {
 	}
 }
 
-// TestRound: everybody has a turn in a round, in the opposite order in every other one.
+// Each side gets one turn per round, and the order reverses after each round.
 func TestRound(t *testing.T) {
 	var order []string
 	made := func(name string, x float64) *Side {

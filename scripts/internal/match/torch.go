@@ -7,21 +7,21 @@ import (
 	"shoal/scripts/internal/trainer"
 )
 
-// Torch is a process with the other side, a script that runs side.py. One goroutine at a time may use it.
+// Torch is a Python process that runs a script built on side.py. It is not safe for concurrent use.
 type Torch struct{ *torch.Process }
 
-// Ops of kernelbench that PyTorch has, too, besides products.
-var Ops = []string{"GELU", "GELUBackward", "LayerNorm", "LayerNormBackward", "Attention", "AttentionBackward", "Softmax",
-	"SoftmaxBackward", "CrossEntropy", "AdamW", "ToBF16", "FromBF16"}
+// Ops lists the kernelbench ops, other than matrix products, that PyTorch also has.
+var Ops = []string{"GELU", "GELUBackward", "LayerNorm", "LayerNormBackward", "Attention", "AttentionBackward",
+	"Softmax", "SoftmaxBackward", "CrossEntropy", "AdamW", "ToBF16", "FromBF16"}
 
-// Request is a line for the other side; what isn't needed stays empty.
+// Request is one request to the Python process. Unused fields stay empty.
 type Request struct {
 	Ask string `json:"ask"`
 
 	Op    string `json:"op,omitempty"`
 	Shape string `json:"shape,omitempty"`
 
-	Way         string         `json:"way,omitempty"` // the only one to make of a step
+	Way         string         `json:"way,omitempty"` // prepare only this variant of a step
 	Model       string         `json:"model,omitempty"`
 	Config      map[string]int `json:"config,omitempty"`
 	Batch       int            `json:"batch,omitempty"`
@@ -32,24 +32,24 @@ type Request struct {
 	Milliseconds float64 `json:"milliseconds,omitempty"`
 }
 
-// Step asks for steps of a model of models.py, as package trainer takes them.
+// Step returns a request for training steps of a model in models.py, with the settings of package trainer.
 func Step(model string, config map[string]int, batch int) Request {
 	h := trainer.Hyper
 	return Request{Ask: "step", Model: model, Config: config, Batch: batch, WeightDecay: h.WeightDecay,
 		AdamW: map[string]any{"lr": h.LR, "betas": []float64{h.Beta1, h.Beta2}, "eps": h.Eps}}
 }
 
-// Made are the ways in which the other side can do what it was asked for.
+// Made lists the variants that the Python process has prepared.
 type Made struct {
 	Ways []struct {
 		ID   int
 		Name string
 	}
 	Parameters int
-	Missing    string // why a way is not there
+	Missing    string // why a variant is unavailable
 }
 
-// Make has the other side prepare something.
+// Make asks the Python process to prepare an op or a step, and returns one Side per variant.
 func (t Torch) Make(r Request) (Made, []*Side, error) {
 	var m Made
 	if err := t.Ask(r, &m); err != nil {

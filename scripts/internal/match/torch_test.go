@@ -10,7 +10,7 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// fake is the other side's end of the pipe: it answers each request with what answers has for what it asks.
+// fake stands in for the Python process. It replies to each request with answers[request.Ask].
 func fake(t *testing.T, answers map[string]string) (Torch, <-chan Request) {
 	in, requests := io.Pipe()
 	replies, out := io.Pipe()
@@ -57,7 +57,8 @@ func TestMake(t *testing.T) {
 	if r := <-seen; r.Ask != "turn" || r.ID != 4 || r.Milliseconds != 30 {
 		t.Errorf("request %+v", r)
 	}
-	if _, _, err := p.Make(Request{Ask: "op", Op: "Sqrt"}); err == nil || err.Error() != "torch_side.py: op: KeyError: 'Sqrt'" {
+	_, _, err = p.Make(Request{Ask: "op", Op: "Sqrt"})
+	if err == nil || err.Error() != "torch_side.py: op: KeyError: 'Sqrt'" {
 		t.Errorf("error %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package page is what the programs have in common that write measurements into a page of docs.
+// Package page writes measured tables into a marked section of a Markdown file.
 package page
 
 import (
@@ -12,20 +12,20 @@ import (
 
 const end = "<!-- end -->\n"
 
-// begin is the line behind which maker, as in "make compare", puts its tables.
+// begin returns the line that opens the section written by the command maker.
 func begin(maker string) string { return fmt.Sprintf("<!-- tables of %s -->\n", maker) }
 
-// Put replaces what stands in a page between maker's line and the next end. An error says which line the page lacks.
+// Put replaces the content of maker's section. It fails if the page has no such section.
 func Put(page []byte, maker string, tables []byte) ([]byte, error) {
 	before, rest, ok := bytes.Cut(page, []byte(begin(maker)))
 	_, after, ok2 := bytes.Cut(rest, []byte(end))
 	if !ok || !ok2 {
-		return nil, fmt.Errorf("it lacks the lines %q and %q", begin(maker), end)
+		return nil, fmt.Errorf("no section for the tables: add the lines %q and %q", begin(maker), end)
 	}
 	return slices.Concat(before, []byte(begin(maker)), tables, []byte(end), after), nil
 }
 
-// Check says what a page lacks to get maker's tables.
+// Check returns an error unless file has a section for maker.
 func Check(file, maker string) error {
 	text, err := os.ReadFile(file)
 	if err == nil {
@@ -49,7 +49,7 @@ func Write(file, maker string, tables []byte) error {
 	return os.WriteFile(file, text, 0o644)
 }
 
-// Machine says where it was measured, as in "2 cores of AMD EPYC, linux".
+// Machine describes this machine, as in "2 cores of AMD EPYC, linux".
 func Machine() string {
 	cpu := runtime.GOARCH
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil { // Linux

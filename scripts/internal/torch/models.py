@@ -1,4 +1,4 @@
-"""The models of model/vit and model/gpt, written plainly in torch.nn, with the ops that PyTorch is fastest with."""
+"""The models of model/vit and model/gpt, written plainly in torch.nn, using PyTorch's fastest ops."""
 
 import torch
 from torch import nn
@@ -40,7 +40,7 @@ class ViT(nn.Module):
 
 
 class GPT(nn.Module):
-    """From tokens (B, T) and labels (B, T) to the mean loss. The head's matrix is that of the token embedding."""
+    """From tokens (B, T) and labels (B, T) to the mean loss. The head is tied to the token embedding."""
 
     def __init__(self, vocab, context, dim, depth, heads):
         super().__init__()
@@ -72,11 +72,12 @@ MODELS = {"vit": vit, "gpt": gpt}
 
 
 def step_of(model, batch, adamw, weight_decay):
-    """One training step: a function without arguments. adamw are settings of torch.optim.AdamW; matrices decay."""
+    """Returns a function that runs one training step. adamw holds the optimizer's settings. Only matrices decay."""
     matrices = [p for n, p in model.named_parameters() if p.dim() > 1 and n not in ("pos_embed", "wpe.weight")]
     vectors = [p for p in model.parameters() if not any(p is m for m in matrices)]
     optimizer = torch.optim.AdamW(
-        [{"params": matrices, "weight_decay": weight_decay}, {"params": vectors, "weight_decay": 0.0}], fused=True, **adamw)
+        [{"params": matrices, "weight_decay": weight_decay}, {"params": vectors, "weight_decay": 0.0}],
+        fused=True, **adamw)
 
     def step(call=model):
         optimizer.zero_grad()

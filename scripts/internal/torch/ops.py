@@ -1,6 +1,6 @@
-"""PyTorch's ways to do the ops of package kernel, on its default device and with its default type.
+"""PyTorch's equivalents of the ops in package kernel, on the default device and with the default dtype.
 
-Each function takes a shape as kernel/kernelbench writes it, and returns the ways by name: calls without arguments.
+Each function takes a shape in the notation of kernel/kernelbench, and returns a dict of callables, one per variant.
 """
 
 import torch
@@ -16,7 +16,7 @@ def sizes(shape):
 
 
 def operands(trans, shape):
-    """A (m, k), B (k, n) and C (m, n) of a product, of which one may be stored transposed; several at once as a batch."""
+    """Returns A (m, k), B (k, n) and C (m, n), batched if the shape says so. A or B may be stored transposed."""
     count, _, size = shape.rpartition(" of ")
     count, (m, n, k) = int(count or 1), sizes(size)
     a = torch.randn(count, k, m).transpose(1, 2) if trans == "TN" else torch.randn(count, m, k)
@@ -60,7 +60,7 @@ def layer_norm_backward(shape):
 
 
 def qkv(shape, grad):
-    """Queries, keys and values (B, H, T, D), and how attention is called."""
+    """Queries, keys and values (B, H, T, D), and the keyword arguments for attention."""
     b, t, h, d = sizes(shape)
     return [torch.randn(b, h, t, d, requires_grad=grad) for _ in range(3)], {"is_causal": shape.endswith("causal")}
 
@@ -92,8 +92,7 @@ def softmax(shape):
 
 
 def softmax_backward(shape):
-    """The weights again and the gradient of the scores, from the scores and the gradient of the weights; and the latter alone,
-    from weights that were kept."""
+    """The gradient of the scores. One variant recomputes the weights from the scores; the other uses saved weights."""
     x, dp = torch.randn(sizes(shape)), torch.randn(sizes(shape))
     p, ds = torch.empty_like(x), torch.empty_like(x)
 
@@ -138,6 +137,7 @@ def from_bf16(shape):
 OPS = {
     **{f"MatMul {t}": product(t) for t in ("NN", "NT", "TN")},
     "GELU": gelu, "GELUBackward": gelu_backward, "LayerNorm": layer_norm, "LayerNormBackward": layer_norm_backward,
-    "Attention": attention, "AttentionBackward": attention_backward, "Softmax": softmax, "SoftmaxBackward": softmax_backward,
+    "Attention": attention, "AttentionBackward": attention_backward,
+    "Softmax": softmax, "SoftmaxBackward": softmax_backward,
     "CrossEntropy": cross_entropy, "AdamW": adamw, "ToBF16": to_bf16, "FromBF16": from_bf16,
 }

@@ -15,12 +15,12 @@ import (
 // goroutine at a time may use it.
 type Process struct {
 	name string
-	cmd  *exec.Cmd // nil if it is none of the system's
+	cmd  *exec.Cmd // nil if the Process was made by New
 	in   io.WriteCloser
 	out  *json.Decoder
 }
 
-// Start starts a script with so many threads, and with arguments. It ends with ctx or Close.
+// Start runs a script with the given thread count and arguments. Cancelling ctx or calling Close ends it.
 func Start(ctx context.Context, python, script string, threads int, args ...string) (*Process, error) {
 	cmd := exec.CommandContext(ctx, python, append([]string{script}, args...)...)
 	env, err := Environment(os.Environ(), threads)
@@ -41,7 +41,7 @@ func Start(ctx context.Context, python, script string, threads int, args ...stri
 	return p, cmd.Start()
 }
 
-// New is a Process at the other end of two pipes.
+// New returns a Process that communicates over two existing pipes.
 func New(name string, in io.WriteCloser, out io.Reader) *Process {
 	return &Process{name: name, in: in, out: json.NewDecoder(out)}
 }
@@ -65,7 +65,7 @@ func (p *Process) Ask(request, answer any) error {
 	return json.Unmarshal(line, answer)
 }
 
-// Close has the process end, and waits for it.
+// Close closes the process's input and waits for it to exit.
 func (p *Process) Close() error {
 	err := p.in.Close()
 	if p.cmd == nil {

@@ -1,13 +1,13 @@
-"""The other side of a match: PyTorch, which works when it is told to.
+"""The PyTorch side of a match. It runs work on request.
 
 Each line of standard input is a request as JSON, each line of standard output its answer:
 
     {"ask": "op", "op": "GELU", "shape": "262144"}            {"ways": [{"id": 0, "name": "eager"}]}
     {"ask": "step", "model": "vit", "config": {...}, ...}     the same, and "parameters" and "missing"
-    {"ask": "turn", "id": 0, "milliseconds": 30}              {"seconds": 0.0021}, of one call
+    {"ask": "turn", "id": 0, "milliseconds": 30}              {"seconds": 0.0021} per call
 
-Ways are what PyTorch can do the same work by. Scripts add requests of their own. A request that fails is answered with
-{"error": "..."}. The process ends with its input.
+"ways" are PyTorch's variants of the same work. Scripts can add requests of their own. A failed request is answered
+with {"error": "..."}. The process exits when its input ends.
 """
 
 import contextlib
@@ -30,11 +30,11 @@ class Side:
         self.calls = []
 
     def forward_pass(self):
-        """The context of a step's forward pass."""
+        """Returns the context manager in which a forward pass runs."""
         return contextlib.nullcontext()
 
     def time(self, call, count):
-        """Seconds of so many calls."""
+        """Returns the seconds that count calls take."""
         return timeit.timeit(call, number=count)
 
     def add(self, ways, **more):
@@ -57,12 +57,12 @@ class Side:
             try:
                 compiled()
                 ways["compiled"] = compiled
-            except Exception as e:  # whatever a compiler may lack
+            except Exception as e:  # compiling can fail in many ways
                 missing = f"torch.compile: {e}".splitlines()[0]
         return self.add(ways, parameters=parameters, missing=missing)
 
     def step_of(self, model, batch, r, way=lambda model: model):
-        """Steps of a model whose forward pass goes its way."""
+        """Returns a training step whose forward pass calls way(model)."""
         step, call = models.step_of(model, batch, r["adamw"], r["weight_decay"]), way(model)
 
         def forward(*args):
@@ -72,8 +72,8 @@ class Side:
         return lambda: step(forward)
 
     def turn(self, r):
-        """Measures as many calls as fill the time, after one that warms up and one that counts them. A call that is longer is
-        measured once."""
+        """Times enough calls to fill the turn, after one call to warm up and one to estimate the count.
+        A call that outlasts the turn is timed once."""
         call, limit = self.calls[r["id"]], r["milliseconds"] / 1e3
         first = self.time(call, 1)
         if first >= limit:
@@ -83,8 +83,8 @@ class Side:
 
 
 def serve(side, *asks):
-    """Answers requests for the methods of side that are named, besides those that all have."""
-    out = os.fdopen(os.dup(1), "w")  # what libraries print goes to standard error
+    """Serves the standard requests, and the further methods of side that asks names."""
+    out = os.fdopen(os.dup(1), "w")  # redirect library output to standard error
     os.dup2(2, 1)
     for line in sys.stdin:
         request = json.loads(line)

@@ -1,4 +1,4 @@
-// Package torch is what the programs have in common that compare with PyTorch; models.py are the models that both sides train.
+// Package torch runs the Python processes that Shoal is compared with. models.py defines their models.
 package torch
 
 import (
@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Environment is env without what would slow the libraries down, with as many threads for each of them, with the compiler's
-// files in the build folder, and with the models of this folder to import. It is called in the module's root.
+// Environment adapts env for a Python process. It removes variables that slow OpenBLAS down, sets every library's
+// thread count, puts the compiler cache in build/, and makes this folder importable. Call it from the repository root.
 func Environment(env []string, threads int) ([]string, error) {
 	root, err := filepath.Abs(".")
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestEnvironment: nothing is left that halves OpenBLAS, and everybody has as many threads.
+// Variables that slow OpenBLAS down are removed, and all libraries get the same thread count.
 func TestEnvironment(t *testing.T) {
 	env, err := Environment([]string{"HOME=/home/x", "OPENBLAS_CORETYPE=Haswell", "OPENBLAS_L2_SIZE=1"}, 2)
 	if err != nil {

@@ -45,5 +45,5 @@ func (s *samples) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// at is the i-th group of n elements.
+// at returns the i-th group of n elements.
 func at[T any](x []T, i, n int) []T { return x[i*n : (i+1)*n] }

@@ -1,5 +1,4 @@
-// Package trainer takes training steps when it is told to, for programs that measure them: a run with one member, in this
-// process.
+// Package trainer runs training steps on demand so that they can be timed. It uses an in-process run with one member.
 package trainer
 
 import (
@@ -13,25 +12,25 @@ import (
 	"shoal/model"
 )
 
-// Hyper is what is trained with. The rate is low, so that many steps on one batch don't end with gradients of 0.
-var Hyper = fsdp.Hyper{Steps: math.MaxInt32, LR: 1e-5, Schedule: "constant", WeightDecay: 0.05, Beta1: 0.9, Beta2: 0.95, Eps: 1e-8,
-	Seed: 1}
+// Hyper holds the training settings. The learning rate is low so that many steps on one batch don't zero the gradients.
+var Hyper = fsdp.Hyper{Steps: math.MaxInt32, LR: 1e-5, Schedule: "constant", WeightDecay: 0.05,
+	Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, Seed: 1}
 
-// Trainer is a run with one member that takes steps when it is told to.
+// Trainer is a one-member run that takes steps on demand.
 type Trainer struct {
 	device kernel.Device
-	steps  chan int           // to take
-	took   chan time.Duration // for them
-	left   int                // of the steps that were told
-	start  time.Time          // of the first of them
+	steps  chan int           // requests this many steps
+	took   chan time.Duration // returns their total time
+	left   int                // steps remaining in the current request
+	start  time.Time          // when the current request began
 
 	stop context.CancelFunc
 	done chan struct{}
-	err  error // after done
+	err  error // valid once done is closed
 }
 
-// New starts a run of m on dev, which it takes over, in which each batch is all of data, in microbatches of so many samples. It
-// returns after the first step. An error is that of fsdp.
+// New starts training m on dev and returns after the first step. The trainer takes ownership of dev. Each batch is all
+// of data, split into microbatches of the given size.
 func New(m model.Model, data fsdp.Dataset, microbatch int, dev kernel.Device) (*Trainer, error) {
 	t := &Trainer{device: dev, steps: make(chan int), took: make(chan time.Duration), left: 1, done: make(chan struct{})}
 	var ctx context.Context
@@ -68,16 +67,17 @@ func (t *Trainer) engine(ctx context.Context, m model.Model, data fsdp.Dataset, 
 		all[i] = i
 	}
 	_, apart := t.device.(*offload.Device)
-	return fsdp.NewEngine(fsdp.Config{Model: m, Device: t.device, Offload: apart, Comm: mesh.Comm(0), Start: begin, Hyper: h, Strategy: fsdp.FSDP,
+	return fsdp.NewEngine(fsdp.Config{Model: m, Device: t.device, Offload: apart, Comm: mesh.Comm(0),
+		Start: begin, Hyper: h, Strategy: fsdp.FSDP,
 		Recompute: fsdp.RecomputeNever, ParamType: kernel.F32, Train: data,
 		Order:    func(int) []int { return all },
 		Progress: func(o *fsdp.Outcome, _ []float64, _ []fsdp.StepHash) { t.progress(ctx, o) }})
 }
 
-// progress runs between two steps: it lets the run go on once there are steps to take.
+// progress runs between steps. After the last step of a request it blocks until the next request.
 func (t *Trainer) progress(ctx context.Context, o *fsdp.Outcome) {
 	if o.Kind != fsdp.EntryCommit {
-		return // the same step comes again
+		return // the step will be retried
 	}
 	if t.left--; t.left > 0 {
 		return
@@ -113,8 +113,8 @@ func (t *Trainer) take(n int) (time.Duration, error) {
 	}
 }
 
-// Turn takes steps for about d, after one that warms up and counts them, and says how many seconds one took. A step that is
-// longer than d is measured once.
+// Turn trains for about d and returns the seconds per step. A first step warms up and estimates how many steps fit. If
+// that step takes longer than d, Turn returns its time.
 func (t *Trainer) Turn(d time.Duration) (float64, error) {
 	first, err := t.take(1)
 	if err != nil || first >= d {

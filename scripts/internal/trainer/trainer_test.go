@@ -10,7 +10,7 @@ import (
 	"shoal/model/vit"
 )
 
-// TestTrainer: a run takes as many steps as it is told to, and ends when it is closed.
+// A trainer takes steps on demand until it is closed.
 func TestTrainer(t *testing.T) {
 	image, err := vit.New(vit.Config{Image: 6, Patch: 3, Channels: 1, Dim: 4, Depth: 1, Heads: 2, Classes: 3})
 	if err != nil {
@@ -36,7 +36,7 @@ func TestTrainer(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := tr.take(1); err == nil {
-			t.Error("a step after the end")
+			t.Error("a step succeeded after Close")
 		}
 	}
 }
