@@ -95,35 +95,35 @@ long: wasm build
 
 # Ways to share out a run, compared: the tables and the plot of docs/strategies.md.
 compare: build
-	go run ./scripts/compare --program build/shoal
+	go run ./scripts/measure/strategies --program build/shoal
 
 # Cost by the number of peers and by the model's size: the tables and the plot of docs/growth.md.
 growth: build
-	go run ./scripts/growth --program build/shoal
+	go run ./scripts/measure/growth --program build/shoal
 
 # Every role and phase, killed and stopped: the tables in docs/faults.md.
 faults: build
-	go run ./scripts/faults --program build/shoal
+	go run ./scripts/measure/faults --program build/shoal
 
 # kernel/wasm in Chromium, TensorFlow.js, ONNX Runtime Web and AVX2, compared: docs/browser-speed.md.
 bench-browser: install-needs
-	cd scripts/benchbrowser && npm ci --ignore-scripts --no-audit --no-fund --silent
-	go run ./scripts/benchbrowser
+	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent
+	go run ./scripts/measure/browser
 
 # Products, ops and training steps, OpenBLAS and PyTorch, compared: the tables in docs/bench.md.
 bench: install-needs
-	scripts/venv.sh build/venv-bench scripts/bench/requirements.txt
-	go run ./scripts/bench -page $(PAGE)
+	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
+	go run ./scripts/measure/compute -page $(PAGE)
 
 # Streams and collectives, plain TCP and gloo, compared: tables in docs/bench.md.
 bench-wire: install-needs
-	scripts/venv.sh build/venv-bench scripts/bench/requirements.txt
-	go run ./scripts/benchwire -page $(PAGE)
+	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
+	go run ./scripts/measure/wire -page $(PAGE)
 
 # Several peers and one, PyTorch's distributed training and ours, compared: the tables in docs/bench.md.
 bench-mesh: install-needs build
-	scripts/venv.sh build/venv-bench scripts/bench/requirements.txt
-	go run ./scripts/benchmesh -page $(PAGE)
+	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
+	go run ./scripts/measure/mesh -page $(PAGE)
 
 # Ways to sum gradients, compared: the table in docs/numerics.md.
 numerics:

@@ -37,6 +37,6 @@ func (a *about) checkOpenBLAS() error {
 
 // startTorch starts the Python process with the given number of threads. Cancelling ctx or calling Close ends it.
 func startTorch(ctx context.Context, python string, threads int) (match.Torch, error) {
-	p, err := torch.Start(ctx, python, "scripts/bench/torch_side.py", threads)
+	p, err := torch.Start(ctx, python, "scripts/measure/compute/torch_side.py", threads)
 	return match.Torch{Process: p}, err
 }

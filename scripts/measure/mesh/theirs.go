@@ -106,7 +106,7 @@ func start(ctx context.Context, python string, n, threads int) (*group, error) {
 	g := &group{folder: dir}
 	ctx, g.kill = context.WithCancel(ctx)
 	for range n {
-		p, err := torch.Start(ctx, python, "scripts/benchmesh/torch_rank.py", threads)
+		p, err := torch.Start(ctx, python, "scripts/measure/mesh/torch_rank.py", threads)
 		if err != nil {
 			return nil, errors.Join(err, g.close())
 		}

@@ -84,7 +84,7 @@ func startGloo(ctx context.Context, python string, ranks, elements int) (w world
 	})
 	env = append(env, "PYTHONDONTWRITEBYTECODE=1", "GLOO_SOCKET_IFNAME=lo")
 	for r := range ranks {
-		p, err := start(ctx, env, python, "scripts/benchwire/gloo_side.py", strconv.Itoa(r), strconv.Itoa(ranks),
+		p, err := start(ctx, env, python, "scripts/measure/wire/gloo_side.py", strconv.Itoa(r), strconv.Itoa(ranks),
 			filepath.Join(folder, "store"), strconv.Itoa(elements))
 		if err != nil {
 			return w, "", err

@@ -28,7 +28,7 @@ func run() error {
 	only := flag.String("only", "", "`text` that the parts to measure contain, as in \"GPT\" or \"4 processes\"; the others stay as in -results")
 	var c config
 	flag.StringVar(&c.program, "program", "build/shoal", "the `file` of the program whose processes are the peers")
-	flag.StringVar(&c.python, "python", "build/venv-bench/bin/python", "the `program` that has what scripts/bench/requirements.txt names")
+	flag.StringVar(&c.python, "python", "build/venv-bench/bin/python", "the `program` that has what scripts/measure/compute/requirements.txt names")
 	flag.IntVar(&c.rounds, "rounds", 5, "how often each one's turn comes")
 	flag.IntVar(&c.cores, "cores", min(2, runtime.NumCPU()), "cores that all processes of a side together compute with")
 	flag.StringVar(&c.without, "without", "", "`text` that PyTorch's ways to leave out contain, as \"bf16\" for a processor that has no instructions for it")

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"shoal/kernel/wasm"
-	"shoal/scripts/benchbrowser/model"
 	"shoal/scripts/internal/trainer"
+	"shoal/scripts/measure/browser/model"
 )
 
 func main() {

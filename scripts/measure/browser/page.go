@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"shoal/internal/median"
-	"shoal/scripts/benchbrowser/model"
+	"shoal/scripts/measure/browser/model"
 )
 
 // Contestants, as web/bench.mjs lists them.

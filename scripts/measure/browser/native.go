@@ -12,8 +12,8 @@ import (
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/cpu/gemm"
-	"shoal/scripts/benchbrowser/model"
 	"shoal/scripts/internal/trainer"
+	"shoal/scripts/measure/browser/model"
 )
 
 // native runs products and training steps on one CPU core when the web page asks for them.

@@ -95,7 +95,7 @@ func (o *outcome) check(rounds int) (*outcome, error) {
 
 // buildStep builds the WebAssembly training program into dir, and copies Go's wasm_exec.js there.
 func buildStep(ctx context.Context, dir string) error {
-	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "main.wasm"), "./scripts/benchbrowser/step")
+	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "main.wasm"), "./scripts/measure/browser/step")
 	build.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the page's program: %w\n%s", err, out)
@@ -114,7 +114,7 @@ func buildStep(ctx context.Context, dir string) error {
 
 // measure opens the web page and waits for its result.
 func measure(ctx context.Context, rounds, slice int) (*outcome, error) {
-	const folder = "scripts/benchbrowser"
+	const folder = "scripts/measure/browser"
 	packages := filepath.Join(folder, "node_modules")
 	if _, err := os.Stat(packages); err != nil {
 		return nil, fmt.Errorf("%w: run `npm ci` in %s", err, folder)
