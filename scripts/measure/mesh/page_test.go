@@ -137,7 +137,7 @@ func TestResults(t *testing.T) {
 // TestPage: docs/bench.md has a place for these tables, and one for those of make bench.
 func TestPage(t *testing.T) {
 	for _, maker := range []string{"make bench", "make bench-mesh"} {
-		if err := page.Check("../../../docs/bench.md", maker); err != nil {
+		if err := page.Check("../../../docs/bench/epyc-avx512.md", maker); err != nil {
 			t.Error(err)
 		}
 	}
