@@ -8,18 +8,7 @@
 #             all ops on each kind of a browser's device, and what go vet sees more than scripts/vet
 # make dist   archives of the program for linux, darwin and windows, in build/dist
 # make gpu-bundle   what a machine with a GPU needs for scripts/gpu-check.sh, which has neither Go nor a network: build/gpu-bundle.tar.gz
-# make compare   trains one run in each way to share it out, in a minute, and writes docs/strategies.md
-# make growth    trains with more and more peers, and larger and larger models, in some minutes, and writes docs/growth.md
-# make faults    kills and stops peers at every point of a step, in half an hour, and writes the tables of docs/faults.md
-# make bench-browser   compares products of matrices in a browser with other libraries and this CPU, in minutes, and writes
-#                      docs/browser-speed.md
-# make bench     compares products, ops and training steps with OpenBLAS and PyTorch, in minutes after some gigabytes from PyPI, and
-#                writes the tables of docs/bench.md
-# make bench-wire   compares streams and collectives with plain TCP and gloo, in minutes, and writes its tables into docs/bench.md
-# make bench-mesh   compares training on several peers with one peer, and with PyTorch's DDP and FSDP2, in half an hour after the same
-#                   gigabytes, and writes the tables of docs/bench.md
-#                PAGE=docs/bench-avx2.md puts the tables of these three there, for a processor without AVX-512
-# make numerics  compares ways to sum gradients, in minutes, and writes the table in docs/numerics.md
+# make measure WHAT=name   runs one measurement and updates its tables; docs/bench/README.md lists the names
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := build
@@ -43,8 +32,8 @@ UNRACED   := ^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$
 # A run of seconds, for the check that the number of processes does not change the result.
 SMALL     := --run examples/small.yaml --timeout 3m --json
 
-# The page that gets the tables of bench, bench-wire and bench-mesh.
-PAGE      := docs/bench.md
+# $(call tool,name) builds a program of the scripts module and runs it here. Arguments may follow.
+tool = go -C scripts build -o ../build/tools/ ./$(1) && build/tools/$(1)
 
 # $(call step,name,command) runs one step of the tests and tells its time.
 define step
@@ -53,7 +42,8 @@ define step
 endef
 
 .NOTPARALLEL:
-.PHONY: test build wasm gen dist gpu-bundle long compare growth faults bench bench-browser bench-mesh bench-wire numerics install-needs check-format check-vet check-static check-generated check-imports check-browser \
+.PHONY: measure bench-python bench-npm compare growth faults bench bench-browser bench-mesh bench-wire numerics
+.PHONY: test build wasm gen dist gpu-bundle long install-needs check-format check-vet check-static check-generated check-imports check-browser \
 	check-platforms check-noasm check-arm64 check-cuda check-interop check-unit check-testnet check-page check-tabs
 
 # With this a test that finds no browser fails, rather than being skipped.
@@ -93,41 +83,34 @@ long: wasm build
 	go test -count=1 ./kernel/wasm -long
 	SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs
 
-# Ways to share out a run, compared: the tables and the plot of docs/strategies.md.
-compare: build
-	go run ./scripts/measure/strategies --program build/shoal
-
-# Cost by the number of peers and by the model's size: the tables and the plot of docs/growth.md.
-growth: build
-	go run ./scripts/measure/growth --program build/shoal
-
-# Every role and phase, killed and stopped: the tables in docs/faults.md.
-faults: build
-	go run ./scripts/measure/faults --program build/shoal
-
-# kernel/wasm in Chromium, TensorFlow.js, ONNX Runtime Web and AVX2, compared: docs/browser-speed.md.
-bench-browser: install-needs
-	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent
-	go run ./scripts/measure/browser
-
-# Products, ops and training steps, OpenBLAS and PyTorch, compared: the tables in docs/bench.md.
-bench: install-needs
-	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
-	go run ./scripts/measure/compute -page $(PAGE)
-
-# Streams and collectives, plain TCP and gloo, compared: tables in docs/bench.md.
-bench-wire: install-needs
-	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
-	go run ./scripts/measure/wire -page $(PAGE)
-
-# Several peers and one, PyTorch's distributed training and ours, compared: the tables in docs/bench.md.
-bench-mesh: install-needs build
-	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
-	go run ./scripts/measure/mesh -page $(PAGE)
-
-# Ways to sum gradients, compared: the table in docs/numerics.md.
-numerics:
+# PAGE chooses another page for the tables, and ARGS passes further flags.
+NEEDS_compute    := bench-python
+NEEDS_wire       := bench-python
+NEEDS_mesh       := bench-python build
+NEEDS_browser    := bench-npm
+NEEDS_strategies := build
+NEEDS_growth     := build
+NEEDS_faults     := build
+measure: $(NEEDS_$(WHAT))
+ifeq ($(WHAT),numerics)
 	go test -count=1 -run '^TestNumerics$$' -v . -numerics
+else
+	$(call tool,measure) $(WHAT) $(if $(PAGE),-page $(PAGE)) $(ARGS)
+endif
+
+bench-python: install-needs
+	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
+
+bench-npm: install-needs
+	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent
+
+# Aliases for make measure.
+bench:
+	$(MAKE) measure WHAT=compute
+compare:
+	$(MAKE) measure WHAT=strategies
+bench-wire bench-mesh bench-browser growth faults numerics:
+	$(MAKE) measure WHAT=$(@:bench-%=%)
 
 # Go, a C compiler for the race detector, one for C++ for the driver that stands in for a GPU, Python for the interop tests, Chromium, Firefox and Node for the browser's, the compiler
 # that makes its kernels, and an emulator for arm64's; any Go from 1.21 on fetches the version in go.mod by itself.

@@ -22,7 +22,7 @@ func Put(page []byte, maker string, tables []byte) ([]byte, error) {
 	if !ok || !ok2 {
 		return nil, fmt.Errorf("no section for the tables: add the lines %q and %q", begin(maker), end)
 	}
-	return slices.Concat(before, []byte(begin(maker)), tables, []byte(end), after), nil
+	return slices.Concat(before, []byte(begin(maker)), wrap(tables), []byte(end), after), nil
 }
 
 // Check returns an error unless file has a section for maker.
@@ -60,4 +60,29 @@ func Machine() string {
 		}
 	}
 	return fmt.Sprintf("%d cores of %s, %s", runtime.NumCPU(), cpu, runtime.GOOS)
+}
+
+// wrap breaks lines of prose at 120 characters. Table rows cannot be broken.
+func wrap(text []byte) (wrapped []byte) {
+	const width = 120
+	for line := range bytes.Lines(text) {
+		for len(line) > width+1 && !bytes.ContainsRune(line, '|') {
+			i := bytes.LastIndexByte(line[:width+1], ' ')
+			if i < 0 {
+				break
+			}
+			wrapped = fmt.Appendf(wrapped, "%s\n", line[:i])
+			line = line[i+1:]
+		}
+		wrapped = append(wrapped, line...)
+	}
+	return wrapped
+}
+
+// Count formats a number and its noun, as in "1 peer" and "2 peers".
+func Count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
 }

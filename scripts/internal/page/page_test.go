@@ -31,3 +31,16 @@ func TestWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestWrap(t *testing.T) {
+	full := strings.Repeat("x", 120)
+	for text, want := range map[string]string{
+		full + " y z\n":      full + "\ny z\n",
+		full + "yz\n":        full + "yz\n",
+		"| " + full + " |\n": "| " + full + " |\n",
+	} {
+		if got := string(wrap([]byte(text))); got != want {
+			t.Errorf("wrap(%q) = %q, want %q", text, got, want)
+		}
+	}
+}

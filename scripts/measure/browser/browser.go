@@ -1,60 +1,41 @@
-// Command benchbrowser compares products of matrices by kernel/wasm in a headless Chromium with TensorFlow.js, ONNX Runtime Web
-// and this machine's AVX2 kernels, and training steps with those of AVX2, in one page and in turn, and writes docs/browser-speed.md. `make bench-browser` runs it,
-// from the module's root, after npm has installed what package.json names. It fails if a limit is missed.
-package main
+// Package browser compares kernel/wasm in headless Chromium with TensorFlow.js, ONNX Runtime Web and the native AVX2
+// kernels.
+package browser
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"shoal/internal/chromium"
 	"shoal/kernel/wasm"
+	"shoal/scripts/internal/job"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "benchbrowser:", err)
-		os.Exit(1)
-	}
-}
-
-// The product: a microbatch of 512 positions through a transformer's first MLP layer, and its gradients.
+// The measured product is a transformer's first MLP layer on 512 positions, forward and backward.
 const rows, cols, inner = 512, 1536, 384
 
-func run() error {
-	page := flag.String("page", "docs/browser-speed.md", "the `file` to write; - for the terminal")
-	rounds := flag.Int("rounds", 40, "how often each one's turn comes")
-	slice := flag.Int("slice", 30, "`milliseconds` of a turn")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if *rounds < 1 || *slice < 1 {
-		return fmt.Errorf("-rounds %d and -slice %d: want at least 1", *rounds, *slice)
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	rounds, slice := f.Rounds(40), f.Slice(30*time.Millisecond)
+	return func(ctx context.Context) (*job.Result, error) {
+		ms := int(slice.Milliseconds())
+		out, err := measure(ctx, *rounds, ms)
+		if err != nil {
+			return nil, err
+		}
+		text, missed := write(out, *rounds, ms)
+		return &job.Result{Tables: text, Missed: missed}, nil
 	}
-	out, err := measure(ctx, *rounds, *slice)
-	if err != nil {
-		return err
-	}
-	text, missed := write(out, *rounds, *slice)
-	if *page == "-" {
-		os.Stdout.Write(text)
-	} else if err := os.WriteFile(*page, text, 0o644); err != nil {
-		return err
-	}
-	return missed
 }
 
 // outcome is the result that the web page posts.
@@ -95,8 +76,8 @@ func (o *outcome) check(rounds int) (*outcome, error) {
 
 // buildStep builds the WebAssembly training program into dir, and copies Go's wasm_exec.js there.
 func buildStep(ctx context.Context, dir string) error {
-	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "main.wasm"), "./scripts/measure/browser/step")
-	build.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm")
+	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "main.wasm"), "./measure/browser/step")
+	build.Dir, build.Env = "scripts", append(os.Environ(), "GOOS=js", "GOARCH=wasm")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the page's program: %w\n%s", err, out)
 	}

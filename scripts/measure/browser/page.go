@@ -1,4 +1,4 @@
-package main
+package browser
 
 import (
 	"bytes"
@@ -96,6 +96,7 @@ Shoal, 1 worker | %.0f (%.0f)
 Ratio of the best turns | | at least
 --- | ---: | ---:
 one worker / native | %.2f | %.2f
+
 `, model.Name, slices.Min(native), median.Of(native), slices.Min(tab), median.Of(tab), r, stepAtLeast)
 	if r < stepAtLeast {
 		missed = append(missed, fmt.Errorf("training step, one worker / native: %.2f, want at least %.2f", r, stepAtLeast))

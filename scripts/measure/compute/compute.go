@@ -1,55 +1,33 @@
-// Command bench compares package kernel's products and ops, and whole training steps, with OpenBLAS and PyTorch, in turn and
-// in one run, and writes the tables of docs/bench.md. `make bench` runs it, from the module's root, after it has made the
-// Python environment. It fails if a target is missed.
-package main
+// Package compute compares matrix products, ops and whole training steps on the CPU with OpenBLAS and PyTorch.
+package compute
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"runtime"
 	"slices"
 	"time"
 
 	"shoal/kernel/kernelbench"
+	"shoal/scripts/internal/job"
 	"shoal/scripts/internal/match"
-	"shoal/scripts/internal/page"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
-}
-
-func run() error {
-	file := flag.String("page", "docs/bench.md", "the `file` that gets the tables, or - for none")
-	python := flag.String("python", "build/venv-bench/bin/python", "the `program` that has what requirements.txt names")
-	rounds := flag.Int("rounds", 7, "how often each one's turn comes")
-	slice := flag.Duration("slice", 30*time.Millisecond, "`time` of a turn")
-	only := flag.String("only", "", "`text` that what is measured must contain, as in \"GELU\" or \"ViT 12 x 64\"; the page stays as it is")
-	flag.Parse()
-	if *rounds < 1 || *slice <= 0 {
-		return fmt.Errorf("-rounds %d and -slice %v: want at least 1, and more than 0", *rounds, *slice)
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	o := &outcome{rounds: *rounds, slice: *slice, only: *only}
-	for n := 1; n <= min(2, runtime.NumCPU()); n++ {
-		if err := o.measure(ctx, *python, n); err != nil {
-			return err
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	python, rounds, slice, only := f.Python(), f.Rounds(7), f.Slice(30*time.Millisecond), f.Only("GELU")
+	return func(ctx context.Context) (*job.Result, error) {
+		o := &outcome{rounds: *rounds, slice: *slice, only: *only}
+		for n := 1; n <= min(2, runtime.NumCPU()); n++ {
+			if err := o.measure(ctx, *python, n); err != nil {
+				return nil, err
+			}
 		}
+		text, missed := tables(o)
+		return &job.Result{Tables: text, Partial: *only != "", Missed: missed}, nil
 	}
-	text, missed := tables(o)
-	os.Stdout.Write(text)
-	if *file == "-" || *only != "" {
-		return missed
-	}
-	return errors.Join(page.Write(*file, "make bench", text), missed)
 }
 
 // outcome holds the settings and the measurements.

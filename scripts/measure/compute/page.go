@@ -1,4 +1,4 @@
-package main
+package compute
 
 import (
 	"bytes"
@@ -53,7 +53,7 @@ func (t *table) machine(o *outcome) {
 		page.Machine(), o.backend, runtime.Version(), o.about.Python, o.about.Torch, o.about.NumPy, o.rounds, o.slice)
 	for _, l := range o.about.Libraries {
 		if l.API == "openblas" {
-			fmt.Fprintf(t, "- NumPy's OpenBLAS %s with its kernels for %s, %s by %s\n",
+			fmt.Fprintf(t, "- NumPy's OpenBLAS %s with its kernels for %s, %s using %s\n",
 				l.Version, l.Architecture, threads(l.Threads), l.Layer)
 		}
 	}
@@ -121,7 +121,7 @@ func (m *opMatch) ofCopy(copied []float64) float64 {
 func (t *table) ops(o *outcome) {
 	t.WriteString("\n## Ops, one thread\n\n")
 	fmt.Fprintf(t, "Target: %v times PyTorch eager, or %v of a copy's bandwidth.\n\n", opOfPyTorch, opOfCopy)
-	t.WriteString("| op | shape | us | PyTorch, us | its way | times PyTorch | of copy | of peak | target |\n" +
+	t.WriteString("| op | shape | us | PyTorch, us | variant | times PyTorch | of copy | of peak | target |\n" +
 		"| --- | --- | ---: | ---: | --- | ---: | ---: | ---: | --- |\n")
 	for _, p := range o.ops {
 		best := p.Fastest()
@@ -140,7 +140,7 @@ func (t *table) ops(o *outcome) {
 	}
 	for _, p := range o.ops {
 		if s := p.Side(match.Kept); s != nil {
-			fmt.Fprintf(t, "\nPyTorch's part of %s %s from weights that it kept: %.0f us.\n",
+			fmt.Fprintf(t, "\nPyTorch's %s %s with saved weights: %.0f us.\n",
 				p.Name, p.Shape, median.Of(s.Seconds)*1e6)
 		}
 	}
@@ -162,7 +162,7 @@ func (t *table) steps(o *outcome) {
 			t.verdict(&s.Match, ofEager >= s.eager && ofCompiled >= stepOfCompiled,
 				"with %s %.2f times eager, %.2f times compiled", threads(s.threads), ofEager, ofCompiled))
 	}
-	t.WriteString("\nWhere our time goes: products of matrices in layers, attention with its own products, and the rest.\n\n" +
+	t.WriteString("\nWhere Shoal's time goes. Attention includes its own matrix products.\n\n" +
 		"| model | threads | products | attention | rest |\n| --- | ---: | ---: | ---: | ---: |\n")
 	for _, s := range o.steps {
 		products, attention := s.share()
@@ -185,9 +185,4 @@ func millis(s *match.Side) string {
 	return fmt.Sprintf("%.1f", median.Of(s.Seconds)*1e3)
 }
 
-func threads(n int) string {
-	if n == 1 {
-		return "1 thread"
-	}
-	return fmt.Sprintf("%d threads", n)
-}
+func threads(n int) string { return page.Count(n, "thread") }

@@ -1,4 +1,4 @@
-package main
+package compute
 
 import (
 	"strings"
@@ -39,7 +39,7 @@ func TestTables(t *testing.T) {
 		t.Error(missed)
 	}
 	for _, want := range []string{
-		"cpu/fast built with go", "OpenBLAS 0.3 with its kernels for SkylakeX, 1 thread by pthreads",
+		"cpu/fast built with go", "OpenBLAS 0.3 with its kernels for SkylakeX, 1 thread using pthreads",
 		"own kernels: AVX512, 1 thread", "OpenMP 1\n",
 		"| NN | 512x512x512 | 90 | 90 | 45 | 1.00 | 0.90 | 2.00 | met |",
 		"| GELU | 1024 | 100 | 150 | eager | 1.50 | 1.00 |  | met |",
@@ -94,7 +94,7 @@ func TestMissed(t *testing.T) {
 				t.Errorf("error %q lacks %q", missed, c.want)
 			}
 			if o.ops[0].Side(match.Kept) != nil &&
-				!strings.Contains(string(text), "PyTorch's part of GELU 1024 from weights that it kept: 10 us.") {
+				!strings.Contains(string(text), "PyTorch's GELU 1024 with saved weights: 10 us.") {
 				t.Errorf("the page lacks the time with saved weights:\n%s", text)
 			}
 			if o.steps[0].missing != "" && !strings.Contains(string(text), "with 1 thread: no compiler.") {

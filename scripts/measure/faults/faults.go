@@ -1,67 +1,60 @@
-// Command faults kills and stops peers at every point of a step, in every role, and writes what came of it into
-// docs/faults.md. `make faults` runs it, from the module's root.
-package main
+// Package faults kills and stops peers in every role and every phase of a step, and measures the recovery.
+package faults
 
 import (
 	"context"
-	"flag"
+	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
 	"time"
 
-	"shoal/scripts/internal/page"
+	"shoal/scripts/internal/job"
 	"shoal/testnet"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "faults:", err)
-		os.Exit(1)
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	program, only := f.Program(), f.Only("kill leader")
+	log := f.String("log", "", "`file` for the peers' logs (default: none)")
+	limit := f.Duration("limit", 45*time.Minute, "give up after this `time`")
+	return func(ctx context.Context) (*job.Result, error) {
+		ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("stopped after %v", *limit))
+		defer cancel()
+		m := &testnet.Matrix{Program: *program}
+		if *log != "" {
+			file, err := os.Create(*log)
+			if err != nil {
+				return nil, err
+			}
+			defer file.Close()
+			m.Verbose = file
+		}
+		return measure(ctx, m, *only)
 	}
 }
 
-func run() error {
-	program := flag.String("program", "build/shoal", "the `file` of the program whose processes are the peers")
-	file := flag.String("page", "docs/faults.md", "the `file` that gets the table, or - for none")
-	only := flag.String("only", "", "`text` that the cells to try must contain, as in \"kill leader\"")
-	verbose := flag.String("log", "", "`file` for what the peers log (default: none)")
-	limit := flag.Duration("limit", 45*time.Minute, "give up after this `time`")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("stopped after %v", *limit))
-	defer cancel()
-	cells := slices.DeleteFunc(testnet.Cells(), func(c testnet.Cell) bool { return !strings.Contains(c.String(), *only) })
+// measure runs the cells of the matrix whose names contain only.
+func measure(ctx context.Context, m *testnet.Matrix, only string) (*job.Result, error) {
+	cells := slices.DeleteFunc(testnet.Cells(), func(c testnet.Cell) bool { return !strings.Contains(c.String(), only) })
 	if len(cells) == 0 {
-		return fmt.Errorf("no cell contains %q", *only)
+		return nil, fmt.Errorf("-only: no case contains %q", only)
 	}
 	begin := time.Now()
-	m := &testnet.Matrix{Program: *program, OnCell: func(o testnet.Outcome) {
-		fmt.Printf("%6.0f s  %-28s next commit %5d ms  %s\n", time.Since(begin).Seconds(), o.Cell, o.Next.Milliseconds(), o.Problem)
-	}}
-	if *verbose != "" {
-		f, err := os.Create(*verbose)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		m.Verbose = f
+	m.OnCell = func(o testnet.Outcome) {
+		fmt.Fprintf(os.Stderr, "%6.0f s  %-28s next commit %5d ms  %s\n",
+			time.Since(begin).Seconds(), o.Cell, o.Next.Milliseconds(), o.Problem)
 	}
 	done, err := m.Run(ctx, cells)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	bad := slices.ContainsFunc(done, func(o testnet.Outcome) bool { return o.Problem != "" })
-	if *file != "-" {
-		if err := page.Write(*file, "make faults", tables(cells, done)); err != nil {
-			return err
+	r := &job.Result{Tables: tables(cells, done), Partial: only != ""}
+	for _, o := range done {
+		if o.Problem != "" {
+			r.Missed = errors.Join(r.Missed, fmt.Errorf("%s: %s", o.Cell, o.Problem))
 		}
 	}
-	if bad {
-		return fmt.Errorf("not all is as promised")
-	}
-	return nil
+	return r, nil
 }

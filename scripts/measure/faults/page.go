@@ -1,10 +1,11 @@
-package main
+package faults
 
 import (
 	"bytes"
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 
 	"shoal/internal/sysinfo"
 	"shoal/testnet"
@@ -39,7 +40,7 @@ func table(b *bytes.Buffer, kind string, cells []testnet.Cell, done []testnet.Ou
 			phases = append(phases, c.Phase)
 		}
 	}
-	fmt.Fprintf(b, "\n%s: milliseconds until the next commit; at most %.0f and one step are promised.\n\n| |", words[kind],
+	fmt.Fprintf(b, "\n%s: milliseconds until the next commit; at most %.0f plus one step is promised.\n\n| |", words[kind],
 		1000*limit(kind))
 	for _, p := range phases {
 		fmt.Fprintf(b, " %s |", p)
@@ -85,7 +86,7 @@ func notes(b *bytes.Buffer, cells []testnet.Cell, done []testnet.Outcome) {
 		for i, o := range done {
 			steps[i] = o.Step.Seconds() * 1000
 		}
-		fmt.Fprintf(b, "One step, the median of its run, took %.1f to %.1f ms. ", slices.Min(steps), slices.Max(steps))
+		fmt.Fprintf(b, "Depending on the run, the median step took %.1f to %.1f ms. ", slices.Min(steps), slices.Max(steps))
 	}
 	var bad, never []string
 	for _, o := range done {
@@ -102,18 +103,10 @@ func notes(b *bytes.Buffer, cells []testnet.Cell, done []testnet.Outcome) {
 		fmt.Fprintf(b, "In all %d cases no step or sample was lost or repeated, "+
 			"and the state hash matched an undisturbed run on one peer.\n", len(done))
 	} else {
-		fmt.Fprintf(b, "Of %d cases these %d were not as promised:\n\n%s", len(done), len(bad), join(bad))
+		fmt.Fprintf(b, "Of %d cases, %d failed:\n\n%s", len(done), len(bad), strings.Join(bad, ""))
 	}
 	if len(never) > 0 {
-		fmt.Fprintf(b, "\nWhat can't be:\n\n%s", join(never))
+		fmt.Fprintf(b, "\nImpossible cases:\n\n%s", strings.Join(never, ""))
 	}
 	b.WriteString("\n")
-}
-
-func join(lines []string) string {
-	var b bytes.Buffer
-	for _, l := range lines {
-		b.WriteString(l)
-	}
-	return b.String()
 }

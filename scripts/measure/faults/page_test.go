@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"strings"
@@ -20,10 +20,10 @@ func TestTables(t *testing.T) {
 	}
 	text := string(tables(cells, done))
 	for _, want := range []string{
-		"SIGKILL: milliseconds until the next commit; at most 2000 and one step",
-		"SIGSTOP: milliseconds until the next commit; at most 4000 and one step",
+		"SIGKILL: milliseconds until the next commit; at most 2000 plus one step",
+		"SIGSTOP: milliseconds until the next commit; at most 4000 plus one step",
 		"| | ready | checkpoint |", "| leader | 123 | not tried |", "| joiner | not tried | - |", "| owner | **5000** |",
-		"took 10.0 to 20.0 ms. Of 2 cases these 1 were not as promised", "- stop owner in ready: too late\n",
+		"took 10.0 to 20.0 ms. Of 2 cases, 1 failed", "- stop owner in ready: too late\n",
 		"- kill joiner in checkpoint: " + never.Impossible() + "\n",
 	} {
 		if !strings.Contains(text, want) {

@@ -1,39 +1,27 @@
-// Command growth trains runs with more and more peers, and of larger and larger models, and writes how their cost grows into
-// docs/growth.md and its plot. `make growth` runs it, from the module's root.
-package main
+// Package growth measures how memory, traffic and CPU time grow with the number of peers and the size of the model.
+package growth
 
 import (
 	"context"
-	"flag"
-	"fmt"
 	"os"
-	"os/signal"
+
+	"shoal/scripts/internal/job"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "growth:", err)
-		os.Exit(1)
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	program := f.Program()
+	return func(ctx context.Context) (*job.Result, error) {
+		r := &runner{program: *program, log: os.Stderr}
+		byPeers, err := r.all(ctx, peerRuns())
+		if err != nil {
+			return nil, err
+		}
+		bySize, err := r.all(ctx, sizeRuns())
+		if err != nil {
+			return nil, err
+		}
+		svg, err := plotSVG(byPeers, bySize)
+		return &job.Result{Tables: tables(byPeers, bySize), Plot: svg, Missed: check(byPeers, bySize)}, err
 	}
-}
-
-func run() error {
-	program := flag.String("program", "build/shoal", "the `file` of the program whose processes are the peers")
-	folder := flag.String("docs", "docs", "`folder` of growth.md")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	r := &runner{program: *program, log: os.Stdout}
-	byPeers, err := r.all(ctx, peerRuns())
-	if err != nil {
-		return err
-	}
-	bySize, err := r.all(ctx, sizeRuns())
-	if err != nil {
-		return err
-	}
-	if err := write(*folder, byPeers, bySize); err != nil {
-		return err
-	}
-	return check(byPeers, bySize)
 }

@@ -1,10 +1,8 @@
-package main
+package growth
 
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"shoal/report"
@@ -54,7 +52,7 @@ func tables(byPeers, bySize []point) []byte {
 	b.WriteString("\nFour peers:\n\n")
 	table(&b, "parameters", bySize, func(p *point) string { return fmt.Sprintf("%.2f million", p.parameters/1e6) })
 	b.WriteString("\nExponents of growth, with their standard errors:\n\n" +
-		"| | with peers, from 2 on | with parameters |\n| --- | ---: | ---: |\n")
+		"| | by peers (2 or more) | by parameters |\n| --- | ---: | ---: |\n")
 	several := byPeers[1:]
 	for _, l := range laws {
 		fmt.Fprintf(&b, "| %s | %v | %v |\n", l.name,
@@ -78,16 +76,4 @@ func table(b *bytes.Buffer, first string, points []point, name func(*point) stri
 		}
 		b.WriteString("\n")
 	}
-}
-
-// write puts the tables and the plot into the folder of pages.
-func write(folder string, byPeers, bySize []point) error {
-	svg, err := plotSVG(byPeers, bySize)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(folder, "growth.svg"), svg, 0o644); err != nil {
-		return err
-	}
-	return page.Write(filepath.Join(folder, "growth.md"), "make growth", tables(byPeers, bySize))
 }

@@ -1,17 +1,16 @@
-package main
+package growth
 
 import (
-	"bytes"
 	"fmt"
 	"image/color"
 	"math"
 
 	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/font"
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
+
+	"shoal/scripts/internal/figure"
 )
 
 const (
@@ -43,7 +42,7 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 	traffic := []curve{
 		{"the formula", gray, func(p *point) float64 { return p.formula / mib }, false},
 		{"received", teal, func(p *point) float64 { return p.received / mib }, true},
-		{"of it log and heartbeats", amber, func(p *point) float64 { return p.control / mib }, true},
+		{"log and heartbeats only", amber, func(p *point) float64 { return p.control / mib }, true},
 	}
 	cpu := []curve{{"", teal, func(p *point) float64 { return 1000 * p.cpu }, true}}
 	received := curve{"received a step", gray, func(p *point) float64 { return p.received / mib }, true}
@@ -68,35 +67,12 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 		}
 		all = append(all, p)
 	}
-	svg := vgsvg.New(width, height)
-	canvas := draw.New(svg)
-	canvas.FillPolygon(color.White, canvas.ClipPolygonXY([]vg.Point{{}, {X: width}, {X: width, Y: height}, {Y: height}}))
-	panels := [][]*plot.Plot{all[:2], all[2:]}
-	tiles := draw.Tiles{Rows: 2, Cols: 2, PadX: 16, PadY: 16, PadTop: 8, PadBottom: 8, PadLeft: 8, PadRight: 12}
-	for i, row := range plot.Align(panels, tiles, canvas) {
-		for j := range row {
-			panels[i][j].Draw(row[j])
-		}
-	}
-	var b bytes.Buffer
-	if _, err := svg.WriteTo(&b); err != nil {
-		return nil, fmt.Errorf("draw the growth: %w", err)
-	}
-	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans;"), []byte("Liberation Sans,Arial,sans-serif;")), nil
+	return figure.SVG(width, height, [][]*plot.Plot{all[:2], all[2:]})
 }
 
 // lines draws one panel, with an X tick at each point.
 func lines(title, x, y string, points []point, at func(*point) float64, curves []curve) (*plot.Plot, error) {
-	p := plot.New()
-	p.Title.Text, p.X.Label.Text, p.Y.Label.Text = title, x, y
-	p.Title.Padding, p.Y.Padding = vg.Points(6), vg.Points(4)
-	for _, f := range []*font.Font{&p.Title.TextStyle.Font, &p.X.Label.TextStyle.Font, &p.Y.Label.TextStyle.Font, &p.X.Tick.Label.Font,
-		&p.Y.Tick.Label.Font, &p.Legend.TextStyle.Font} {
-		f.Variant = "Sans"
-	}
-	grid := plotter.NewGrid()
-	grid.Vertical.Color, grid.Horizontal.Color = color.Transparent, color.Gray{215}
-	p.Add(grid)
+	p := figure.Panel(title, x, y)
 	p.X.Scale, p.Y.Scale = plot.LogScale{}, plot.LogScale{}
 	p.Y.Tick.Marker = plot.LogTicks{Prec: -1}
 	var ticks plot.ConstantTicks

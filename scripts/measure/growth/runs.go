@@ -1,4 +1,4 @@
-package main
+package growth
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"shoal/internal/sysinfo"
 	"shoal/report"
 	"shoal/runfile"
+	"shoal/scripts/internal/page"
 	"shoal/testnet"
 )
 
@@ -141,9 +142,4 @@ func newPoint(r *shoal.Report) (p point, err error) {
 	return p, nil
 }
 
-func peers(n int) string {
-	if n == 1 {
-		return "1 peer"
-	}
-	return fmt.Sprintf("%d peers", n)
-}
+func peers(n int) string { return page.Count(n, "peer") }

@@ -1,59 +1,40 @@
-// Command benchmesh compares training by several peers with one peer, and with PyTorch's distributed training on as many
-// processes, in turn, and writes the tables of docs/bench.md. `make bench-mesh` runs it, from the module's root, after it
-// has made the Python environment and the program. It fails if a target is missed.
-package main
+// Package mesh compares training on several peers with one peer, and with PyTorch's DDP and FSDP2 on the same number
+// of processes.
+package mesh
 
 import (
 	"context"
-	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"runtime"
 
-	"shoal/scripts/internal/page"
+	"shoal/scripts/internal/job"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "benchmesh:", err)
-		os.Exit(1)
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	program, python, rounds, only := f.Program(), f.Python(), f.Rounds(5), f.Only("4 processes")
+	saved := f.String("results", "build/bench-mesh.json", "`file` of saved results, used for the parts that -only skips")
+	cores := f.Int("cores", min(2, runtime.NumCPU()), "number of cores shared by the processes of one side")
+	without := f.String("without", "", "skip PyTorch variants whose name contains this `text`, such as \"bf16\"")
+	return func(ctx context.Context) (*job.Result, error) {
+		if *cores < 1 {
+			return nil, fmt.Errorf("-cores %d: want at least 1", *cores)
+		}
+		if inside, err := ownNetwork(ctx); !inside || err != nil {
+			return nil, err
+		}
+		results, err := load(*saved)
+		if err != nil {
+			return nil, err
+		}
+		c := config{program: *program, python: *python, rounds: *rounds, cores: *cores, without: *without}
+		if err := c.measure(ctx, *only, results, *saved); err != nil {
+			return nil, err
+		}
+		text, missed := tables(results)
+		return &job.Result{Tables: text, Missed: missed}, nil
 	}
-}
-
-func run() error {
-	file := flag.String("page", "docs/bench.md", "the `file` that gets the tables, or - for none")
-	kept := flag.String("results", "build/bench-mesh.json", "the `file` that keeps what was measured, part by part")
-	only := flag.String("only", "", "`text` that the parts to measure contain, as in \"GPT\" or \"4 processes\"; the others stay as in -results")
-	var c config
-	flag.StringVar(&c.program, "program", "build/shoal", "the `file` of the program whose processes are the peers")
-	flag.StringVar(&c.python, "python", "build/venv-bench/bin/python", "the `program` that has what scripts/measure/compute/requirements.txt names")
-	flag.IntVar(&c.rounds, "rounds", 5, "how often each one's turn comes")
-	flag.IntVar(&c.cores, "cores", min(2, runtime.NumCPU()), "cores that all processes of a side together compute with")
-	flag.StringVar(&c.without, "without", "", "`text` that PyTorch's ways to leave out contain, as \"bf16\" for a processor that has no instructions for it")
-	flag.Parse()
-	if c.rounds < 1 || c.cores < 1 {
-		return fmt.Errorf("-rounds %d and -cores %d: want at least 1 of each", c.rounds, c.cores)
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if inside, err := ownNetwork(ctx); !inside {
-		return err
-	}
-	results, err := load(*kept)
-	if err != nil {
-		return err
-	}
-	if err := c.measure(ctx, *only, results, *kept); err != nil {
-		return err
-	}
-	text, missed := tables(results)
-	os.Stdout.Write(text)
-	if *file == "-" {
-		return missed
-	}
-	return errors.Join(page.Write(*file, "make bench-mesh", text), missed)
 }
 
 // config holds the values of the flags.

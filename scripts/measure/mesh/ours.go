@@ -1,4 +1,4 @@
-package main
+package mesh
 
 import (
 	"context"
@@ -56,11 +56,7 @@ func (o *ours) contender(ctx context.Context, n int) (contender, error) {
 	}
 	o.result.Parameters = first.ModelParameters
 	o.result.Where = fmt.Sprintf("%s: %s built with %s", page.Machine(), first.Peers[0].Backend, runtime.Version())
-	name := "1 peer"
-	if n > 1 {
-		name = fmt.Sprintf("%d peers", n)
-	}
-	s := &side{Name: name, Processes: n, Threads: max(1, o.cores/n)}
+	s := &side{Name: page.Count(n, "peer"), Processes: n, Threads: max(1, o.cores/n)}
 	return contender{side: s, turn: func(ctx context.Context, steps int) (turn, error) {
 		r, all, err := o.train(ctx, *o.run, n, steps)
 		if err != nil {

@@ -1,4 +1,4 @@
-package main
+package mesh
 
 import (
 	"bytes"
@@ -89,7 +89,7 @@ func megabytes(n float64) string       { return fmt.Sprintf("%.1f", n/1e6) }
 func (t *table) frameworks(p part, r *result) {
 	t.where(r)
 	t.WriteString("| | threads each | ms a step | CPU ms | samples/s | times as fast | " +
-		"MB sent | at least | raw | packed | peak memory | of it | target |\n" +
+		"MB sent | at least | raw | packed | peak memory | memory ratio | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	our := r.Sides[0]
 	fmt.Fprintf(t, "| %s | %d | %.0f | %.0f | %.1f | | %s, packed %s | | | | %s | | |\n",
@@ -100,7 +100,7 @@ func (t *table) frameworks(p part, r *result) {
 			t.framework(p, r, w, r.Sides[i])
 		}
 	}
-	fmt.Fprintf(t, "\nA process without a model takes %s, a peer with a model of a few parameters %s.\n",
+	fmt.Fprintf(t, "\nA PyTorch process without a model takes %s, and a peer with a tiny model takes %s.\n",
 		report.Bytes(r.BareBase), report.Bytes(r.Bare))
 }
 
@@ -117,7 +117,7 @@ func (t *table) framework(p part, r *result, w variant, s *side) {
 		what      string
 	}{
 		{raw, w.raw, "of its bytes"},
-		{packed, w.packed, "of its bytes where all is packed"},
+		{packed, w.packed, "of its bytes with packing on"},
 		{memory, w.memory, "of its peak memory"},
 	} {
 		if x.most > 0 && !(x.got <= x.most) {

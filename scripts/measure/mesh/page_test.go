@@ -1,12 +1,10 @@
-package main
+package mesh
 
 import (
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-
-	"shoal/scripts/internal/page"
 )
 
 // sample returns results for every part that just meet the targets for speed, traffic and memory.
@@ -59,7 +57,7 @@ func TestTables(t *testing.T) {
 		"On a machine: cpu/fast built with go; PyTorch 2. 10647784 parameters, 16 samples a step, 3 rounds of 2 steps.\n",
 		"| FSDP2, float32 | 1 | 3000 | 4000 | 5.3 | 1.50 | 50.0 |",
 		"| 0.653 | 0.457 | 200 MiB | 0.50 | met |\n",
-		"takes 500 MiB, a peer with a model of a few parameters 40.0 MiB.\n",
+		"takes 500 MiB, and a peer with a tiny model takes 40.0 MiB.\n",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the tables lack %q:\n%s", want, text)
@@ -83,7 +81,7 @@ func TestMissed(t *testing.T) {
 		{"more bytes", func(all map[string]*result) { all[two].Sides[0].Bytes *= 1.03 },
 			"2 processes, DDP: 1.01 of its bytes, at most 1"},
 		{"more packed bytes", func(all map[string]*result) { all[two].Sides[0].Packed *= 1.05 },
-			"0.48 of its bytes where all is packed, at most 0.47"},
+			"0.48 of its bytes with packing on, at most 0.47"},
 		{"more memory", func(all map[string]*result) { all[two].Sides[4].Memory /= 3 },
 			"bf16/float32: 1.50 of its peak memory"},
 		{"more memory than one without a target", func(all map[string]*result) { all[two].Sides[3].Memory /= 3 }, ""},
@@ -131,14 +129,5 @@ func TestResults(t *testing.T) {
 	}
 	if got, _ := tables(all); string(got) != string(want) {
 		t.Errorf("tables after loading:\n%s", got)
-	}
-}
-
-// TestPage: docs/bench.md has a place for these tables, and one for those of make bench.
-func TestPage(t *testing.T) {
-	for _, maker := range []string{"make bench", "make bench-mesh"} {
-		if err := page.Check("../../../docs/bench/epyc-avx512.md", maker); err != nil {
-			t.Error(err)
-		}
 	}
 }

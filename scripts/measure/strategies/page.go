@@ -1,10 +1,8 @@
-package main
+package strategies
 
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -46,10 +44,10 @@ var columns = []struct {
 	{"parameters", peak(func(p *report.Peer) int64 { return p.ParameterBytes })},
 	{"gradients", peak(func(p *report.Peer) int64 { return p.GradientBytes })},
 	{"optimizer state", peak(func(p *report.Peer) int64 { return p.OptimizerBytes })},
-	{"kept for others", peak(func(p *report.Peer) int64 { return p.BackupBytes })},
+	{"backups", peak(func(p *report.Peer) int64 { return p.BackupBytes })},
 	{"at rest", peak(atRest)},
 	{"borrowed units", peak(func(p *report.Peer) int64 { return p.GatheredPeakBytes })},
-	{"gradients on their way", peak(func(p *report.Peer) int64 { return p.GradientPeakBytes })},
+	{"gradients in flight", peak(func(p *report.Peer) int64 { return p.GradientPeakBytes })},
 	{"activations", peak(func(p *report.Peer) int64 { return p.ActivationPeakBytes })},
 	{"at most", peak(atMost)},
 	{"sent a step", perStep(func(p *report.Peer) int64 { return p.BytesSent })},
@@ -89,7 +87,7 @@ func tables(reports []*shoal.Report, memory []held) []byte {
 	b.WriteString("\nParameters, gradients and optimizer state at rest on the peer that holds the most, " +
 		"in bytes per model parameter:\n\n| `strategy` |")
 	for _, n := range sizes {
-		fmt.Fprintf(&b, " %s |", peers(n))
+		fmt.Fprintf(&b, " %s |", page.Count(n, "peer"))
 	}
 	fmt.Fprintf(&b, "\n| --- |%s\n", strings.Repeat(" ---: |", len(sizes)))
 	for _, h := range memory {
@@ -101,23 +99,4 @@ func tables(reports []*shoal.Report, memory []held) []byte {
 	}
 	b.WriteString("\n")
 	return b.Bytes()
-}
-
-func peers(n int) string {
-	if n == 1 {
-		return "1 peer"
-	}
-	return fmt.Sprintf("%d peers", n)
-}
-
-// write puts the tables and the plot into the folder of pages.
-func write(folder string, reports []*shoal.Report, memory []held) error {
-	svg, err := plotSVG(reports)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(folder, "strategies.svg"), svg, 0o644); err != nil {
-		return err
-	}
-	return page.Write(filepath.Join(folder, "strategies.md"), "make compare", tables(reports, memory))
 }

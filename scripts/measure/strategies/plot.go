@@ -1,20 +1,17 @@
-package main
+package strategies
 
 import (
-	"bytes"
 	"fmt"
 	"image/color"
 	"strings"
 
 	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/font"
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/vg"
-	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
 
 	"shoal"
 	"shoal/report"
+	"shoal/scripts/internal/figure"
 )
 
 // part is one segment of a stacked bar.
@@ -30,9 +27,9 @@ var (
 		{"parameters", color.RGBA{8, 84, 99, 255}, func(p *report.Peer) int64 { return p.ParameterBytes }},
 		{"gradients", color.RGBA{11, 114, 133, 255}, func(p *report.Peer) int64 { return p.GradientBytes }},
 		{"optimizer state", color.RGBA{62, 157, 174, 255}, func(p *report.Peer) int64 { return p.OptimizerBytes }},
-		{"kept for others", color.RGBA{158, 208, 218, 255}, func(p *report.Peer) int64 { return p.BackupBytes }},
+		{"backups", color.RGBA{158, 208, 218, 255}, func(p *report.Peer) int64 { return p.BackupBytes }},
 		{"borrowed units", color.RGBA{217, 119, 6, 255}, func(p *report.Peer) int64 { return p.GatheredPeakBytes }},
-		{"gradients on their way", color.RGBA{240, 173, 78, 255}, func(p *report.Peer) int64 { return p.GradientPeakBytes }},
+		{"gradients in flight", color.RGBA{240, 173, 78, 255}, func(p *report.Peer) int64 { return p.GradientPeakBytes }},
 		{"activations", color.Gray{190}, func(p *report.Peer) int64 { return p.ActivationPeakBytes }},
 	}
 	trafficParts = []part{
@@ -48,7 +45,7 @@ const (
 
 // plotSVG draws two panels with one bar per variant: the largest peer's memory, and bytes received per step.
 func plotSVG(reports []*shoal.Report) ([]byte, error) {
-	memory, err := bars("Memory of a peer: at rest, and on top for moments of a step", reports, memoryParts,
+	memory, err := bars("Memory of a peer: at rest, plus the short peaks during a step", reports, memoryParts,
 		func(r *shoal.Report, of func(*report.Peer) int64) float64 { return float64(most(r, of)) / (1 << 20) })
 	if err != nil {
 		return nil, err
@@ -60,36 +57,14 @@ func plotSVG(reports []*shoal.Report) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	svg := vgsvg.New(width, height)
-	canvas := draw.New(svg)
-	canvas.FillPolygon(color.White, canvas.ClipPolygonXY([]vg.Point{{}, {X: width}, {X: width, Y: height}, {Y: height}}))
-	panels := [][]*plot.Plot{{memory}, {traffic}}
-	tiles := draw.Tiles{Rows: 2, Cols: 1, PadX: 8, PadY: 16, PadTop: 8, PadBottom: 8, PadLeft: 8, PadRight: 8}
-	for i, row := range plot.Align(panels, tiles, canvas) {
-		panels[i][0].Draw(row[0])
-	}
-	var b bytes.Buffer
-	if _, err := svg.WriteTo(&b); err != nil {
-		return nil, fmt.Errorf("draw the comparison: %w", err)
-	}
-	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans;"), []byte("Liberation Sans,Arial,sans-serif;")), nil
+	return figure.SVG(width, height, [][]*plot.Plot{{memory}, {traffic}})
 }
 
 // bars draws one stacked bar per report, in MiB.
 func bars(title string, reports []*shoal.Report, parts []part,
 	value func(*shoal.Report, func(*report.Peer) int64) float64) (*plot.Plot, error) {
-	p := plot.New()
-	p.Title.Text, p.Y.Label.Text = title, "MiB"
-	p.Title.Padding, p.Y.Padding = vg.Points(6), vg.Points(4)
+	p := figure.Panel(title, "", "MiB")
 	p.Y.Min = 0
-	for _, f := range []*font.Font{&p.Title.TextStyle.Font, &p.Y.Label.TextStyle.Font,
-		&p.X.Tick.Label.Font, &p.Y.Tick.Label.Font, &p.Legend.TextStyle.Font} {
-		f.Variant = "Sans"
-	}
-	grid := plotter.NewGrid()
-	grid.Vertical.Color = color.Transparent
-	grid.Horizontal.Color = color.Gray{215}
-	p.Add(grid)
 	var below *plotter.BarChart
 	for _, part := range parts {
 		values := make(plotter.Values, len(reports))

@@ -1,4 +1,4 @@
-package main
+package strategies
 
 import (
 	"context"
@@ -153,7 +153,7 @@ func (h *held) check(n int) error {
 	want := perParameter(h.strategy, n) * float64(h.parameters)
 	for rank, got := range h.bytes[n] {
 		if math.Abs(float64(got)-want) > 0.1*want {
-			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/memory.md says %.0f",
+			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/costs.md says %.0f",
 				h.strategy, n, rank, got, want)
 		}
 	}

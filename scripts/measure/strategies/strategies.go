@@ -1,38 +1,30 @@
-// Command compare trains the same run in each way to share it out, checks that all end with the same model, and writes
-// what they cost into docs/strategies.md and its plot. `make compare` runs it, from the module's root.
-package main
+// Package strategies trains the same run with each sharding strategy, checks that all end with the same model, and
+// compares their memory and traffic.
+package strategies
 
 import (
 	"context"
-	"flag"
-	"fmt"
 	"os"
-	"os/signal"
+
+	"shoal/scripts/internal/job"
 )
 
-func main() {
-	if err := run(); err != nil {
-		fmt.Fprintln(os.Stderr, "compare:", err)
-		os.Exit(1)
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	program := f.Program()
+	peers := f.Int("peers", 4, "number of peers")
+	steps := f.Int("steps", 30, "number of steps")
+	return func(ctx context.Context) (*job.Result, error) {
+		r := &runner{program: *program, log: os.Stderr}
+		reports, err := r.strategies(ctx, *peers, *steps)
+		if err != nil {
+			return nil, err
+		}
+		memory, err := r.memory(ctx)
+		if err != nil {
+			return nil, err
+		}
+		svg, err := plotSVG(reports)
+		return &job.Result{Tables: tables(reports, memory), Plot: svg}, err
 	}
-}
-
-func run() error {
-	program := flag.String("program", "build/shoal", "the `file` of the program whose processes are the peers")
-	folder := flag.String("docs", "docs", "`folder` of strategies.md")
-	peers := flag.Int("peers", 4, "peers of the comparison")
-	steps := flag.Int("steps", 30, "steps of the comparison")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	r := &runner{program: *program, log: os.Stdout}
-	reports, err := r.strategies(ctx, *peers, *steps)
-	if err != nil {
-		return err
-	}
-	memory, err := r.memory(ctx)
-	if err != nil {
-		return err
-	}
-	return write(*folder, reports, memory)
 }

@@ -1,4 +1,4 @@
-package main
+package wire
 
 import (
 	"context"
@@ -51,7 +51,7 @@ func startMembers(ctx context.Context, ranks, elements int) (w world, err error)
 	}()
 	members := make([]swarm.Contact, ranks)
 	for r := range members {
-		p, err := startSelf(ctx, roleMember, strconv.Itoa(r), strconv.Itoa(elements))
+		p, err := startSelf(ctx, roleMember, "-rank", strconv.Itoa(r), "-elements", strconv.Itoa(elements))
 		if err != nil {
 			return w, err
 		}
@@ -84,7 +84,7 @@ func startGloo(ctx context.Context, python string, ranks, elements int) (w world
 	})
 	env = append(env, "PYTHONDONTWRITEBYTECODE=1", "GLOO_SOCKET_IFNAME=lo")
 	for r := range ranks {
-		p, err := start(ctx, env, python, "scripts/measure/wire/gloo_side.py", strconv.Itoa(r), strconv.Itoa(ranks),
+		p, err := start(ctx, "gloo", env, python, "scripts/measure/wire/gloo_side.py", strconv.Itoa(r), strconv.Itoa(ranks),
 			filepath.Join(folder, "store"), strconv.Itoa(elements))
 		if err != nil {
 			return w, "", err

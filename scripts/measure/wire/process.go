@@ -1,4 +1,4 @@
-package main
+package wire
 
 import (
 	"bufio"
@@ -19,9 +19,9 @@ type process struct {
 	out  *json.Decoder
 }
 
-// start starts a program. Cancelling ctx or calling close ends it.
-func start(ctx context.Context, env []string, program string, args ...string) (*process, error) {
-	p := &process{name: args[0], cmd: exec.CommandContext(ctx, program, args...)}
+// start starts a program, which errors refer to by name. Cancelling ctx or calling close ends it.
+func start(ctx context.Context, name string, env []string, program string, args ...string) (*process, error) {
+	p := &process{name: name, cmd: exec.CommandContext(ctx, program, args...)}
 	p.cmd.Env, p.cmd.Stderr = env, os.Stderr
 	var err error
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
@@ -41,7 +41,7 @@ func startSelf(ctx context.Context, role string, args ...string) (*process, erro
 	if err != nil {
 		return nil, err
 	}
-	return start(ctx, os.Environ(), self, append([]string{role}, args...)...)
+	return start(ctx, role, os.Environ(), self, append([]string{"wire", "-page", "-", "-role", role}, args...)...)
 }
 
 // close closes the process's input and waits for it to exit.

@@ -1,74 +1,45 @@
-// Command benchwire compares the mesh's encrypted streams and collectives with plain TCP and gloo, in turn and in one run, and
-// writes its tables into docs/bench.md. `make bench-wire` runs it, from the module's root, after it has made the Python
-// environment. It fails if a target is missed.
-package main
+// Package wire compares Shoal's encrypted streams and collectives with plain TCP and gloo.
+package wire
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
-	"strconv"
 	"time"
 
-	"shoal/scripts/internal/page"
+	"shoal/scripts/internal/job"
 )
 
-// Roles of this program's other processes, each its first argument.
+// Roles of the child processes.
 const (
-	roleMember = "member" // RANK ELEMENTS: of a collective
-	roleServer = "server" // the other end of a stream, by TCP and by a host
+	roleMember = "member" // one rank of a collective
+	roleServer = "server" // the far end of the TCP and libp2p streams
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := role(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "benchwire:", err)
-		os.Exit(1)
-	}
-}
-
-// role does what this process is for.
-func role(ctx context.Context) error {
-	args := os.Args[1:]
-	switch {
-	case len(args) == 3 && args[0] == roleMember:
-		rank, err := strconv.Atoi(args[1])
-		elements, err2 := strconv.Atoi(args[2])
-		if err := errors.Join(err, err2); err != nil {
-			return err
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	python, rounds, slice := f.Python(), f.Rounds(7), f.Slice(500*time.Millisecond)
+	elements := f.Int("elements", 10_000_000, "number of 4-byte elements in a collective")
+	role := f.String("role", "", "internal: the role of a child process")
+	rank := f.Int("rank", 0, "internal: the rank of a child process")
+	return func(ctx context.Context) (*job.Result, error) {
+		switch {
+		case *elements < ranks:
+			return nil, fmt.Errorf("-elements %d: want at least %d", *elements, ranks)
+		case *role == roleMember:
+			return nil, serveMember(ctx, os.Stdin, os.Stdout, *rank, *elements)
+		case *role == roleServer:
+			return nil, serveStreams(ctx, os.Stdin, os.Stdout)
 		}
-		return serveMember(ctx, os.Stdin, os.Stdout, rank, elements)
-	case len(args) == 1 && args[0] == roleServer:
-		return serveStreams(ctx, os.Stdin, os.Stdout)
+		o := &outcome{rounds: *rounds, slice: *slice, elements: *elements}
+		if err := o.measure(ctx, *python); err != nil {
+			return nil, err
+		}
+		text, missed := tables(o)
+		return &job.Result{Tables: text, Missed: missed}, nil
 	}
-	return run(ctx)
-}
-
-func run(ctx context.Context) error {
-	file := flag.String("page", "docs/bench.md", "the `file` that gets the tables, or - for none")
-	python := flag.String("python", "build/venv-bench/bin/python", "the `program` that has PyTorch")
-	o := &outcome{}
-	flag.IntVar(&o.rounds, "rounds", 7, "how often each one's turn comes")
-	flag.DurationVar(&o.slice, "slice", 500*time.Millisecond, "`time` of a stream's turn")
-	flag.IntVar(&o.elements, "elements", 10_000_000, "of a collective, 4 bytes each")
-	flag.Parse()
-	if o.rounds < 1 || o.slice <= 0 || o.elements < ranks {
-		return fmt.Errorf("-rounds %d, -slice %v, -elements %d: want at least 1, more than 0, and at least %d", o.rounds, o.slice, o.elements, ranks)
-	}
-	if err := o.measure(ctx, *python); err != nil {
-		return err
-	}
-	text, missed := tables(o)
-	os.Stdout.Write(text)
-	if *file == "-" {
-		return missed
-	}
-	return errors.Join(page.Write(*file, "make bench-wire", text), missed)
 }
 
 // ranks is the number of processes in a collective.
