@@ -46,8 +46,8 @@ func (r *Report) curves() (raw, smooth []xy) {
 	return raw, smooth
 }
 
-// A chart is a laid-out loss curve. Its paths fill a 1000 by 1000 square with y pointing down. Ticks are placed in
-// percent, so the curve can stretch with the page while the labels keep their size.
+// A chart is a laid-out loss curve, as SVG paths with y pointing down. Ticks are placed in percent, so the curve can
+// stretch with the page while the labels keep their size.
 type chart struct {
 	Raw, Smooth string
 	Dot         bool // the curve is a single point
@@ -60,8 +60,8 @@ type tick struct {
 	Label string
 }
 
-// chart lays out the loss curve. It returns nil if there is nothing to draw.
-func (r *Report) chart() *chart {
+// chart lays out the loss curve in an area of the given size. It returns nil if there is nothing to draw.
+func (r *Report) chart(width, height float64) *chart {
 	raw, smooth := r.curves()
 	if len(raw) == 0 {
 		return nil
@@ -79,7 +79,8 @@ func (r *Report) chart() *chart {
 	across := func(x float64) float64 { return (x - x0) / (x1 - x0) }
 	down := func(y float64) float64 { return (high - y) / (high - low) }
 
-	c := &chart{Raw: path(raw, across, down), Smooth: path(smooth, across, down), Dot: len(raw) == 1}
+	place := func(p xy) (x, y float64) { return width * across(p.X), height * down(p.Y) }
+	c := &chart{Raw: path(raw, place), Smooth: path(smooth, place), Dot: len(raw) == 1}
 	for _, x := range append([]float64{1}, ticks(1, x1, 5)...) {
 		if x >= 1 && x <= x1 && x == math.Trunc(x) {
 			c.XTicks = append(c.XTicks, tick{100 * across(x), tickLabel(x)})
@@ -94,14 +95,15 @@ func (r *Report) chart() *chart {
 func tickLabel(v float64) string { return strconv.FormatFloat(v, 'g', 6, 64) }
 
 // path returns an SVG path through points.
-func path(points []xy, across, down func(float64) float64) string {
+func path(points []xy, place func(xy) (x, y float64)) string {
 	var b strings.Builder
 	verb := 'M'
 	if len(points) == 1 {
 		points = append(points, points[0]) // a zero-length line with round caps shows as a dot
 	}
 	for _, p := range points {
-		fmt.Fprintf(&b, "%c%.1f %.1f", verb, 1000*across(p.X), 1000*down(p.Y))
+		x, y := place(p)
+		fmt.Fprintf(&b, "%c%.1f %.1f", verb, x, y)
 		verb = 'L'
 	}
 	return b.String()

@@ -5,92 +5,45 @@ package report
 import (
 	"bytes"
 	"fmt"
-	"image/color"
-
-	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/font"
-	"gonum.org/v1/plot/plotter"
-	"gonum.org/v1/plot/vg"
-	"gonum.org/v1/plot/vg/draw"
-	"gonum.org/v1/plot/vg/vgsvg"
 )
 
-// lossSVG draws the loss curve for documents: black on white.
-func (r *Report) lossSVG() ([]byte, error) {
-	p := plot.New()
-	p.Title.Text = "Loss"
-	p.X.Label.Text = "step"
-	p.X.Tick.Marker, p.Y.Tick.Marker = plot.TickerFunc(roundTicks), plot.TickerFunc(roundTicks)
-	p.Title.Padding, p.X.Padding, p.Y.Padding = vg.Points(6), vg.Points(4), vg.Points(4)
-	p.Y.Min = 0
-	for _, f := range []*font.Font{
-		&p.Title.TextStyle.Font, &p.X.Label.TextStyle.Font, &p.Y.Label.TextStyle.Font, &p.X.Tick.Label.Font, &p.Y.Tick.Label.Font,
-	} {
-		f.Variant = "Sans"
-	}
-	grid := plotter.NewGrid()
-	grid.Vertical.Color = color.Transparent
-	grid.Horizontal.Color = color.Gray{205}
-	p.Add(grid)
+// The size of loss.svg and the position of its plot area, in pixels.
+const (
+	svgWidth, svgHeight   = 720, 360
+	plotLeft, plotTop     = 64, 40
+	plotWidth, plotHeight = 628, 268
+)
 
-	raw, smooth := r.curves()
-	for _, c := range []struct {
-		points []xy
-		style  draw.LineStyle
-	}{
-		{raw, draw.LineStyle{Color: color.RGBA{154, 208, 217, 255}, Width: vg.Points(0.8)}},
-		{smooth, draw.LineStyle{Color: color.RGBA{11, 114, 133, 255}, Width: vg.Points(1.8)}},
-	} {
-		if len(c.points) == 0 {
-			continue
-		}
-		xys := make(plotter.XYs, len(c.points))
-		for i, q := range c.points {
-			xys[i] = plotter.XY(q)
-		}
-		if len(xys) == 1 {
-			dot, err := plotter.NewScatter(xys)
-			if err != nil {
-				return nil, fmt.Errorf("draw the loss curve: %w", err)
-			}
-			dot.GlyphStyle = draw.GlyphStyle{Color: c.style.Color, Radius: vg.Points(3), Shape: draw.CircleGlyph{}}
-			p.Add(dot)
-			continue
-		}
-		line, err := plotter.NewLine(xys)
-		if err != nil {
-			return nil, fmt.Errorf("draw the loss curve: %w", err)
-		}
-		line.LineStyle = c.style
-		p.Add(line)
-	}
-	if len(raw) == 0 {
-		p.X.Min, p.Y.Max = 0, 0
-	}
-	for _, a := range []*plot.Axis{&p.X, &p.Y} {
-		if !(a.Max-a.Min > 1/drawable) { // no point, or a single one
-			a.Max = a.Min + 1
-		}
-	}
-
-	svg := vgsvg.New(540, 270)
-	canvas := draw.New(svg)
-	canvas.FillPolygon(color.White, canvas.ClipPolygonXY([]vg.Point{{}, {X: 540}, {X: 540, Y: 270}, {Y: 270}}))
-	p.Draw(draw.Crop(canvas, 8, -16, 8, -8))
+// lossSVG draws the page's loss chart as a standalone picture on a white background.
+func (r *Report) lossSVG() []byte {
 	var b bytes.Buffer
-	if _, err := svg.WriteTo(&b); err != nil {
-		return nil, fmt.Errorf("draw the loss curve: %w", err)
-	}
-	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans;"), []byte("Liberation Sans,Arial,sans-serif;")), nil
-}
-
-// roundTicks are the ticks of an axis: those of the page.
-func roundTicks(lo, hi float64) []plot.Tick {
-	var out []plot.Tick
-	for _, at := range ticks(lo, hi, 5) {
-		if at <= hi {
-			out = append(out, plot.Tick{Value: at, Label: tickLabel(at)})
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d">`, svgWidth, svgHeight)
+	line(`<rect width="100%%" height="100%%" fill="white"/>`)
+	line(`<g transform="translate(%d %d)" font-family="Arial,sans-serif" font-size="13" text-anchor="middle">`,
+		plotLeft, plotTop)
+	line(`<text x="%d" y="-16" font-size="16">Loss</text>`, plotWidth/2)
+	line(`<text x="%d" y="%d">step</text>`, plotWidth/2, plotHeight+40)
+	if c := r.chart(plotWidth, plotHeight); c != nil {
+		for _, t := range c.YTicks {
+			y := t.At / 100 * plotHeight
+			line(`<path d="M0 %.1fh%d" stroke="#D7D7D7"/>`, y, plotWidth)
+			line(`<text x="-8" y="%.1f" text-anchor="end">%s</text>`, y+4, t.Label)
 		}
+		for _, t := range c.XTicks {
+			x := t.At / 100 * plotWidth
+			line(`<path d="M%.1f %dv5" stroke="gray"/>`, x, plotHeight)
+			line(`<text x="%.1f" y="%d">%s</text>`, x, plotHeight+20, t.Label)
+		}
+		width := 2.4
+		if c.Dot {
+			width = 8
+		}
+		const curve = `<path d="%s" stroke="%s" stroke-width="%v" fill="none" ` +
+			`stroke-linejoin="round" stroke-linecap="round"/>`
+		line(curve, c.Raw, "#9AD0D9", 1)
+		line(curve, c.Smooth, "#0B7285", width)
 	}
-	return out
+	line(`</g></svg>`)
+	return b.Bytes()
 }

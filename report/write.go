@@ -18,10 +18,6 @@ func (r Report) Write(dir string) (err error) {
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)
 	}
-	curve, err := r.lossSVG()
-	if err != nil {
-		return fmt.Errorf("write report: %w", err)
-	}
 	page, err := r.HTML()
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)
@@ -33,7 +29,7 @@ func (r Report) Write(dir string) (err error) {
 		name string
 		data []byte
 		temp string
-	}{{name: "loss.svg", data: curve}, {name: "report.html", data: page}, {name: "report.json", data: text}}
+	}{{name: "loss.svg", data: r.lossSVG()}, {name: "report.html", data: page}, {name: "report.json", data: text}}
 	defer func() {
 		for _, f := range files {
 			if f.temp != "" {

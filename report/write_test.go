@@ -137,10 +137,7 @@ func TestOddReports(t *testing.T) {
 			if len(text) > 100_000 {
 				t.Errorf("page has %d bytes", len(text))
 			}
-			svg, err := r.lossSVG()
-			if err != nil {
-				t.Fatal(err)
-			}
+			svg := r.lossSVG()
 			wellFormed(t, svg)
 		})
 	}
@@ -172,14 +169,8 @@ func TestOneStepIsADot(t *testing.T) {
 	if !regexp.MustCompile(`<path class="smooth dot" d="M0.0 ([0-9.]+)L0.0 ([0-9.]+)"/>`).MatchString(html(t, r)) {
 		t.Error("the page has no dot for the only step")
 	}
-	svg, err := r.lossSVG()
-	if err != nil {
-		t.Fatal(err)
-	}
-	empty, err := (&Report{}).lossSVG()
-	if err != nil {
-		t.Fatal(err)
-	}
+	svg := r.lossSVG()
+	empty := (&Report{}).lossSVG()
 	if bytes.Count(svg, []byte("#0B7285")) <= bytes.Count(empty, []byte("#0B7285")) {
 		t.Error("the picture has no dot for the only step")
 	}
