@@ -24,7 +24,7 @@ TABS      := ^TestTab
 UNWATCHED := -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' -gcflags='shoal/kernel/cpu/internal/workers='
 # Packages without goroutines of their own, or whose tests start programs: the race detector watches what they have in the
 # tests of those who use them.
-ALONE     := swarm/member swarm/codec swarm/wire model report runfile status scripts examples \
+ALONE     := swarm/member swarm/codec swarm/wire model report runfile status examples \
 	$(addprefix internal/,browsertest buildwasm data device median page place sysinfo version)
 # Tests of the other packages that take minutes with the race detector, which watches the like elsewhere: how many bytes whole runs send,
 # what formats learn, and peers in browsers.
@@ -58,26 +58,27 @@ build:
 
 # In a minute or two, nearly all of it for the compression, which a peer that has not changed is spared.
 wasm:
-	$(call step,the browser's peer,go run ./scripts/buildwasm $(WASM_FLAGS))
+	$(call step,the browser's peer,$(call tool,buildwasm) $(WASM_FLAGS))
 
 gen:
 	for g in $(GENERATORS); do "$$g" || exit 1; done
 
 # Archives to install from: the same bytes from the same commit and Go.
 dist: wasm
-	go run ./scripts/dist
+	$(call tool,dist)
 
 # Without C, so that an older machine runs it, too.
 gpu-bundle: export CGO_ENABLED ?= 0
 gpu-bundle:
-	go build -ldflags='-s -w' -o build/gpu/ ./cmd/shoal ./scripts/gpucheck
-	go test -c -ldflags='-s -w' -o build/gpu/gpucheck.test ./scripts/gpucheck
+	go build -ldflags='-s -w' -o build/gpu/ ./cmd/shoal
+	go -C scripts build -ldflags='-s -w' -o ../build/gpu/ ./gpucheck
+	go -C scripts test -c -ldflags='-s -w' -o ../build/gpu/gpucheck.test ./gpucheck
 	tar -czf build/gpu-bundle.tar.gz --transform 's,^,gpu-check/,' build/gpu scripts/gpu-check.sh scripts/gpucheck/torch_gpu.py \
 		scripts/internal/torch/*.py examples/small.yaml LICENSE
 	@size=$$(wc -c <build/gpu-bundle.tar.gz); echo "build/gpu-bundle.tar.gz: $$((size >> 20)) MiB"; [ $$size -le 40000000 ]
 
 long: wasm build
-	go vet ./... && GOOS=js GOARCH=wasm go vet . ./wasm ./peer ./kernel/wasm
+	go vet ./... && go -C scripts vet ./... && GOOS=js GOARCH=wasm go vet . ./wasm ./peer ./kernel/wasm
 	go test -count=1 ./cmd/shoal -run 'TestDefaultRun|TestMemoryOf64Million|TestEightStartAtOnce|Killed|TestBrokenPath|TestUnplugged|TestStoppedForLong|TestJoinSpeed|TestSlowPeerSpeed|TestStarvedMachine|TestPlanSpeed|TestSlowLink|TestPackingPays|TestTabsEndWithOneHash|TestTabMemory|TestTabStoppedForLong|TestManyAtOneAddress|TestFourOnLinks|TestStandsByForItsLink' -long -v -timeout 60m
 	go test -count=1 . -run TestLies -lies 50 -timeout 60m
 	go test -count=1 ./kernel/wasm -long
@@ -138,17 +139,19 @@ check-generated:
 	$(call step,generated files,for g in $(GENERATORS); do "$$g" --check || exit 1; done)
 
 check-vet:
-	$(call step,vet,go build -o build/vet ./scripts/vet && build/vet ./... && GOOS=js GOARCH=wasm build/vet . ./wasm ./peer ./kernel/wasm)
+	$(call step,vet,$(call tool,vet) ./... && (cd scripts && ../build/tools/vet ./...) && \
+		GOOS=js GOARCH=wasm build/tools/vet . ./wasm ./peer ./kernel/wasm)
 
 check-static:
-	$(call step,staticcheck,go tool staticcheck ./... && GOOS=js GOARCH=wasm $$(go tool -n staticcheck) . ./wasm ./kernel/wasm)
+	$(call step,staticcheck,go -C scripts tool staticcheck ./... && static=$$(go -C scripts tool -n staticcheck) && \
+		"$$static" ./... && GOOS=js GOARCH=wasm "$$static" . ./wasm ./kernel/wasm)
 
 check-imports:
 	$(call step,import rules,go test -count=1 -short ./internal/deptest)
 
 # Types only: compiling for another platform takes minutes on a machine that has never done it. scripts/dist compiles.
 check-platforms:
-	$(call step,types on other platforms,go test -count=1 -run TestOtherPlatforms ./internal/deptest)
+	$(call step,types on other platforms,go -C scripts test -count=1 -run TestOtherPlatforms ./deptest)
 
 check-browser:
 	$(call step,build for the browser,go test -count=1 -run TestBuildsForBrowser ./internal/deptest)
@@ -171,7 +174,8 @@ check-arm64:
 # What becomes of the kernels on cards: needs none. The tools' wheels ask for others, of what isn't needed.
 check-cuda: export PIP_NO_DEPS := 1
 check-cuda:
-	$(call step,kernels as cards get them,scripts/venv.sh build/venv-cuda scripts/checkcuda/requirements.txt && go run ./scripts/checkcuda)
+	$(call step,kernels as cards get them,scripts/venv.sh build/venv-cuda scripts/checkcuda/requirements.txt && \
+		$(call tool,checkcuda))
 
 # Against other programs that read and write the same files. Elsewhere these tests are skipped without their needs, but
 # not here. The environment stays in build/venv.
@@ -197,6 +201,7 @@ check-page: wasm build
 # numbers of kernel's ops. Vet and internal/deptest have been here before.
 check-unit:
 	$(call step,tests of kernels and of what has no goroutines,go test -vet=off -shuffle=on -timeout 30m ./kernel/... $(ALONE:%=./%/...))
+	$(call step,tests of scripts,go -C scripts test -vet=off -shuffle=on -timeout 30m -skip TestOtherPlatforms ./...)
 	$(call step,tests without the race detector,go test -vet=off -shuffle=on -timeout 30m -run '$(UNRACED)' . ./fsdp ./peer)
 	$(call step,tests,go test -race -vet=off -shuffle=on -timeout 30m ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each' && \
 		go test -race $(UNWATCHED) -vet=off -shuffle=on -timeout 30m -skip '$(UNRACED)' $$(go list ./... | grep -v -w -e cmd/shoal -e shoal/kernel -e internal/deptest $(ALONE:%=-e %)))

@@ -27,11 +27,15 @@ func goTool(t *testing.T, env []string, args ...string) []byte {
 	return out
 }
 
-// list returns the module's packages and all their dependencies.
+// list returns the packages of both modules and all their dependencies.
 func list(t *testing.T, env ...string) map[string]*pkg {
 	t.Helper()
-	d := json.NewDecoder(bytes.NewReader(
-		goTool(t, env, "list", "-e", "-deps", "-json=ImportPath,Imports,TestImports,XTestImports", "./...")))
+	var out bytes.Buffer
+	for _, dir := range []string{"scripts", "."} {
+		out.Write(goTool(t, env,
+			"-C", dir, "list", "-e", "-deps", "-json=ImportPath,Imports,TestImports,XTestImports", "./..."))
+	}
+	d := json.NewDecoder(&out)
 	pkgs := map[string]*pkg{}
 	for {
 		p := new(pkg)
