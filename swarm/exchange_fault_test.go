@@ -37,7 +37,7 @@ func faults(first int, wrap func(stream int, c net.Conn) net.Conn) func(int, Tra
 }
 
 func TestExchangeBrokenStreams(t *testing.T) {
-	for seed := range uint64(4) {
+	for _, seed := range cases(1, []uint64{0, 1, 2, 3}) {
 		for _, packing := range []codec.Packing{codec.Off, codec.On} {
 			t.Run(fmt.Sprintf("seed %d, packing %v", seed, packing), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

@@ -17,6 +17,14 @@ import (
 
 var _ Transport = (*memnet.Host)(nil)
 
+// cases returns all of a test's cases, or only the first n with -short.
+func cases[T any](n int, all []T) []T {
+	if testing.Short() {
+		return all[:n]
+	}
+	return all
+}
+
 // mesh is n exchanges over one memnet.
 type mesh struct {
 	t       testing.TB

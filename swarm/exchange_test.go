@@ -15,7 +15,7 @@ import (
 )
 
 func TestExchangeCollectives(t *testing.T) {
-	for _, n := range []int{1, 2, 3, 5, 8} {
+	for _, n := range cases(3, []int{1, 2, 3, 5, 8}) {
 		for _, packing := range []codec.Packing{codec.Off, codec.On, codec.Auto} {
 			t.Run(fmt.Sprintf("%d members, packing %v", n, packing), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

@@ -321,6 +321,9 @@ func TestExchangeWaiting(t *testing.T) {
 
 // A thousand aborted attempts leave nothing behind.
 func TestExchangeAbortedAttempts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("looks for leaks over many rounds")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{packing: codec.Off})
 		m.attempts([]layout{{[]int{0, 100, 200}}}, 1)
@@ -370,6 +373,9 @@ func TestExchangeAbortedAttempts(t *testing.T) {
 
 // 200 members come and go and leave nothing behind.
 func TestExchangeJoinsAndRemovals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("looks for leaks over many rounds")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 2, meshConfig{packing: codec.Off, kinds: []Kind{State}})
 		fence := uint64(0)

@@ -17,7 +17,7 @@ import (
 )
 
 func TestRunFromStartToDone(t *testing.T) {
-	for _, n := range []int{1, 2, 3, 5} {
+	for _, n := range cases(3, []int{1, 2, 3, 5}) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, n)

@@ -15,7 +15,7 @@ import (
 
 // When any node is killed, even the leader, the others continue without it within a few ticks.
 func TestNodeKilled(t *testing.T) {
-	for victim := range 5 {
+	for _, victim := range cases(2, []int{0, 1, 2, 3, 4}) {
 		t.Run(fmt.Sprint("node ", victim), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 5)
@@ -115,7 +115,7 @@ func TestNodeJoinsAfterTheStart(t *testing.T) {
 
 // A leaving member, even the leader, hands over its ranges and is gone within seconds. No attempt is aborted.
 func TestNodeLeaves(t *testing.T) {
-	for _, n := range []int{2, 3, 5} {
+	for _, n := range cases(1, []int{2, 3, 5}) {
 		for who := range n {
 			t.Run(fmt.Sprintf("%d of %d", who, n), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -322,6 +322,9 @@ func TestNodeHistory(t *testing.T) {
 
 // 12 joins and deaths leave nothing behind in a node that stays.
 func TestNodeFlat(t *testing.T) {
+	if testing.Short() {
+		t.Skip("looks for leaks over many rounds")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		c.end = 100_000

@@ -17,10 +17,10 @@ func TestRulesMatter(t *testing.T) {
 		from   uint64   // first seed to try; skips seeds known to find nothing
 		change func(*setup)
 	}{
-		{"1 fence, with 2 off too", []string{"1", "2", "3", "5"}, 0,
+		{"1 fence, with 2 off too", []string{"1", "2", "3", "5"}, 221,
 			func(s *setup) { s.flaps, s.broken.noFence, s.broken.early = true, true, true }},
-		{"2 own term first", []string{"12"}, 340, func(s *setup) { s.flaps, s.broken.early = true, true }},
-		{"5 ready is repeated", []string{"12"}, 0, func(s *setup) { s.broken.readyOnce = true }},
+		{"2 own term first", []string{"12"}, 347, func(s *setup) { s.flaps, s.broken.early = true, true }},
+		{"5 ready is repeated", []string{"12"}, 76, func(s *setup) { s.broken.readyOnce = true }},
 		{"6 fillers are no holders", []string{"3", "4", "5"}, 0, func(s *setup) { s.broken.fillersOwn = true }},
 		{"6 holders have their copies", []string{"5"}, 0, func(s *setup) { s.hasty = true }},
 		{"8 the last holder stays", []string{"4"}, 0, func(s *setup) { s.broken.dropLast = true }},
@@ -28,7 +28,7 @@ func TestRulesMatter(t *testing.T) {
 			func(s *setup) { s.saving(uint64(s.peers)); s.broken.allRestore = true }},
 		{"22 a restore goes back", []string{"3", "4"}, 0,
 			func(s *setup) { s.saving(uint64(s.peers)); s.broken.keepStep = true }},
-		{"14 a gap is no silence", []string{"14"}, 240, func(s *setup) { s.broken.noResume, s.burst = true, true }},
+		{"14 a gap is no silence", []string{"14"}, 447, func(s *setup) { s.broken.noResume, s.burst = true, true }},
 		{"17 joins wait for a Commit", []string{"13"}, 0, func(s *setup) { s.broken.act = joinAtOnce }},
 		{"18 voters are proposed again", []string{"12"}, 0,
 			func(s *setup) { s.broken.confOnce, s.broken.act = true, crowdOut() }},
@@ -54,7 +54,7 @@ func violates(fault string, invariants []string) bool {
 
 // Schedules still finish when a change of voters is dropped, because the leader proposes it again.
 func TestCrowdedOutVoters(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range seeds(20) {
 		cryptotest.SetGlobalRandom(t, seed)
 		if fault := newSchedule(t, seed, func(s *setup) { s.broken.act = crowdOut() }).run(); fault != "" {
 			t.Errorf("seed %d: %s", seed, fault)

@@ -42,7 +42,7 @@ func (w *world) lost() (reasons []string) {
 
 // As the load rises, all heartbeats come later and later, but nobody is declared dead.
 func TestStarvedMembersLive(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range seeds(5) {
 		w := starved(t, seed, 200)
 		for w.ticks(50, nil); w.setup.starved < 60 && len(w.failed) == 0; w.ticks(50, nil) {
 			w.setup.starved += 3
@@ -56,7 +56,7 @@ func TestStarvedMembersLive(t *testing.T) {
 
 // A real death is still noticed under load.
 func TestStarvedDeathIsNoticed(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range seeds(5) {
 		w := starved(t, seed, 1000)
 		w.setup.starved = 20
 		for _, id := range w.ids {

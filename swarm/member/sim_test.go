@@ -16,6 +16,14 @@ var (
 	seedFlag  = flag.Uint64("seed", 0, "first seed of the random schedules; a single schedule is traced")
 )
 
+// seeds returns how many seeds a test should try: n, or a fifth as many with -short.
+func seeds(n uint64) uint64 {
+	if testing.Short() {
+		return n / 5
+	}
+	return n
+}
+
 // schedule is a world with random faults until the moment calm. After that, the run must finish correctly.
 type schedule struct {
 	*world
@@ -581,7 +589,7 @@ func TestDisasters(t *testing.T) {
 
 // TestReplay runs each schedule twice, to show that the seed determines everything.
 func TestReplay(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range seeds(20) {
 		var sums [2]uint64
 		for i := range sums {
 			cryptotest.SetGlobalRandom(t, seed)
