@@ -145,6 +145,7 @@ func (s *sleeper) Next(ctx context.Context) (Entry, error) {
 
 // A member's memory at rest matches the placement, even after view changes.
 func TestHolds(t *testing.T) {
+	skipIfShort(t)
 	for _, strategy := range []Strategy{FSDP, Zero1, Zero2, DDP} {
 		d := &scenario{setup: withBackups(t), fillRanges: 60}
 		d.strategy, d.frozen = strategy, freezeBlocks
@@ -170,6 +171,7 @@ func TestHolds(t *testing.T) {
 
 // If a member dies while a checkpoint is due, the survivors save it again.
 func TestCheckpointInAnotherView(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseCheckpoint, PhaseGather, PhaseBackward} {
 		kept := newMemory()
@@ -321,6 +323,7 @@ func TestLateMembers(t *testing.T) {
 
 // Over many steps, slow members cost the others little, however slow they are.
 func TestSlowMembers(t *testing.T) {
+	skipIfShort(t)
 	const steps = 1000
 	d := testDecider(t)
 	for _, m := range []int{2, 4, 8, 32} {

@@ -281,6 +281,7 @@ func TestResumeRefused(t *testing.T) {
 
 // Saving checkpoints raises peak memory by at most 10%.
 func TestSavingMemory(t *testing.T) {
+	skipIfShort(t)
 	for _, weights := range [][]int64{{1}, {1, 1, 1}} {
 		peak := func(every int) []int64 {
 			kept := newMemory()

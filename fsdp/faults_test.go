@@ -437,6 +437,7 @@ func TestLeave(t *testing.T) {
 
 // A live member that is expelled finds out, and the others continue.
 func TestExpelled(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, phase := range phases[:6] {
 		d := &scenario{setup: withBackups(t)}
@@ -474,6 +475,7 @@ func TestLate(t *testing.T) {
 
 // A death after the last step loses nothing either.
 func TestDeathInTheEvaluation(t *testing.T) {
+	skipIfShort(t)
 	want := base(t).mustRun(t)[0]
 	for _, phase := range []string{PhaseEvaluate, PhaseGather, PhaseForward, PhaseReady} {
 		d := &scenario{setup: withBackups(t)}

@@ -26,6 +26,7 @@ func perParameter(s Strategy, n int) float64 {
 
 // Memory at rest falls as 1/N under fsdp, and as docs/costs.md says under the other strategies, within 10%.
 func TestMemoryFallsWithMembers(t *testing.T) {
+	skipIfShort(t)
 	m, err := vit.New(vit.Config{Image: 14, Patch: 7, Channels: 1, Dim: 48, Depth: 3, Heads: 2, Classes: 5})
 	if err != nil {
 		t.Fatal(err)

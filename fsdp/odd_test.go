@@ -133,6 +133,7 @@ func oddSetup(t testing.TB, in, mid, samples, batch int, value func(int) float32
 func one(int) float32 { return 1 }
 
 func TestOddShapes(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct {
 		name                    string
 		in, mid, samples, batch int

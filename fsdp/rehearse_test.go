@@ -36,6 +36,7 @@ func (s setup) rehearsed(t *testing.T, rank int) Config {
 // A rehearsal uses the same memory as a real run: exactly at rest, and roughly at the peak, which depends on what
 // happens to be in flight.
 func TestRehearse(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct {
 		name    string
 		members int

@@ -16,6 +16,7 @@ func (t Times) sum() time.Duration {
 // A member's Times add up to the elapsed time, and each field matches its events. This also holds for idle members and
 // when every step is hashed.
 func TestTimesAddUp(t *testing.T) {
+	skipIfShort(t)
 	for name, change := range map[string]func(*setup){
 		"alone":               func(s *setup) { s.weights = []int64{1} },
 		"3 peers":             func(s *setup) { s.backups = 1 },
