@@ -25,6 +25,9 @@ import (
 // TestBrowser starts daemons and runs the tests in *_js_test.go against them: in Chromium, on a secure and an insecure
 // page, and in Node.
 func TestBrowser(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds for WebAssembly and starts browsers")
+	}
 	dir := browsertest.Build(t, ".", true)
 	args := func(run string) []string {
 		args := []string{"-test.run=" + run, "-test.v"}

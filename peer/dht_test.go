@@ -72,6 +72,9 @@ func TestFindRunThroughOthers(t *testing.T) {
 
 // The hosts form a ring and start at the same time. Each knows one neighbour, and only one is a member.
 func TestFindRunAllAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for records to spread")
+	}
 	const n = 8
 	var hosts [n]*Host
 	for i := range hosts {
@@ -293,6 +296,9 @@ func TestInvitation(t *testing.T) {
 
 // An unknown host name ends the search early.
 func TestUnknownHost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for DNS")
+	}
 	h := newTestHost(t, Config{})
 	ctx, cancel := context.WithTimeout(testContext(t), 2*time.Second)
 	defer cancel()

@@ -210,6 +210,9 @@ func TestCloseDelivers(t *testing.T) {
 
 // Close ends Read and Write at both ends.
 func TestCloseEndsAll(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for closeLinger on each transport")
+	}
 	eachTransport(t, func(t *testing.T, a, b *Host) {
 		result := make(chan error, 2)
 		serve(b, func(_ string, c net.Conn) {

@@ -27,6 +27,9 @@ func advertise(t *testing.T, name, run string) Link {
 
 // Two runs on one network stay separate. Two runs with the same name are an error.
 func TestLAN(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for several rounds of mDNS")
+	}
 	here := strings.ToLower(NewSecret()[:8]) // other tests may be on the same network
 	one, two := advertise(t, "one-"+here, "run-1"), advertise(t, "two-"+here, "run-2")
 	h := newTestHost(t, Config{})

@@ -24,6 +24,9 @@ func ip(t *testing.T, args ...string) {
 // namespace creates a network namespace for the duration of the test. All its interfaces are down, even loopback.
 func namespace(t *testing.T, name string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts processes in network namespaces")
+	}
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
