@@ -536,8 +536,16 @@ func TestStreamCap(t *testing.T) {
 		c, err := a.Open(testContext(t), b.Self(), b.Addrs(), testProto)
 		if err != nil {
 			refuse(t, err, nil, short(b.host.ID())) // either end may refuse first
-			if i < streamsPerPeer/2 {
-				t.Errorf("refused stream %d", i)
+			// A slow handshake leads to larger windows, and so to a lower limit.
+			limit := streamsPerPeer
+			for _, conn := range b.host.Network().Conns() {
+				var raw *batchConn
+				if conn.As(&raw) {
+					limit = min(limit, int(streamsWith(windowFor(raw.roundTrip))))
+				}
+			}
+			if i < limit/2 {
+				t.Errorf("refused stream %d, but the limit is %d", i, limit)
 			}
 			return
 		}
