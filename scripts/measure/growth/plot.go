@@ -42,7 +42,7 @@ func plotSVG(byPeers, bySize []point) ([]byte, error) {
 	traffic := []curve{
 		{"the formula", gray, func(p *point) float64 { return p.formula / mib }, false},
 		{"received", teal, func(p *point) float64 { return p.received / mib }, true},
-		{"log and heartbeats only", amber, func(p *point) float64 { return p.control / mib }, true},
+		{"log and heartbeats", amber, func(p *point) float64 { return p.control / mib }, true},
 	}
 	cpu := []curve{{"", teal, func(p *point) float64 { return 1000 * p.cpu }, true}}
 	received := curve{"received a step", gray, func(p *point) float64 { return p.received / mib }, true}
