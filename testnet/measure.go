@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"shoal/internal/data"
+	"shoal/internal/median"
 	"shoal/internal/source"
 	"shoal/report"
 	"shoal/runfile"
@@ -179,12 +180,11 @@ func medianStep(peers []*peerState) time.Duration {
 	if len(most) < 2 {
 		return 0
 	}
-	gaps := make([]int64, 0, len(most)-1)
+	gaps := make([]float64, 0, len(most)-1)
 	for i := range most[1:] {
-		gaps = append(gaps, most[i+1].wall-most[i].wall)
+		gaps = append(gaps, float64(most[i+1].wall-most[i].wall))
 	}
-	slices.Sort(gaps)
-	return time.Duration(gaps[len(gaps)/2])
+	return time.Duration(median.High(gaps))
 }
 
 // series are values over the faults of a soak.
@@ -196,17 +196,9 @@ func (s *series) add(x, y float64) { s.x, s.y = append(s.x, x), append(s.y, y) }
 // there is too little of it.
 func (s *series) slope() float64 {
 	x, y := s.x[len(s.x)/2:], s.y[len(s.y)/2:]
-	var mx, my, xy, xx float64
-	for i := range x {
-		mx += x[i] / float64(len(x))
-		my += y[i] / float64(len(x))
-	}
-	for i := range x {
-		xy += (x[i] - mx) * (y[i] - my)
-		xx += (x[i] - mx) * (x[i] - mx)
-	}
-	if xx == 0 || my == 0 {
+	slope, mean := fitLine(x, y)
+	if mean == 0 {
 		return 0
 	}
-	return 100 * xy / xx / my
+	return 100 * slope / mean
 }

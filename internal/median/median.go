@@ -1,4 +1,4 @@
-// Package median is the median.
+// Package median computes medians of unsorted measurements, which must not be NaN.
 package median
 
 import (
@@ -6,11 +6,18 @@ import (
 	"slices"
 )
 
-// Of is the median of x, of an even number of values the mean of the two in the middle, of none NaN. x stays as it is.
+// Of returns the median of x, or NaN if x is empty. For an even count it is the mean of the two middle values.
+// It does not modify x.
 func Of(x []float64) float64 {
 	if len(x) == 0 {
 		return math.NaN()
 	}
-	s := slices.Sorted(slices.Values(x))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+	low, high := middle(slices.Sorted(slices.Values(x)))
+	return (low + high) / 2
+}
+
+// High is like Of, but returns the larger of the two middle values. x must not be empty.
+func High(x []float64) float64 {
+	_, high := middle(slices.Sorted(slices.Values(x)))
+	return high
 }

@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
+	"shoal/internal/median"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/cpu/gemm"
@@ -78,14 +78,14 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 			times[i] = append(times[i], s)
 		}
 	}
-	r := &Result{Backend: b.Name(), Threads: cfg.Threads, Peak: median(peaks) / 1e9}
+	r := &Result{Backend: b.Name(), Threads: cfg.Threads, Peak: median.High(peaks) / 1e9}
 	if cfg.Device != nil {
 		for i, o := range list {
-			r.Peak = max(r.Peak, o.FLOPs/median(times[i])/1e9)
+			r.Peak = max(r.Peak, o.FLOPs/median.High(times[i])/1e9)
 		}
 	}
 	for i, o := range list {
-		s := median(times[i])
+		s := median.High(times[i])
 		row := Row{Op: o.Name, Shape: o.Shape, Micros: s * 1e6, GFLOPS: o.FLOPs / s / 1e9, GBS: o.Bytes / s / 1e9}
 		switch {
 		case i == 0:
@@ -173,9 +173,4 @@ func (b *Bench) time(call func(), n int) (time.Duration, error) {
 	}
 	err = cmp.Or(err, b.ops.Sync())
 	return time.Since(start), err
-}
-
-func median(x []float64) float64 {
-	x = slices.Sorted(slices.Values(x))
-	return x[len(x)/2]
 }
