@@ -14,15 +14,16 @@ import (
 	"shoal/peer"
 )
 
-var aborts = flag.Int("aborts", 30, "how many attempts TestAbortedAttempts has peers abort by their death")
+var aborts = flag.Int("aborts", 30, "number of peers that die during a step in TestAbortedAttempts")
 
-// use is what this process uses.
+// use is the resource usage of this process.
 type use struct {
 	heap, rss  int64
 	goroutines int
 }
 
-// used waits, but not for ever, until no more than so many goroutines are left: libp2p closes hosts in the background.
+// used measures the usage once the goroutine count has dropped to the given number, or after a timeout. The wait is
+// needed because libp2p closes hosts in the background.
 func used(goroutines int) use {
 	deadline, tick := time.After(30*time.Second), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
@@ -39,9 +40,9 @@ func used(goroutines int) use {
 	return use{int64(m.HeapAlloc), sysinfo.RSS(), runtime.NumGoroutine()}
 }
 
-// TestAbortedAttempts: again and again a third peer joins two others, with a host and streams of its own, and dies in the
-// middle of a step, at another point each time. What the process uses stays the same, but for what it keeps of every host
-// that it ever had (libp2p makes types for each), which is measured with hosts that do nothing.
+// A third peer repeatedly joins two others and dies during a step, at a different point each time. The process must not
+// leak. libp2p keeps some memory for every host ever opened, because it creates types for each, so the test measures
+// that with idle hosts and subtracts it.
 func TestAbortedAttempts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes many peers")
@@ -60,7 +61,8 @@ func TestAbortedAttempts(t *testing.T) {
 	lost := 0
 	wg.Go(func() {
 		defer close(views)
-		Run(ctx, Config{RunFile: run, Peers: 2, Memory: 1 << 30, Cores: 1, Listen: listen, OnLink: func(l string) { link <- l },
+		Run(ctx, Config{RunFile: run, Peers: 2, Memory: 1 << 30, Cores: 1, Listen: listen,
+			OnLink: func(l string) { link <- l },
 			Progress: func(p Progress) {
 				select {
 				case <-views:
@@ -88,7 +90,7 @@ func TestAbortedAttempts(t *testing.T) {
 		if die(ctx, by, phases[i%len(phases)], i/len(phases)%4) {
 			lost++
 		}
-		for n := range views { // the two go on
+		for n := range views { // the other two continue
 			if n == 2 {
 				break
 			}
@@ -103,21 +105,24 @@ func TestAbortedAttempts(t *testing.T) {
 		t.Errorf("%d of %d peers died in a step", lost, *aborts)
 	}
 	grown := (after.heap - before.heap) / int64(n)
-	t.Logf("after %d aborted attempts %+v, after %d %+v: the heap grew by %d bytes an attempt, by %d for a host that does nothing", warm, before, *aborts, after, grown, hosts)
+	t.Logf("after %d aborted attempts %+v, after %d %+v: the heap grew by %d bytes per attempt, %d per idle host",
+		warm, before, *aborts, after, grown, hosts)
 	if slack := 16 << 20 / int64(n); grown-hosts > slack {
 		t.Errorf("an aborted attempt leaves %d bytes behind, want at most %d", grown-hosts, slack)
 	}
 	if after.goroutines-before.goroutines > n/2 {
-		t.Errorf("%d goroutines after %d aborted attempts, %d after %d, %d before the first", after.goroutines, *aborts, before.goroutines, warm, idle)
+		t.Errorf("%d goroutines after %d aborted attempts, %d after %d, %d before the first",
+			after.goroutines, *aborts, before.goroutines, warm, idle)
 	}
 }
 
-// die joins a run and is gone when it has come to a phase once more than so many times; it says whether it was.
+// die joins a run, passes a phase the given number of times, and dies the next time. It reports whether it died.
 func die(ctx context.Context, link, phase string, times int) (died bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Run(context.WithoutCancel(ctx), Config{Link: link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}, At: func(p fsdp.Point) {
+		cfg := Config{Link: link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}}
+		cfg.At = func(p fsdp.Point) {
 			if p.Phase != phase {
 				return
 			}
@@ -125,13 +130,14 @@ func die(ctx context.Context, link, phase string, times int) (died bool) {
 				died = true
 				runtime.Goexit()
 			}
-		}})
+		}
+		Run(context.WithoutCancel(ctx), cfg)
 	}()
 	<-done
 	return died
 }
 
-// hostBytes is how much more the heap has for each host that was ever opened.
+// hostBytes returns how much the heap grows for each host that is opened and closed.
 func hostBytes(t *testing.T, n int64) int64 {
 	t.Helper()
 	before := used(runtime.NumGoroutine())

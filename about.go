@@ -10,22 +10,22 @@ import (
 	"shoal/swarm"
 )
 
-// mostLosses is how many points of the loss curve About has at most.
+// mostLosses is the maximum number of points in About.Losses.
 const mostLosses = 500
 
-// About is a run for somebody who thinks about joining it; docs/browser.md explains its JSON.
+// About describes a run to someone who is considering joining it. docs/browser.md explains its JSON.
 type About struct {
 	Run     AboutRun     `json:"run"`
-	Link    string       `json:"link"` // leads to this peer, by the certificates that it has now; it has the run's secret
+	Link    string       `json:"link"` // to this peer, with its current certificates and the run's secret
 	Joining AboutJoining `json:"joining"`
 	Status  Status       `json:"status"`
-	// Losses are step (from 1) and loss, evenly spread if the run has had more steps than 500; a loss that was not finite is null.
+	// Losses are pairs of step (from 1) and loss, thinned out evenly to at most 500. A non-finite loss is null in JSON.
 	Losses           [][2]report.Number `json:"losses"`
 	SamplesPerSecond float64            `json:"samples_per_second"`
-	PeersSeen        int                `json:"peers_seen"` // different ones in all views up to now
+	PeersSeen        int                `json:"peers_seen"` // distinct peers in all views so far
 }
 
-// AboutRun is what is trained.
+// AboutRun describes what a run trains.
 type AboutRun struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
@@ -34,17 +34,17 @@ type AboutRun struct {
 	Steps      int    `json:"steps"`
 	Strategy   string `json:"strategy"`
 	Parameters int64  `json:"parameters"`
-	Precision  string `json:"precision"` // precision.params and precision.reduce of the run file, with a slash between
+	Precision  string `json:"precision"` // precision.params and precision.reduce, joined by a slash
 }
 
-// AboutJoining is about what one more peer would have to hold and to receive, if it offers what the others do on average.
+// AboutJoining estimates what a new peer would hold and download if it offered an average amount of memory.
 type AboutJoining struct {
-	ParameterBytes int64 `json:"parameters_bytes"` // of parameters that it would own
-	MemoryBytes    int64 `json:"memory_bytes"`     // that it would use at most, without activations
-	DownloadBytes  int64 `json:"download_bytes"`   // to become the holder of its share
+	ParameterBytes int64 `json:"parameters_bytes"` // the parameters it would own
+	MemoryBytes    int64 `json:"memory_bytes"`     // its peak memory, without activations
+	DownloadBytes  int64 `json:"download_bytes"`   // what it would download to hold its share
 }
 
-// About is the run as this peer sees it now.
+// About describes the run as this peer sees it now.
 func (l *Live) About() About {
 	a := About{Status: l.Status()}
 	l.mu.Lock()
@@ -57,7 +57,7 @@ func (l *Live) About() About {
 	}
 	past := inside.history.copy()
 	every := len(past.Losses)/mostLosses + 1
-	for i := (len(past.Losses) - 1) % every; i >= 0 && i < len(past.Losses); i += every { // the last one is there
+	for i := (len(past.Losses) - 1) % every; i >= 0 && i < len(past.Losses); i += every { // ends on the last step
 		a.Losses = append(a.Losses, [2]report.Number{report.Number(i + 1), report.Number(past.Losses[i])})
 	}
 	seen := map[string]bool{}
@@ -72,7 +72,7 @@ func (l *Live) About() About {
 	return a
 }
 
-// about is the task for whoever would be one more than so many members.
+// about describes the task to a peer that would join the given number of members.
 func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
 	r := t.run
 	run := AboutRun{ID: runID, Name: r.Name, Model: modelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,
@@ -88,7 +88,7 @@ func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
 		DownloadBytes: bytesPerParameter * run.Parameters * (1 + copies) / all}
 }
 
-// modelInWords names a run's network.
+// modelInWords returns a short description of a run's model.
 func modelInWords(r RunFile) string {
 	m := r.Model
 	switch m.Type {
@@ -100,7 +100,7 @@ func modelInWords(r RunFile) string {
 	return "a program's own model"
 }
 
-// Backend is what this peer computes with, as in "cpu/avx2"; empty before it is in the run.
+// Backend returns the name of this peer's device, or "" before it has joined.
 func (l *Live) Backend() string {
 	if d := l.computesWith(); d != nil {
 		return d.Name()
@@ -108,7 +108,7 @@ func (l *Live) Backend() string {
 	return ""
 }
 
-// Workers is how many compute workers a browser's peer has; 0 before it is in the run, and for a daemon.
+// Workers returns the number of compute workers in a browser, and 0 elsewhere.
 func (l *Live) Workers() int {
 	if d, ok := l.computesWith().(interface{ Workers() int }); ok {
 		return d.Workers()
@@ -116,7 +116,7 @@ func (l *Live) Workers() int {
 	return 0
 }
 
-// Transports names how this peer is connected to others now, as in "ws" or "webtransport".
+// Transports lists the transports of this peer's open connections.
 func (l *Live) Transports() []string {
 	l.mu.Lock()
 	inside := l.inside
@@ -127,7 +127,7 @@ func (l *Live) Transports() []string {
 	return inside.host.Transports()
 }
 
-// Memory is how many bytes of what this peer offers are in use now.
+// Memory returns the number of bytes that this peer's tensors use now.
 func (l *Live) Memory() (used int64) {
 	if d := l.computesWith(); d != nil {
 		for c := range kernel.NumClasses {
@@ -143,8 +143,7 @@ func (l *Live) computesWith() kernel.Device {
 	return l.device
 }
 
-// Links are the run's links by way of each other member that was there last and that can be dialled, for a peer that has lost
-// the one by whose link it came.
+// Links returns a link through each other known member that can be dialled.
 func (l *Live) Links() (links []string) {
 	l.mu.Lock()
 	inside, members := l.inside, l.members
@@ -164,14 +163,14 @@ func (l *Live) Links() (links []string) {
 	return links
 }
 
-// membership is what a Live has of its peer.
+// membership is the part of a Live that is replaced when the peer rejoins.
 type membership struct {
-	inside  *member // nil where only what it shows is tried out
+	inside  *member // nil in tests that have no run
 	device  kernel.Device
 	members func() []swarm.Member
 }
 
-// belongs has l know the peer whose membership begins.
+// belongs points l at the peer's new membership.
 func (l *Live) belongs(m *member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,16 +18,13 @@ import (
 	"shoal/swarm"
 )
 
-// A run with Config.Checkpoint keeps its state in a folder now and then (internal/checkpoint), and one with Config.Resume
-// goes on from there. The peer that starts the run chooses the checkpoint; the run's description tells the others.
-
-// resumePoint is the checkpoint that a run goes on from. Its JSON fields are part of the protocol.
+// resumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.
 type resumePoint struct {
 	Manifest string        `json:"manifest"` // hash
 	Position fsdp.Position `json:"position"`
 }
 
-// resumeOf is where the run goes on that a description is of; nil: it begins afresh.
+// resumeOf returns the resume point in a run's description, or nil if the run starts from scratch.
 func resumeOf(run []byte) (*resumePoint, error) {
 	var d struct {
 		Resume *resumePoint `json:"resume"`
@@ -38,7 +35,7 @@ func resumeOf(run []byte) (*resumePoint, error) {
 	return d.Resume, nil
 }
 
-// startOf is resumeOf for a Decider.
+// startOf returns the position at which the described run resumes, or nil if it starts from scratch.
 func startOf(run []byte) (*fsdp.Position, error) {
 	r, err := resumeOf(run)
 	if err != nil || r == nil {
@@ -47,13 +44,13 @@ func startOf(run []byte) (*fsdp.Position, error) {
 	return &r.Position, nil
 }
 
-// known is a checkpoint as the log knows it.
+// known returns the log's record of a checkpoint.
 func (t *task) known(p *resumePoint) (*swarm.Saved, error) {
 	run, err := t.describe(p)
 	return &swarm.Saved{Name: p.Manifest, Step: p.Position.Step, Run: run}, err
 }
 
-// keeps is the checkpoint that an outcome has made whole, if it has.
+// keeps returns the checkpoint that an encoded outcome completes, or nil if it completes none.
 func (t *task) keeps(payload []byte) (*swarm.Saved, error) {
 	o, err := fsdp.DecodeOutcome(payload)
 	if err != nil || o.Saved == nil || o.Saved.Failed != "" {
@@ -62,8 +59,8 @@ func (t *task) keeps(payload []byte) (*swarm.Saved, error) {
 	return t.known(&resumePoint{o.Saved.Manifest, o.Saved.Position})
 }
 
-// checkCheckpoint wants a folder where there are checkpoints, and none where there are none. A browser needs none: backups
-// of what it owns save that.
+// checkCheckpoint requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because
+// the peers that back up its shards save them.
 func (m *member) checkCheckpoint() error {
 	every, point := m.task.run.Checkpoint.Every, m.task.resume
 	switch {
@@ -72,22 +69,24 @@ func (m *member) checkCheckpoint() error {
 	case m.cfg.Checkpoint != "" && every == 0 && !m.cfg.Resume && point == nil:
 		m.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every of the run file is 0")
 	case m.cfg.Checkpoint == "" && every > 0:
-		return &ConfigError{"checkpoint", fmt.Errorf("the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every)}
+		return &ConfigError{"checkpoint", fmt.Errorf(
+			"the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every)}
 	case m.cfg.Checkpoint == "" && point != nil:
-		return &ConfigError{"checkpoint", fmt.Errorf("the run goes on from the checkpoint of step %d: give the folder that has it", point.Position.Step)}
+		return &ConfigError{"checkpoint", fmt.Errorf(
+			"the run resumes from the checkpoint of step %d: give the folder that contains it", point.Position.Step)}
 	}
 	return nil
 }
 
-// saved says whose checkpoints are those of this run.
+// saved returns the identity that marks checkpoints as belonging to this run.
 func (t *task) saved(runID string) checkpoint.Run {
 	run := t.run
 	run.Data.Path = ""
 	return checkpoint.Run{Task: t.trained, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.identity()}
 }
 
-// openCheckpoints makes Config.Checkpoint this run's folder and, with Config.Resume, chooses what to go on from. It is for
-// the peer that starts the run.
+// openCheckpoints claims Config.Checkpoint for the peer that starts the run. With Config.Resume, it also chooses the
+// checkpoint to resume from. The other peers learn that choice from the run's description.
 func (m *member) openCheckpoints(ctx context.Context) error {
 	if err := m.checkCheckpoint(); err != nil {
 		return err
@@ -123,7 +122,7 @@ func (m *member) openCheckpoints(ctx context.Context) error {
 	return m.choose(ctx, entries)
 }
 
-// claimCheckpoints makes dir the folder of this run, and of no other as long as one of its processes lives.
+// claimCheckpoints reserves dir for this run. No other run can use it while a process of this run is alive.
 func (m *member) claimCheckpoints(dir string) error {
 	_, err := durable.MakeFolder(dir)
 	if err == nil {
@@ -138,7 +137,7 @@ func (m *member) claimCheckpoints(dir string) error {
 		key, files := m.task.differs(other.RunFile), m.task.changed(checkpoint.DataOf(dir))
 		if err = fmt.Errorf("%w%s", err, key); key == "" && files != "" {
 			err = fmt.Errorf("%s has this run's checkpoints from before %s: "+
-				"put the old data back to go on with them, or give another folder for a new run", dir, files)
+				"restore the old data to resume from them, or give another folder for a new run", dir, files)
 		}
 	}
 	if err != nil {
@@ -147,7 +146,7 @@ func (m *member) claimCheckpoints(dir string) error {
 	return nil
 }
 
-// differs says in which key another run file differs, as far as that is known.
+// differs returns a remark that names the first key in which another run file differs, or "" if it finds none.
 func (t *task) differs(text string) string {
 	run, err := runfile.Parse([]byte(text))
 	if err != nil {
@@ -162,7 +161,7 @@ func (t *task) differs(text string) string {
 	return ""
 }
 
-// changed says how the files have changed since a run began; "" if they haven't, or that isn't known.
+// changed describes how the files have changed since the run began. It returns "" if no change is known.
 func (t *task) changed(began *data.Identity) string {
 	now := t.identity()
 	if began == nil || now == nil || began.Compare(*now) == "" {
@@ -178,10 +177,10 @@ func (t *task) changed(began *data.Identity) string {
 	if was, is := size(began), size(now); was != is {
 		return fmt.Sprintf("%s changed (%s bytes then, %s now)", what, grouped(was), grouped(is))
 	}
-	return what + " changed (as many bytes, but others)"
+	return what + " changed (same size, different contents)"
 }
 
-// choose takes the newest checkpoint that is whole and undamaged.
+// choose opens the newest complete, undamaged checkpoint, and sets the newer ones aside.
 func (m *member) choose(ctx context.Context, entries []checkpoint.Entry) error {
 	var failed []error
 	for i, e := range slices.Backward(entries) {
@@ -209,12 +208,13 @@ func (m *member) choose(ctx context.Context, entries []checkpoint.Entry) error {
 		m.notice("the checkpoint of step %d can't be used: %v", e.Step, err)
 		failed = append(failed, err)
 	}
-	return &ConfigError{"checkpoint", fmt.Errorf("no checkpoint in %s can be used, the newest because %w", m.cfg.Checkpoint, failed[0])}
+	return &ConfigError{"checkpoint",
+		fmt.Errorf("no checkpoint in %s can be used, the newest because %w", m.cfg.Checkpoint, failed[0])}
 }
 
 var errNoFolder = errors.New("this peer has no folder for checkpoints")
 
-// joinCheckpoints is openCheckpoints for a peer that joins.
+// joinCheckpoints is the counterpart of openCheckpoints for a peer that joins.
 func (m *member) joinCheckpoints() error {
 	if err := m.checkCheckpoint(); err != nil {
 		return err
@@ -235,11 +235,13 @@ func (m *member) joinCheckpoints() error {
 	point := m.task.resume
 	for _, e := range entries {
 		switch {
-		case errors.Is(e.Err, checkpoint.ErrPartial) || e.Manifest != nil && e.Manifest.ID == m.runID: // of this run, perhaps in the making
+		case errors.Is(e.Err, checkpoint.ErrPartial) || e.Manifest != nil && e.Manifest.ID == m.runID:
+		// It belongs to this run, which may still be writing it.
 		case point == nil && e.Err == nil:
-			return &ConfigError{"checkpoint", fmt.Errorf("%s has checkpoints, the newest of step %d, and the run begins afresh: give another folder",
+			return &ConfigError{"checkpoint", fmt.Errorf(
+				"%s has checkpoints, the newest of step %d, and the run begins afresh: give another folder",
 				m.cfg.Checkpoint, entries[len(entries)-1].Step)}
-		case point != nil && e.Step > point.Position.Step: // the run comes to that step again
+		case point != nil && e.Step > point.Position.Step: // the run will save that step again
 			if err := checkpoint.SetAside(e); err != nil {
 				return &ConfigError{"checkpoint", err}
 			}
@@ -251,8 +253,8 @@ func (m *member) joinCheckpoints() error {
 	return nil
 }
 
-// findCheckpoint opens the checkpoint that the run goes on from. A peer without it is no member of the first view: it gets
-// its part from the others, as one that joins later does.
+// findCheckpoint opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and
+// gets its shards from the others like any late joiner.
 func (m *member) findCheckpoint(entries []checkpoint.Entry, point *resumePoint) {
 	err := fmt.Errorf("%s does not have it", m.cfg.Checkpoint)
 	m.missing = nil
@@ -264,18 +266,18 @@ func (m *member) findCheckpoint(entries []checkpoint.Entry, point *resumePoint) 
 		}
 	}
 	m.checkpoint = nil
-	m.missing = fmt.Errorf("the run goes on from the checkpoint of step %d: %w", point.Position.Step, err)
+	m.missing = fmt.Errorf("the run resumes from the checkpoint of step %d: %w", point.Position.Step, err)
 }
 
-// saving completes an engine's configuration by what is saved and resumed. A member that joins a run that is under way gets
-// what it holds from others.
+// saving adds the settings for saving and resuming to the engine's configuration. A late joiner reads no checkpoint: it
+// gets its shards from the other members.
 func (m *member) saving(cfg *fsdp.Config, late bool) error {
 	cfg.SaveEvery, cfg.Pause = m.task.run.Checkpoint.Every, m.pause
 	if kind == "daemon" {
-		cfg.Saver = &keeper{m: m, Saver: checkpoint.Saver{Dir: m.cfg.Checkpoint, Run: m.task.saved(m.runID), Keep: max(1, m.task.run.Checkpoint.Keep),
-			Wrote: m.saves, Notice: func(text string) {
+		cfg.Saver = &keeper{m: m, Saver: checkpoint.Saver{Dir: m.cfg.Checkpoint, Run: m.task.saved(m.runID),
+			Keep: max(1, m.task.run.Checkpoint.Keep), Wrote: m.saves, Notice: func(text string) {
 				m.cfg.Log.Warn(text)
-				if m.pause.Err() == nil { // or the PausedError tells it
+				if m.pause.Err() == nil { // during a pause, the PausedError reports it
 					m.notice("%s", text)
 				}
 			}}}
@@ -285,7 +287,7 @@ func (m *member) saving(cfg *fsdp.Config, late bool) error {
 	switch {
 	case late:
 		return nil
-	case m.missing != nil: // the log has no such member in the first view
+	case m.missing != nil: // not expected: the log keeps such a peer out of the first view
 		return &ConfigError{"checkpoint", m.missing}
 	case c == nil:
 		return nil
@@ -298,13 +300,13 @@ func (m *member) saving(cfg *fsdp.Config, late bool) error {
 	return nil
 }
 
-// keeper is a Saver that tells the others what this peer could read if the run had to go back.
+// keeper is an fsdp.Saver that also tells the other members which checkpoint this peer could restore.
 type keeper struct {
 	checkpoint.Saver
 	m *member
 }
 
-// Save implements fsdp.Saver. Once the run is to be paused there may be other folders than Config.Checkpoint.
+// Save implements fsdp.Saver. During a pause, it uses the folders given to Live.Pause, if there are any.
 func (k *keeper) Save(p *fsdp.Part) (files []fsdp.SavedFile, err error) {
 	dirs := k.m.pauseDirs.Load()
 	if dirs == nil || len(*dirs) == 0 {
@@ -323,7 +325,7 @@ func (k *keeper) Save(p *fsdp.Part) (files []fsdp.SavedFile, err error) {
 	return nil, err
 }
 
-// saveIn saves a part in a folder that need not be that of the parts before.
+// saveIn saves a part in dir. If earlier parts went elsewhere, it claims dir first.
 func (k *keeper) saveIn(dir string, p *fsdp.Part) ([]fsdp.SavedFile, error) {
 	if dir != k.Dir {
 		k.m.lock.Close()
@@ -349,7 +351,7 @@ func (k *keeper) Finish(s *fsdp.Saved) {
 	k.m.tellReadable()
 }
 
-// tellReadable has the others know the newest checkpoint of this run whose files are all in Config.Checkpoint.
+// tellReadable tells the other members the newest checkpoint of this run that is complete in Config.Checkpoint.
 func (m *member) tellReadable() {
 	if m.cfg.Checkpoint == "" {
 		return
@@ -360,8 +362,8 @@ func (m *member) tellReadable() {
 	}))
 }
 
-// follow takes over where the run goes on, if it has gone back to a checkpoint. Whoever begins with that checkpoint sets
-// newer ones aside: the run comes to their steps again.
+// follow opens the checkpoint that the run has rolled back to, if any. A peer that starts from that checkpoint sets
+// newer ones aside, because the run will save those steps again.
 func (m *member) follow(e swarm.Entry) error {
 	if e.Restored == 0 {
 		return nil
@@ -386,7 +388,8 @@ func (m *member) follow(e swarm.Entry) error {
 	m.findCheckpoint(entries, point)
 	for _, newer := range entries {
 		if e.Payload == nil && newer.Err == nil && newer.Step > point.Position.Step {
-			if err := checkpoint.SetAside(newer); err != nil && !errors.Is(err, fs.ErrNotExist) { // another peer of this machine was first
+			// ErrNotExist means that another peer on this machine has already moved it.
+			if err := checkpoint.SetAside(newer); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return &ConfigError{"checkpoint", err}
 			}
 		}
@@ -394,18 +397,18 @@ func (m *member) follow(e swarm.Entry) error {
 	return nil
 }
 
-// Checkpoint is one in a folder, see Checkpoints.
+// Checkpoint is a saved state of a run, as listed by Checkpoints.
 type Checkpoint struct {
 	Step    int
 	Path    string
-	Bytes   int64  // of all its files
-	Name    string // of the run
+	Bytes   int64  // total size of its files
+	Name    string // the run's name
 	RunFile string // without data.path
-	Err     error  // why it can't be used; otherwise nil
+	Err     error  // why it can't be used, or nil
 	entry   checkpoint.Entry
 }
 
-// Checkpoints lists the checkpoints in dir, oldest first. Whether they are undamaged is for Verify to say.
+// Checkpoints lists the checkpoints in dir, oldest first. Use Checkpoint.Verify to check one for damage.
 func Checkpoints(dir string) ([]Checkpoint, error) {
 	entries, err := checkpoint.List(dir)
 	if err != nil {
@@ -428,7 +431,7 @@ func Checkpoints(dir string) ([]Checkpoint, error) {
 	return list, nil
 }
 
-// Verify reads all files of c and says what is wrong with the first that is missing or damaged.
+// Verify reads all files of c, and returns an error for the first one that is missing or damaged.
 func (c *Checkpoint) Verify(ctx context.Context) error {
 	f, err := checkpoint.Open(c.entry)
 	if err != nil {
@@ -438,7 +441,7 @@ func (c *Checkpoint) Verify(ctx context.Context) error {
 	return f.Verify(ctx)
 }
 
-// Export writes the model of c into the folder out, as Config.Out has it.
+// Export writes the checkpoint's model to the folder out, in the same format as Config.Out.
 func (c *Checkpoint) Export(ctx context.Context, out string) (err error) {
 	f, err := checkpoint.Open(c.entry)
 	if err != nil {
@@ -453,7 +456,7 @@ func (c *Checkpoint) Export(ctx context.Context, out string) (err error) {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
 	if run.Model.Type == runfile.Custom {
-		return fmt.Errorf("%s is of a Go program's own model: only that program can export it", f.Path)
+		return fmt.Errorf("%s holds a Go program's own model: only that program can export it", f.Path)
 	}
 	model, err := buildModel(run.Model)
 	if err != nil {

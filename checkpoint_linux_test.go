@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestCheckpointsOnAFullDisk: the disk has room for one checkpoint and a half. The first is saved, the others fail, which is
-// said once, and training goes on; what was written of them is gone, and the first is still good.
+// The disk has room for fewer than two checkpoints. The first is saved and stays usable. The later ones fail and leave
+// no files behind. The user is told once, and training continues.
 func TestCheckpointsOnAFullDisk(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	full := t.TempDir()
@@ -22,12 +22,13 @@ func TestCheckpointsOnAFullDisk(t *testing.T) {
 	said := make([]notices, 2)
 	for i, got := range together(t, keeping(2, dir, func(i int, c *Config) { c.OnNotice = said[i].add })...) {
 		sameRun(t, want, got)
-		if said[i].count("the checkpoint of step 20 was not saved, training goes on") != 1 || said[i].count("no space left on device") != 1 || len(said[i].lines) != 1 {
+		if said[i].count("the checkpoint of step 20 was not saved, training goes on") != 1 ||
+			said[i].count("no space left on device") != 1 || len(said[i].lines) != 1 {
 			t.Errorf("peer %d said %q", i, said[i].lines)
 		}
 	}
 	if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000010"}) {
-		t.Errorf("%v is there, want the checkpoint of step 10 alone", got)
+		t.Errorf("found %v, want only the checkpoint of step 10", got)
 	}
 	if parts, _ := filepath.Glob(filepath.Join(dir, "*", "*.part*")); len(parts) > 0 {
 		t.Errorf("%v are left", parts)

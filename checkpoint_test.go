@@ -17,7 +17,7 @@ import (
 	"shoal/runfile"
 )
 
-// notices collects what a person is told.
+// notices collects the lines passed to Config.OnNotice.
 type notices struct {
 	mu    sync.Mutex
 	lines []string
@@ -40,7 +40,7 @@ func (n *notices) count(part string) (c int) {
 	return c
 }
 
-// keeping are n peers of the small run that share the folder dir for their checkpoints, every 10 steps.
+// keeping returns n peers of the small run that save a checkpoint in dir every 10 steps.
 func keeping(n int, dir string, change func(i int, c *Config)) []Config {
 	return peers(n, func(i int, c *Config) {
 		c.Checkpoint = dir
@@ -53,14 +53,14 @@ func keeping(n int, dir string, change func(i int, c *Config)) []Config {
 	})
 }
 
-// interrupted runs cfgs as together does, until the first peer has committed the given step: then all of them go.
+// interrupted runs cfgs until every peer has committed the given step, and then cancels them all.
 func interrupted(t testing.TB, step int, cfgs []Config) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var there atomic.Int32
 	for i := range cfgs {
-		gone := make(chan struct{}) // closed once this peer waits no longer for others to take over
+		gone := make(chan struct{}) // closed once this peer stops waiting for the handover
 		cfgs[i].OnNotice = func(text string) {
 			if strings.HasPrefix(text, "left the run") {
 				close(gone)
@@ -73,7 +73,7 @@ func interrupted(t testing.TB, step int, cfgs []Config) {
 			if int(there.Add(1)) == len(cfgs) {
 				cancel()
 			}
-			if len(cfgs) > 1 { // one alone waits for nobody
+			if len(cfgs) > 1 { // a lone peer has no handover
 				<-gone
 			}
 		}
@@ -81,7 +81,7 @@ func interrupted(t testing.TB, step int, cfgs []Config) {
 	_, errs := runAll(ctx, cancel, cfgs)
 	for i, err := range errs {
 		if err == nil {
-			t.Errorf("peer %d: the run went on to its end", i)
+			t.Errorf("peer %d: the run was not interrupted", i)
 		}
 	}
 	if t.Failed() {
@@ -89,7 +89,7 @@ func interrupted(t testing.TB, step int, cfgs []Config) {
 	}
 }
 
-// fails runs one peer and returns its error, which must have all parts.
+// fails runs one peer and returns its error, which must contain all of parts.
 func fails(t *testing.T, c Config, parts ...string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -125,9 +125,9 @@ func foldersIn(t *testing.T, dir string) []string {
 	return list
 }
 
-// TestResumeAtAnySize: four peers go after step 17, and one, three or seven go on from the checkpoint of step 10, with
-// other shares and another strategy, to the same losses and hash as a run that was never interrupted; and one is gone on
-// with by four.
+// Four peers stop after step 17. One, three or seven peers resume from step 10, in one case with different shares and
+// another strategy. Four peers also resume the run of a single peer. All must match the losses and hash of an
+// uninterrupted run.
 func TestResumeAtAnySize(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	four, one := t.TempDir(), t.TempDir()
@@ -163,19 +163,20 @@ func TestResumeAtAnySize(t *testing.T) {
 			for _, got := range reports {
 				sameRun(t, want, got)
 				if got.ResumedStep != c.step || got.Steps != 30 || !maps.Equal(got.StepHashes, want.StepHashes) {
-					t.Errorf("resumed at step %d of %d with hashes %v, want step %d of 30 and %v", got.ResumedStep, got.Steps, got.StepHashes, c.step, want.StepHashes)
+					t.Errorf("resumed at step %d of %d with hashes %v, want step %d of 30 and %v",
+						got.ResumedStep, got.Steps, got.StepHashes, c.step, want.StepHashes)
 				}
 			}
 			if said.count(fmt.Sprintf("going on from the checkpoint of step %d", c.step)) != 1 || len(said.lines) != 1 {
 				t.Errorf("said %q", said.lines)
 			}
 			if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
-				t.Errorf("%v is there at the end, want the newest two", got)
+				t.Errorf("found %v at the end, want the newest two", got)
 			}
 		})
 	}
 
-	// From its last step on there is nothing left but the evaluation.
+	// Resuming from the last step leaves only the evaluation.
 	done := copyFolder(t, one)
 	together(t, keeping(1, done, func(_ int, c *Config) { c.Resume = true })...)
 	got := together(t, keeping(2, done, func(i int, c *Config) { c.Resume = i == 0 })...)[0]
@@ -198,7 +199,7 @@ func TestResumeWithoutACheckpoint(t *testing.T) {
 	}
 }
 
-// TestWhoseCheckpoints: nobody goes on with another run's checkpoints, or writes over them, his own earlier ones included.
+// A run never resumes from another run's checkpoints, and never overwrites existing ones, even its own.
 func TestWhoseCheckpoints(t *testing.T) {
 	dir := t.TempDir()
 	interrupted(t, 12, keeping(1, dir, nil))
@@ -220,21 +221,22 @@ func TestWhoseCheckpoints(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := fails(t, config(func(c *Config) { c.Checkpoint = filepath.Join(file, "x") }), file); !errors.As(err, &wrong) || wrong.Field != "checkpoint" {
+	err = fails(t, config(func(c *Config) { c.Checkpoint = filepath.Join(file, "x") }), file)
+	if !errors.As(err, &wrong) || wrong.Field != "checkpoint" {
 		t.Errorf("%v is not about the folder", err)
 	}
 	after, err := Checkpoints(dir)
 	if err != nil || len(after) != 1 || after[0].Verify(t.Context()) != nil {
 		t.Errorf("%+v is left, %v", after, err)
 	}
-	// It goes on without saving, too.
+	// A run can also resume without saving further checkpoints.
 	got := together(t, keeping(1, dir, func(_ int, c *Config) { c.RunFile.Checkpoint.Every, c.Resume = 0, true })...)[0]
 	if got.ResumedStep != 10 {
 		t.Errorf("resumed at step %d", got.ResumedStep)
 	}
 }
 
-// TestCheckpointsOfAnEditedText: who has changed the text since is told so, and goes on once it is as it was.
+// If the text was edited after the checkpoint, the error says so. The run resumes once the text is restored.
 func TestCheckpointsOfAnEditedText(t *testing.T) {
 	dir, files := t.TempDir(), someFiles(t, "text")
 	_, path, _ := strings.Cut(files, ":")
@@ -249,8 +251,9 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 	}
 	interrupted(t, 12, []Config{config()})
 	for change, want := range map[string]string{
-		string(text) + "One more line.\n": "this run's checkpoints from before file changed (2,000 bytes then, 2,015 now): put the old data back to go on with them, or give another folder",
-		strings.ToUpper(string(text)):     "from before file changed (as many bytes, but others): put",
+		string(text) + "One more line.\n": "this run's checkpoints from before file changed " +
+			"(2,000 bytes then, 2,015 now): restore the old data to resume from them, or give another folder",
+		strings.ToUpper(string(text)): "from before file changed (same size, different contents): restore",
 	} {
 		if err := os.WriteFile(path, []byte(change), 0o600); err != nil {
 			t.Fatal(err)
@@ -265,7 +268,7 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 	}
 }
 
-// TestJoinerOfCheckpoints: one that joins a run with checkpoints says where; the folder has those of this run or none.
+// A peer that joins a run with checkpoints must name a folder, which must not hold another run's checkpoints.
 func TestJoinerOfCheckpoints(t *testing.T) {
 	dir := t.TempDir()
 	interrupted(t, 12, keeping(2, dir, nil))
@@ -285,8 +288,9 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	second.Checkpoint, second.Resume = dir, true
 	fails(t, second, "resume: a peer that joins")
 
-	// A run that began there is under way: no other may have its folder, and its own folder is not for others to resume.
-	fails(t, keeping(1, dir, func(_ int, c *Config) { c.Resume = true })[0], "checkpoint: "+dir+" is in use by run ", "has not ended")
+	// While a run is using a folder, no other run may resume from it or save to it.
+	fails(t, keeping(1, dir, func(_ int, c *Config) { c.Resume = true })[0],
+		"checkpoint: "+dir+" is in use by run ", "has not ended")
 	other := keeping(1, t.TempDir(), nil)[0]
 	otherLink := make(chan string, 1)
 	other.Peers, other.OnLink, other.Listen = 2, func(l string) { otherLink <- l }, []string{"/ip4/127.0.0.1/tcp/0"}
@@ -302,8 +306,8 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	fails(t, third, "has checkpoints, the newest of step 10, and the run begins afresh")
 }
 
-// TestResumeWithoutTheFiles: peers that have not all of the checkpoint's files, or none, get their part from the others, once
-// the first step is done. They save what they own then, in folders of their own, where others' newer files are out of the way.
+// Peers that lack some or all of the checkpoint's files get their shards from the others after the first step. They
+// then save their shards in their own folders, where stale newer checkpoints have been set aside.
 func TestResumeWithoutTheFiles(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
@@ -326,7 +330,7 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 			t.Errorf("resumed at step %d, %d peers, views %+v", got.ResumedStep, len(got.Peers), got.Views)
 		}
 	}
-	// All files of all folders together are the checkpoint of step 30.
+	// Together, the folders hold the complete checkpoint of step 30.
 	all := t.TempDir()
 	for _, from := range folders {
 		if got := foldersIn(t, from); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
@@ -352,7 +356,7 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 	whole(t, all, 30)
 }
 
-// whole wants dir to have checkpoints of just these steps, undamaged, without any other file in their folders.
+// whole checks that dir holds undamaged checkpoints of exactly these steps, with no stray files.
 func whole(t *testing.T, dir string, steps ...int) {
 	t.Helper()
 	list, err := Checkpoints(dir)
@@ -380,7 +384,7 @@ func whole(t *testing.T, dir string, steps ...int) {
 	}
 }
 
-// savedFile is a file of a checkpoint, by what comes before its writer's letters.
+// savedFile returns the path of a checkpoint file, given its name without the writer's suffix.
 func savedFile(t *testing.T, dir string, step int, name string) string {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(dir, fmt.Sprintf("step-%09d", step), name+".*"))
@@ -390,8 +394,8 @@ func savedFile(t *testing.T, dir string, step int, name string) string {
 	return list[0]
 }
 
-// TestDamagedCheckpoint: a file of the newest checkpoint that is cut short, changed or missing is named, and the one before
-// is used; where there is none before, the run doesn't start.
+// If a file of the newest checkpoint is truncated, changed or missing, the run names it and uses the previous
+// checkpoint. If no checkpoint is usable, the run doesn't start.
 func TestDamagedCheckpoint(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
@@ -422,10 +426,10 @@ func TestDamagedCheckpoint(t *testing.T) {
 				t.Errorf("%v, want an error with %s", err, named)
 			}
 			if err := list[1].Export(t.Context(), t.TempDir()); err == nil {
-				t.Error("it can be exported")
+				t.Error("a damaged checkpoint was exported")
 			}
 			if err := list[0].Verify(t.Context()); err != nil {
-				t.Errorf("the one before: %v", err)
+				t.Errorf("the previous checkpoint: %v", err)
 			}
 			var said notices
 			got := together(t, keeping(2, dir, func(i int, c *Config) {
@@ -434,11 +438,12 @@ func TestDamagedCheckpoint(t *testing.T) {
 				}
 			})...)[0]
 			sameRun(t, want, got)
-			if got.ResumedStep != 10 || said.count("the checkpoint of step 20 can't be used") != 1 || said.count(named) != 1 || said.count("going on from the checkpoint of step 10") != 1 {
+			if got.ResumedStep != 10 || said.count("the checkpoint of step 20 can't be used") != 1 ||
+				said.count(named) != 1 || said.count("going on from the checkpoint of step 10") != 1 {
 				t.Errorf("resumed at step %d, said %q", got.ResumedStep, said.lines)
 			}
 			if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
-				t.Errorf("%v is there at the end", got)
+				t.Errorf("found %v at the end", got)
 			}
 		})
 	}
@@ -448,13 +453,14 @@ func TestDamagedCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fails(t, keeping(1, alone, func(_ int, c *Config) { c.Resume = true })[0], "no checkpoint in", "unit-0000.rank-00.", "safetensors is damaged")
+	fails(t, keeping(1, alone, func(_ int, c *Config) { c.Resume = true })[0],
+		"no checkpoint in", "unit-0000.rank-00.", "safetensors is damaged")
 	if got := foldersIn(t, alone); len(got) != 2 {
 		t.Errorf("only %v are left", got)
 	}
 }
 
-// flip changes a bit of a byte, counted from the end if at is negative.
+// flip flips a bit in the file's byte at offset at. A negative offset counts from the end.
 func flip(path string, at int) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -464,7 +470,7 @@ func flip(path string, at int) error {
 	return os.WriteFile(path, b, 0o666)
 }
 
-// TestExportCheckpoint: the exported model is the one of that step, and is what a run of so many steps would have written.
+// An exported checkpoint is the model that a run ending at that step would have written.
 func TestExportCheckpoint(t *testing.T) {
 	dir, out, all := t.TempDir(), t.TempDir(), t.TempDir()
 	got := together(t, keeping(3, dir, func(i int, c *Config) {
@@ -483,7 +489,7 @@ func TestExportCheckpoint(t *testing.T) {
 		a, errA := os.ReadFile(filepath.Join(out, name))
 		b, errB := os.ReadFile(filepath.Join(all, name))
 		if errA != nil || errB != nil || !slices.Equal(a, b) {
-			t.Errorf("%s differs from the one of --out, %v, %v", name, errA, errB)
+			t.Errorf("%s differs from the one in Config.Out, %v, %v", name, errA, errB)
 		}
 	}
 	trained, err := OpenTrained(out)
@@ -506,12 +512,12 @@ func TestExportCheckpoint(t *testing.T) {
 	if want := got.StepHashes["20"]; earlier.config.StateHash != want {
 		t.Errorf("step 20 has hash %s, want %s", earlier.config.StateHash, want)
 	}
-	if _, err := earlier.Evaluate(t.Context(), Config{}); err != nil { // which compares the hash
+	if _, err := earlier.Evaluate(t.Context(), Config{}); err != nil { // Evaluate checks the hash
 		t.Error(err)
 	}
 }
 
-// TestCheckpointsChangeNothing: how often and whether a run's state is kept is no matter of its result.
+// Saving checkpoints, at any interval, doesn't change the result.
 func TestCheckpointsChangeNothing(t *testing.T) {
 	golden := golden(t)
 	for _, c := range []runfile.Checkpoint{{Every: 1, Keep: 1}, {Every: 7, Keep: 3}} {

@@ -17,31 +17,31 @@ import (
 	"shoal/swarm"
 )
 
-// Members that lack the run's files fetch their chunks from others (internal/dataserve); all give what they have.
+// fetchData opens a fetcher that gets the data set with the given identity from other members.
+type fetchData func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error)
 
-// fetchData gets the data set that id names from other members; openFetcher is the same for one that is known.
-type (
-	fetchData   func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error)
-	openFetcher func(ctx context.Context) (*dataserve.Fetcher, error)
-)
+// openFetcher is a Fetch that is bound to one data set.
+type openFetcher func(ctx context.Context) (*dataserve.Fetcher, error)
 
-// noCache is the Config.Cache of a peer that keeps no chunks on disk.
+// noCache is the value of Config.Cache that keeps chunks off the disk.
 const noCache = "none"
 
-// exchange is a member's part in the giving and taking of chunks.
+// exchange is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
+// every member serves the chunks it has (see internal/dataserve).
 type exchange struct {
-	known  atomic.Pointer[swarm.Node] // who else there is; nil before this peer is admitted
+	known  atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
 	server *dataserve.Server          // nil if there are no files
 }
 
-// fetcher has chunks fetched from the peer that link names, and later from all members.
+// fetcher returns a function that fetches chunks from the peer in link and, after admission, from all members.
 func (m *member) fetcher(link peer.Link) fetchData {
 	return func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error) {
 		folder, err := cacheFolder(m.cfg.Cache, m.cfg.Log)
 		if err != nil {
 			return nil, err
 		}
-		return dataserve.Open(ctx, dataserve.Config{Transport: m.host, Run: link.Run, Secret: link.Secret, Folder: folder, Log: m.cfg.Log,
+		return dataserve.Open(ctx, dataserve.Config{Transport: m.host, Run: link.Run, Secret: link.Secret,
+			Folder: folder, Log: m.cfg.Log,
 			Peers: func() []dataserve.Peer {
 				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
 				if node := m.chunks.known.Load(); node != nil {
@@ -56,8 +56,8 @@ func (m *member) fetcher(link peer.Link) fetchData {
 	}
 }
 
-// cacheFolder is where chunks are kept on disk, "" if nowhere. A folder that was named must be there or be made; a system
-// without a place for caches is no reason to stop.
+// cacheFolder returns the folder for fetched chunks, or "" to keep them in memory. Failing to create a folder is an
+// error only if the user named it.
 func cacheFolder(setting string, log *slog.Logger) (string, error) {
 	switch setting {
 	case noCache:
@@ -75,14 +75,14 @@ func cacheFolder(setting string, log *slog.Logger) (string, error) {
 		err = os.MkdirAll(folder, 0o700)
 	}
 	if err != nil {
-		log.Warn("chunks of the data are kept in memory alone", "err", err)
+		log.Warn("data chunks are cached in memory only", "err", err)
 		return "", nil
 	}
 	return folder, nil
 }
 
-// attemptChunks are a Fetcher's, but nobody waits for one longer than the attempt goes on in which it is wanted: the log may
-// have others go on without it.
+// attemptChunks is a Fetcher that stops waiting for a chunk when the current attempt ends, because the other members
+// may continue without this peer's samples.
 type attemptChunks struct {
 	*dataserve.Fetcher
 	until atomic.Pointer[context.Context] // ends with the attempt; nil before the first
@@ -98,35 +98,35 @@ func (a *attemptChunks) Chunk(ctx context.Context, i int) ([]byte, error) {
 	return a.Fetcher.Chunk(ctx, i)
 }
 
-// attempted says that what is read from now on is for an attempt that ends with ctx.
+// attempted ties further reads of fetched data to an attempt, which ends when ctx does.
 func (t *task) attempted(ctx context.Context) {
 	if t.fetched != nil {
 		t.fetched.until.Store(&ctx)
 	}
 }
 
-// lacks tells the user that this peer waits for data that nobody has who is left, and that it goes on.
+// lacks tells the user that this peer is waiting for data that no member has. A nil error means that the wait is over.
 func (m *member) lacks(why error) {
 	if why == nil {
 		m.live.lacking("")
 		m.notice("the data are there, the run goes on")
 		return
 	}
-	m.cfg.Log.Warn("nobody gives what is needed next", "err", why)
+	m.cfg.Log.Warn("no member serves the next chunk", "err", why)
 	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that joins with the files, shoal join LINK --data %s:PATH, lets it go on",
 		m.task.run.Data.Source)
 	m.live.lacking(text)
 	m.notice("%s", text)
 }
 
-// fetchFiles has others give the run's files.
+// fetchFiles starts fetching the run's files from other members.
 func (t *task) fetchFiles(ctx context.Context, fetch openFetcher) error {
 	f, err := fetch(ctx)
 	if err != nil {
 		return err
 	}
 	t.chunks, t.manifest, t.fetched = f, f.Manifest(), &attemptChunks{Fetcher: f}
-	f.Follow(func(yield func(int) bool) { // the heads of the files are read first
+	f.Follow(func(yield func(int) bool) { // the files' headers are read first
 		for i := range t.manifest.Leaves {
 			if _, offset, _ := t.manifest.Place(i); offset == 0 && !yield(i) {
 				return
@@ -136,7 +136,7 @@ func (t *task) fetchFiles(ctx context.Context, fetch openFetcher) error {
 	return nil
 }
 
-// giveChunks begins to give others the chunks that are here, if the run learns from files.
+// giveChunks starts serving this peer's chunks, if the run trains on files.
 func (m *member) giveChunks(link peer.Link) {
 	if m.task.chunks == nil {
 		return
@@ -150,10 +150,10 @@ func (m *member) giveChunks(link peer.Link) {
 		Manifest: m.task.manifest, Store: store, Log: m.cfg.Log})
 }
 
-// hasFiles says whether all of the run's files are on this machine.
+// hasFiles reports whether all of the run's files are on this machine.
 func (m *member) hasFiles() bool { return m.task.chunks != nil && m.task.fetched == nil }
 
-// fetchAhead has the chunks fetched that this member will need from a step on.
+// fetchAhead prefetches the chunks that this peer will need from the given step on.
 func (m *member) fetchAhead(step int) {
 	if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
 		v := m.view.Load()
@@ -161,11 +161,12 @@ func (m *member) fetchAhead(step int) {
 	}
 }
 
-// fetchWhile ends all fetching when the run has ended, so that nobody waits for chunks of a run that is over. stop undoes it.
+// fetchWhile stops all fetching when ctx ends, so that nothing waits for the chunks of a finished run. Calling stop
+// cancels this arrangement.
 func (m *member) fetchWhile(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		var stopped *swarm.StoppedError
-		if errors.As(context.Cause(ctx), &stopped) && stopped.Gone { // it joins again, and needs them then
+		if errors.As(context.Cause(ctx), &stopped) && stopped.Gone { // this peer will rejoin and still needs them
 			return
 		}
 		if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
@@ -174,8 +175,8 @@ func (m *member) fetchWhile(ctx context.Context) (stop func() bool) {
 	})
 }
 
-// ahead yields the chunks that the member of a rank is likely to need from a step on, in that order, and the held-out ones
-// at the end. work is what a microbatch costs each member, see fsdp.Deal.
+// ahead yields the chunks that a rank is likely to need from the given step on, in order of use. Held-out chunks come
+// last. work is the cost of a microbatch for each member (see fsdp.Deal).
 func (t *task) ahead(step, rank int, work []int64) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		samples := func(set Dataset, list []int) bool {
@@ -211,7 +212,7 @@ func (t *task) ahead(step, rank int, work []int64) iter.Seq[int] {
 	}
 }
 
-// chunkBytes counts what went over the streams of chunks.
+// chunkBytes returns the number of bytes sent and received on chunk streams.
 func (m *member) chunkBytes() (sent, received int64) {
 	if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
 		s := f.Stats()

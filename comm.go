@@ -10,14 +10,14 @@ import (
 	"shoal/swarm"
 )
 
-// comm makes a Node the engine's Comm: the packages don't know each other's types.
+// comm adapts a swarm.Node to fsdp.Comm, because neither package knows the other's types.
 type comm struct {
 	node  *swarm.Node
-	enter func(v *swarm.View, payload []byte) // called with each view that begins, before the engine has it
+	enter func(v *swarm.View, payload []byte) // called with each new view before the engine sees it
 	begun func(ctx context.Context)           // called with each attempt, which ends with ctx
 
 	restored uint64      // log index of the last Restore
-	last     swarm.Entry // that Next got
+	last     swarm.Entry // the last entry that Next read
 }
 
 var _ fsdp.TimedComm = (*comm)(nil)
@@ -30,7 +30,8 @@ func (c *comm) Begin(ctx context.Context, fence uint64, sink fsdp.Sink) (context
 	return until, err
 }
 
-func (c *comm) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte) (wait, given func() error) {
+func (c *comm) AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool,
+	parts [][]byte) (wait, given func() error) {
 	return c.node.AllGather(ctx, tag, width, mine, takes, parts)
 }
 
@@ -65,11 +66,15 @@ func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
 	return engineEntry(e), nil
 }
 
-var giveKinds = map[fsdp.Kind]swarm.Kind{fsdp.Gradient: swarm.Gradient, fsdp.Forward: swarm.Forward, fsdp.FillData: swarm.State}
+var giveKinds = map[fsdp.Kind]swarm.Kind{
+	fsdp.Gradient: swarm.Gradient, fsdp.Forward: swarm.Forward, fsdp.FillData: swarm.State,
+}
 
-var sinkKinds = map[swarm.Kind]fsdp.Kind{swarm.Gradient: fsdp.Gradient, swarm.Forward: fsdp.Forward, swarm.State: fsdp.FillData}
+var sinkKinds = map[swarm.Kind]fsdp.Kind{
+	swarm.Gradient: fsdp.Gradient, swarm.Forward: fsdp.Forward, swarm.State: fsdp.FillData,
+}
 
-// engineSink gives a Node's pieces to the engine.
+// engineSink passes the data that a Node receives to the engine.
 type engineSink struct{ fsdp.Sink }
 
 func (s engineSink) Add(kind swarm.Kind, tag, source, offset int, data []byte) error {
@@ -80,7 +85,7 @@ func (s engineSink) Done(kind swarm.Kind, tag, source, count int) error {
 	return sinkError(s.Sink.Done(sinkKinds[kind], tag, source, count))
 }
 
-// sinkError keeps the sender from being accused of an attempt that has ended here.
+// sinkError translates ErrClosed, so that the sender isn't blamed when the attempt has already ended on this peer.
 func sinkError(err error) error {
 	if errors.Is(err, fsdp.ErrClosed) {
 		return swarm.ErrAttempt
@@ -88,11 +93,13 @@ func sinkError(err error) error {
 	return err
 }
 
-var entryKinds = map[swarm.EntryKind]fsdp.EntryKind{swarm.EntryCommit: fsdp.EntryCommit, swarm.EntryRetry: fsdp.EntryRetry,
-	swarm.EntryDone: fsdp.EntryDone, swarm.EntryView: fsdp.EntryView, swarm.EntryLate: fsdp.EntryLate}
+var entryKinds = map[swarm.EntryKind]fsdp.EntryKind{
+	swarm.EntryCommit: fsdp.EntryCommit, swarm.EntryRetry: fsdp.EntryRetry, swarm.EntryDone: fsdp.EntryDone,
+	swarm.EntryView: fsdp.EntryView, swarm.EntryLate: fsdp.EntryLate,
+}
 
-// keepers are the ranks of those who get the final parameters: who asked for the model or, if nobody who did is left,
-// the first of those who keep it then. All members come to the same.
+// keepers returns the ranks that receive the final parameters: the members that asked for the model or, if none of them
+// is left, the first heir. Every member computes the same list.
 func keepers(members []swarm.Member) (ranks []int) {
 	heir := -1
 	for r, p := range members {
@@ -110,14 +117,15 @@ func keepers(members []swarm.Member) (ranks []int) {
 	return ranks
 }
 
-// engineEntry is an entry of the log as the engine has it.
+// engineEntry converts a log entry to the engine's type.
 func engineEntry(e swarm.Entry) fsdp.Entry {
 	to := fsdp.Entry{Fence: e.Fence, Kind: entryKinds[e.Kind], Payload: e.Payload, Work: e.Work}
 	for _, f := range e.Fills {
 		to.Fills = append(to.Fills, fsdp.Fill{Range: f.Range, To: f.To})
 	}
 	if v := e.View; v != nil {
-		to.View = &fsdp.View{Fence: v.Fence, Rank: v.Rank, Size: len(v.Members), Owner: v.Place.Owner, Backups: v.Place.Backups}
+		to.View = &fsdp.View{Fence: v.Fence, Rank: v.Rank, Size: len(v.Members),
+			Owner: v.Place.Owner, Backups: v.Place.Backups}
 		to.View.NoFiles, to.View.Standby = make([]bool, len(v.Members)), v.Standby
 		keepers := keepers(v.Members)
 		to.View.Exporting, to.View.Spared = len(keepers) > 0, !slices.Contains(keepers, v.Rank)

@@ -12,7 +12,7 @@ import (
 	"shoal/report"
 )
 
-// computes is what the run asks of the device of one of so many peers.
+// computes returns what the run requires of each peer's device, given the number of peers.
 func (t *task) computes(peers int) device.Config {
 	p := t.run.Precision
 	c := device.Config{Inexact: !p.Exact, Fast: p.Compute == "bf16", Offload: t.run.Mesh.Offload == "cpu"}
@@ -21,7 +21,7 @@ func (t *task) computes(peers int) device.Config {
 	return c
 }
 
-// onCard is how many bytes must fit into a GPU's memory, without activations.
+// onCard returns the number of bytes that must fit in a GPU's memory, not counting activations.
 func onCard(c *fsdp.Config, offload bool) int64 {
 	rest, need := fsdp.Need(c)
 	if offload {
@@ -30,12 +30,12 @@ func onCard(c *fsdp.Config, offload bool) int64 {
 	return need
 }
 
-// openDevice opens what this peer computes with. One that a membership has cancelled is of no use for the next.
+// openDevice opens this peer's device. Every membership needs a new one, because a cancelled device can't be reused.
 func (m *member) openDevice() error {
 	var use device.Config
 	if m.task != nil {
 		peers := m.cfg.Peers
-		if m.cfg.joins() { // how many there are isn't known yet
+		if m.cfg.joins() { // the number of peers isn't known yet
 			peers = MaxPeers
 		}
 		use = m.task.computes(peers)
@@ -49,13 +49,14 @@ func (m *member) openDevice() error {
 		m.device = slow.Device(d.Device, m.cfg.Slow)
 	}
 	m.memory = cmp.Or(m.cfg.Memory, spareMemory(1))
-	if d.Card > 0 && !d.Offload { // which can't offer more than it has: others would give it shards that it has no room for
+	if d.Card > 0 && !d.Offload {
+		// Offer no more than the GPU has, or this peer would be given shards that don't fit.
 		m.memory = min(cmp.Or(m.cfg.Memory, d.Card), d.Card)
 	}
 	return nil
 }
 
-// suitDevice opens the device again if the run that this peer joins asks for another one than runs do by default.
+// suitDevice reopens a joining peer's device if the run needs other settings or more GPU memory.
 func (m *member) suitDevice() error {
 	use := m.task.computes(MaxPeers)
 	fits := m.opened.Card == 0 || m.opened.Card >= use.Need
@@ -70,14 +71,14 @@ func (m *member) suitDevice() error {
 	return nil
 }
 
-// tellDevice says what was taken where there was a choice.
+// tellDevice tells the user which device was chosen, if there was a choice.
 func (m *member) tellDevice() {
 	if m.opened.Choice != "" {
 		m.notice("%s", m.opened.Choice)
 	}
 }
 
-// activations is how many bytes of them may be kept for the backward pass.
+// activations returns how many bytes of activations may be kept for the backward pass.
 func (m *member) activations(cfg *fsdp.Config) int64 {
 	most, need := m.memory, onCard(cfg, m.opened.Offload)
 	if m.opened.Card > 0 {
@@ -86,26 +87,27 @@ func (m *member) activations(cfg *fsdp.Config) int64 {
 	return activationBudget(most, need)
 }
 
-// activationBudget is a quarter of a device's memory, or what is left beside so many bytes.
+// activationBudget returns a quarter of a device's memory, or what remains after need bytes if that is less.
 func activationBudget(memory, need int64) int64 { return max(1, min(memory/4, memory-need)) }
 
-// tooLarge says what to do about a step that has found no room.
+// tooLarge adds advice to the error of a step that hit the container's memory limit. Other errors pass through.
 func tooLarge(err error) error {
 	if most := mostMemory(); most > 0 && errors.Is(err, kernel.ErrMemory) {
-		return fmt.Errorf("memory: a step needs more than the %s that tensors may have in this container: take a smaller train.microbatch, or more peers",
-			report.Bytes(most))
+		return fmt.Errorf("memory: a step needs more than the %s available for tensors in this container: "+
+			"take a smaller train.microbatch, or more peers", report.Bytes(most))
 	}
 	return err
 }
 
-// enough says whether the memory that this peer offers holds its part of the model.
+// enough returns an error if this peer's part of the model doesn't fit in the memory that it offers.
 func (m *member) enough(cfg *fsdp.Config) error {
 	if _, need := fsdp.Need(cfg); need > m.memory {
-		return fmt.Errorf("memory: this peer's part of the model needs about %s and activations, and it offers %s: offer more memory, or start the run with more peers",
-			report.Bytes(need), report.Bytes(m.memory))
+		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations, but it offers %s: "+
+			"offer more memory, or start the run with more peers", report.Bytes(need), report.Bytes(m.memory))
 	}
 	if need, card := onCard(cfg, m.opened.Offload), m.opened.Card; card > 0 && need > card {
-		return fmt.Errorf("memory: this peer's part of the model needs about %s and activations on the GPU, which has %s free: compute with --device cpu, or set mesh.offload: cpu in the run file",
+		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations on the GPU, "+
+			"which has %s free: compute with --device cpu, or set mesh.offload: cpu in the run file",
 			report.Bytes(need), report.Bytes(card))
 	}
 	return nil

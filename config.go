@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// MaxPeers is the most members that a run can have in this release: direct exchange among more needs a
-	// two-dimensional mesh.
+	// MaxPeers is the maximum number of members in a run. More would need a two-dimensional mesh instead of direct
+	// exchange.
 	MaxPeers = log.MaxMembers
 
 	minMemory = 1 << 20 // bytes
 	maxCores  = 4096
 )
 
-// ConfigError says what is wrong with a Config, before anything was done with it.
+// ConfigError reports an invalid setting.
 type ConfigError struct {
-	// Field is the field's name as the program's flag has it, in lower case. Empty means the run file, or several.
+	// Field is the setting's name in lower case. It is empty if the fault is in the run file or in several settings.
 	Field string
 	Err   error
 }
@@ -41,7 +41,7 @@ func (e *ConfigError) Error() string {
 
 func (e *ConfigError) Unwrap() error { return e.Err }
 
-// configError is err as the caller's fault, unless the caller has changed its mind.
+// configError marks err as a mistake in the caller's settings, unless ctx was cancelled or err is already marked.
 func configError(ctx context.Context, err error) error {
 	var wrong *ConfigError
 	if ctx.Err() != nil || errors.As(err, &wrong) {
@@ -50,7 +50,7 @@ func configError(ctx context.Context, err error) error {
 	return &ConfigError{Err: err}
 }
 
-// Check says what is wrong with c, as far as it can be told without opening anything: a *ConfigError, or nil.
+// Check validates c as far as possible without opening anything. It returns a *ConfigError or nil.
 func (c *Config) Check() error {
 	for _, f := range []struct {
 		name  string
@@ -73,7 +73,7 @@ func (c *Config) Check() error {
 			case c.Resume && c.Checkpoint == "":
 				return errors.New("give the folder of the checkpoints too, as --checkpoint DIR")
 			case c.Resume && c.joins():
-				return errors.New("a peer that joins does as the run does, only the one that starts it says so")
+				return errors.New("a peer that joins follows the run: only the peer that starts it can resume")
 			}
 			return nil
 		}},
@@ -92,7 +92,7 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// CheckKernel says whether this machine has the code path of Config.Kernel.
+// CheckKernel returns an error unless this machine supports the given value of Config.Kernel.
 func CheckKernel(path string) error {
 	if paths := gemm.Paths(); path != "" && !slices.Contains(paths, path) {
 		return fmt.Errorf("this machine has no %.100q, use %s", path, strings.Join(paths, ", "))
@@ -100,7 +100,7 @@ func CheckKernel(path string) error {
 	return nil
 }
 
-// within wants n from lo to hi, or 0, which is the default.
+// within checks that n is between lo and hi. It also accepts 0, which selects the default.
 func within(n, lo, hi int) error {
 	if n != 0 && (n < lo || n > hi) {
 		return fmt.Errorf("%d is not allowed here, use %d to %d", n, lo, hi)
@@ -117,7 +117,7 @@ func each(list []string, check func(string) error) error {
 	return nil
 }
 
-// hasFolder wants the folder of a file that may be made, so that a mistyped path makes no folders.
+// hasFolder checks that a file's folder exists, so that a mistyped path doesn't create folders.
 func hasFolder(file string) error {
 	if file == "" {
 		return nil
@@ -130,7 +130,7 @@ func hasFolder(file string) error {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is no folder", dir)
+		return fmt.Errorf("%s is not a folder", dir)
 	}
 	return nil
 }

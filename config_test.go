@@ -42,7 +42,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 }
 
-// What the run file or a model of one's own has wrong is the caller's fault too.
+// A mistake in the run file or in a custom model is a ConfigError too.
 func TestRunFileThatCantBe(t *testing.T) {
 	run := runfile.Default()
 	run.Model.Type, run.Data.Source = runfile.Custom, runfile.Custom

@@ -9,10 +9,10 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// kind is what this program tells others that it is.
+// kind is the kind of peer that this program announces to the others.
 const kind = "daemon"
 
-// openDevice opens what this machine computes with.
+// openDevice opens a CPU or GPU device that meets the requirements in use.
 func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
 	use.Name, use.Cores, use.Kernel, use.Bytes = cfg.Device, cmp.Or(cfg.Cores, allCores()), cfg.Kernel, mostMemory()
 	d, err := device.Open(use)
@@ -22,15 +22,15 @@ func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
 	return d, err
 }
 
-// allCores is how many there are to compute with.
+// allCores returns the number of cores available for computing.
 func allCores() int { return sysinfo.Cores() }
 
-// spareMemory is what each of so many peers on this machine offers by default, in bytes.
+// spareMemory returns how many bytes each peer offers by default when the given number of peers share this machine.
 func spareMemory(peers int) int64 { return sysinfo.ForTensors(peers) }
 
-// mostMemory is how many bytes of tensors a peer on the processor may have, whatever it offers: the system would end
-// it. 0 means any number.
+// mostMemory returns how many bytes of tensors a CPU peer can hold before the system kills it, whatever it offers. It
+// returns 0 if there is no such limit.
 func mostMemory() int64 { return sysinfo.MostTensors() }
 
-// cacheByDefault is Config.Cache where it says nothing: "" is the system's folder for caches.
+// cacheByDefault is the default for Config.Cache. "" selects the system's cache folder.
 const cacheByDefault = ""

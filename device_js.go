@@ -12,25 +12,26 @@ const (
 	kind           = "browser"
 	cacheByDefault = noCache // there are no files
 
-	// defaultMemory is what a tab or a Node process offers by default, in bytes, if the machine has as much.
+	// defaultMemory is the most that a tab or a Node process offers by default, in bytes.
 	defaultMemory = 2 << 30
 
-	mostWorkers = 24 // as many as kernel/wasm starts
+	mostWorkers = 24 // the limit in kernel/wasm
 )
 
-// openDevice starts the compute workers. All memory that is offered is taken at once.
+// openDevice starts the compute workers, and allocates all of the offered memory at once.
 func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
-	d, err := wasm.New(wasm.Options{Workers: min(cmp.Or(cfg.Cores, allCores()), mostWorkers), Bytes: cmp.Or(cfg.Memory, spareMemory(1))})
+	d, err := wasm.New(wasm.Options{Workers: min(cmp.Or(cfg.Cores, allCores()), mostWorkers),
+		Bytes: cmp.Or(cfg.Memory, spareMemory(1))})
 	if err != nil {
 		return nil, err
 	}
 	return device.Of(d, use)
 }
 
-// DefaultMemory is what Config.Memory is by default, in bytes.
+// DefaultMemory returns the default for Config.Memory, in bytes.
 func DefaultMemory() int64 { return spareMemory(1) }
 
-// navigator is the browser's; undefined in a Node that has none.
+// navigator returns a property of the browser's navigator object, or undefined if Node has no such object.
 func navigator(property string) js.Value {
 	n := js.Global().Get("navigator")
 	if n.IsUndefined() {
@@ -39,7 +40,7 @@ func navigator(property string) js.Value {
 	return n.Get(property)
 }
 
-// allCores is what the browser says that the machine has.
+// allCores returns the number of cores that the browser reports.
 func allCores() int {
 	if n := navigator("hardwareConcurrency"); n.Type() == js.TypeNumber {
 		return max(1, n.Int())
@@ -47,8 +48,8 @@ func allCores() int {
 	return 1
 }
 
-// spareMemory is what each of some peers on this machine offers by default, in bytes. The browser says how much the
-// machine has, which it rounds, and tells at secure addresses only.
+// spareMemory returns how many bytes each peer offers by default when the given number of peers share this machine.
+// Browsers round the machine's memory, and reveal it only in secure contexts.
 func spareMemory(peers int) int64 {
 	all := int64(defaultMemory)
 	if n := navigator("deviceMemory"); n.Type() == js.TypeNumber { // GiB
@@ -57,5 +58,5 @@ func spareMemory(peers int) int64 {
 	return all / int64(peers)
 }
 
-// mostMemory is 0: a tab takes what it offers at once, or is refused it.
+// mostMemory returns 0, for no limit: a tab either gets all of its memory at the start or fails then.
 func mostMemory() int64 { return 0 }

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	findPatience = 20 * time.Second // for a peer that looks for a run
-	viaPatience  = 10 * time.Second // for the peers of Config.Via
+	findPatience = 20 * time.Second // for finding a run
+	viaPatience  = 10 * time.Second // for reaching the peers in Config.Via
 )
 
-// joins says whether this peer joins a run, rather than starting one.
+// joins reports whether this peer joins a run rather than starting one.
 func (c *Config) joins() bool { return c.Link != "" || c.RunFile == nil && c.LAN != "" }
 
-// checkFind says what is wrong with the ways in which the run is to be found, before anybody is asked.
+// checkFind validates Link, Via and LAN without using the network.
 func (c *Config) checkFind() error {
 	short := c.Link != "" && len(c.Via) > 0
 	switch {
 	case c.Link != "" && c.LAN != "":
 		return errors.New("lan: a peer that has a link needs no name on the local network")
 	case c.Link == "" && c.RunFile == nil && len(c.Via) > 0:
-		return errors.New("via: say which run is looked for, by RUN-ID.SECRET")
+		return errors.New("via: say which run to look for, as RUN-ID.SECRET")
 	case short:
 		_, _, err := peer.ParseInvitation(c.Link)
 		return err
@@ -42,7 +42,7 @@ func (c *Config) checkFind() error {
 	return nil
 }
 
-// find is the link of the run that is to be joined.
+// find returns the link of the run to join.
 func (m *member) find(ctx context.Context) (peer.Link, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, findPatience, peer.ErrRunNotFound)
 	defer cancel()
@@ -63,18 +63,19 @@ func (m *member) find(ctx context.Context) (peer.Link, error) {
 	return peer.ParseLink(m.cfg.Link)
 }
 
-// notice tells the user something before the run begins.
+// notice sends the user one line of text.
 func (m *member) notice(format string, args ...any) {
 	if m.cfg.OnNotice != nil {
 		m.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
 	}
 }
 
-// beFound lets others find the run: through any peer of any run, for every member; on the local network if the peer
-// that started it says so.
+// beFound makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also
+// advertises it on the local network if Config.LAN is set.
 func (m *member) beFound(ctx context.Context, link peer.Link) error {
 	link.Peer, link.Addrs = m.host.Self(), m.host.Addrs()
-	if err := m.host.ProvideRun(link); err != nil && !errors.Is(err, errors.ErrUnsupported) { // a browser isn't found, it finds
+	// A browser can look runs up, but can't publish them.
+	if err := m.host.ProvideRun(link); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	if m.cfg.joins() {

@@ -9,25 +9,25 @@ import (
 	"shoal/report"
 )
 
-// forecastSteps is how many steps the mean of a step's bytes is taken over, at most: turns go round in fewer.
+// forecastSteps limits how many steps the traffic is averaged over. The rotation of work repeats sooner than that.
 const forecastSteps = 128
 
-// forecast is what the formulas of docs/memory.md and docs/traffic.md say of the members of a view that lasts from a run's
-// first step to its end.
+// forecast is the memory and traffic that the formulas in docs/costs.md predict, assuming that one view lasts for the
+// whole run.
 type forecast struct {
-	rest     int64   // bytes that a member holds between steps: the most of any
-	need     int64   // bytes that it needs at one moment, without activations: the most of any
-	received float64 // bytes of tensors that it receives in a step: the mean of all
-	run      float64 // the same in the run, with the retry of the first step and the evaluation
+	rest     int64   // bytes held between steps; maximum over the members
+	need     int64   // peak bytes without activations; maximum over the members
+	received float64 // tensor bytes received per step; mean over the members
+	run      float64 // the same for the whole run, including the first step's retry and the evaluation
 }
 
-// equals are the members' views of a run that begins with n of them who offer the same.
+// equals returns each member's view of a run that starts with n identical peers.
 func (t *task) equals(n int) []fsdp.View {
 	at := place.Start(t.ranges(), slices.Repeat([]place.Peer{{Weight: 1, Keep: true}}, n), t.backups())
 	return viewsOf(n, at)
 }
 
-// viewsOf is a view as each of its n members sees it.
+// viewsOf returns the view that each of n members has of a placement.
 func viewsOf(n int, at place.Map) (views []fsdp.View) {
 	for r := range n {
 		views = append(views, fsdp.View{Rank: r, Size: n, Owner: at.Owner, Backups: at.Backups})
@@ -35,7 +35,7 @@ func viewsOf(n int, at place.Map) (views []fsdp.View) {
 	return views
 }
 
-// seen is the training as the member with this view has it.
+// seen returns the engine settings of the member that has view v.
 func (t *task) seen(v *fsdp.View) fsdp.Config {
 	c := t.training()
 	c.Backups, c.Start.View = t.backups(), v
@@ -62,7 +62,8 @@ func (t *task) forecast(views []fsdp.View) (f forecast) {
 	return f
 }
 
-// planned compares a run with what its formulas say, where they hold: in a run of one view, in which nobody stands by.
+// planned compares a run with its forecast. It returns nil unless the formulas apply: the run had a single view from
+// its first step on, and no peer stood by.
 func (m *member) planned(r *Report) *report.Plan {
 	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
 	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {

@@ -2,7 +2,6 @@ package shoal
 
 import "golang.org/x/sys/windows"
 
-// freeBytes is the room on the disk that has the folder; ok is false where it is not known.
 func freeBytes(dir string) (n int64, ok bool) {
 	path, err := windows.UTF16PtrFromString(dir)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// smallDisk is a folder that is a disk of its own, of the given size.
+// smallDisk mounts a file system of the given size and returns its path.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -23,11 +23,12 @@ func smallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// That the disk has too little room for the model is noticed before training.
+// A disk that is too small for the model is detected before training.
 func TestNoRoomForModel(t *testing.T) {
 	dir := smallDisk(t, "64k")
-	_, err := Run(t.Context(), Config{RunFile: small(), Out: filepath.Join(dir, "model"), Listen: []string{"/ip4/127.0.0.1/tcp/0"},
-		Progress: func(Progress) { t.Error("it trains") }})
+	_, err := Run(t.Context(), Config{RunFile: small(), Out: filepath.Join(dir, "model"),
+		Listen:   []string{"/ip4/127.0.0.1/tcp/0"},
+		Progress: func(Progress) { t.Error("training started") }})
 	var wrong *ConfigError
 	if !errors.As(err, &wrong) || wrong.Field != "out" || !strings.Contains(err.Error(), "left") {
 		t.Errorf("run ended with %v", err)

@@ -11,8 +11,8 @@ import (
 	"shoal/fsdp"
 )
 
-// A peer whose computing hangs, while its heart beats, is passed over at the first deadline and removed at the second. The
-// others come to the same end; it comes back later, and hears that there was one.
+// A peer that hangs while still sending heartbeats is skipped at the first deadline and removed at the second. The
+// others reach the usual hash. When the peer wakes up, it learns that the run has ended.
 func TestHangs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for two deadlines")
@@ -28,12 +28,12 @@ func TestHangs(t *testing.T) {
 	}
 }
 
-// hangs has one of three peers hang from some step on, at a point.
+// hangs makes one of three peers hang at the given point of a step.
 func hangs(t *testing.T, at func(fsdp.Point) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	over := make(chan struct{}) // ends the hanging
+	over := make(chan struct{}) // closed to wake the peer up
 	var once sync.Once
 	end := func() { once.Do(func() { close(over) }) }
 	defer end()
@@ -53,7 +53,7 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 		})
 	}
 	hung := false
-	var back error // what the third one hears when it comes back
+	var back error // the third peer's error after it wakes up
 	hanging.Go(func() {
 		cfg := Config{Link: <-link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}, At: func(p fsdp.Point) {
 			if p.Step >= 3 && at(p) {
@@ -67,7 +67,7 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 	end()
 	hanging.Wait()
 	if !errors.Is(back, ErrEnded) || !strings.Contains(back.Error(), "took part up to step 3 of ") {
-		t.Errorf("it came back after the end, and heard %v", back)
+		t.Errorf("the peer woke up after the end and got %v", back)
 	}
 	for i, r := range reports {
 		if errs[i] != nil {
@@ -78,6 +78,6 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 		}
 	}
 	if !hung {
-		t.Error("it never hung")
+		t.Error("the peer never hung")
 	}
 }

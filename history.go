@@ -17,43 +17,43 @@ import (
 	"shoal/swarm"
 )
 
-// history is what has happened in a run up to now, for the report. A peer that joins late gets it from the others.
+// history records the run's steps and views for the report. A late joiner fetches it from the other members.
 type history struct {
 	mu sync.Mutex
 	past
-	undone bool            // the run has gone back, and this peer has yet to hear of its past from others
-	ids    []string        // the block of lists of members
-	texts  strings.Builder // the block of what is in them, and of reasons
+	undone bool            // the run has rolled back, and this peer has not fetched the new history yet
+	ids    []string        // current block of storage for member lists
+	texts  strings.Builder // current block of storage for peer ids and reasons
 }
 
-// past is a history, or a part of one as it travels, in JSON. Losses has one element for each committed step.
+// past is a whole history, or one part of it as sent in JSON. Losses has one element per committed step.
 type past struct {
 	Losses     report.Losses   `json:"losses"`
 	StepHashes []fsdp.StepHash `json:"step_hashes"`
 	Views      []report.View   `json:"views"`
-	Samples    int64           `json:"samples"` // of all committed steps, also of those behind the part
+	Samples    int64           `json:"samples"` // in all committed steps, including those after this part
 }
 
-// known is what somebody who asks for a part has already: so many steps, and the views up to one.
+// known is a position in a history: a number of steps and a view number.
 type known struct {
 	Steps int    `json:"steps"`
 	View  uint64 `json:"view"`
 }
 
-// question asks for a part. The run doesn't wait for a peer that stands by, so there may be more by now than it wants.
+// question requests the part of a history that follows a position. Until bounds the answer: the run doesn't wait for a
+// peer that stands by, so the history may have grown past what that peer wants.
 type question struct {
 	known
 	Until *known `json:"until,omitempty"`
 }
 
-// A part has at most so many steps and views, so that telling a newcomer of a long run takes no more memory than telling
-// one of a short run.
+// These limits on the size of a part keep the memory for serving a history independent of the run's length.
 const (
 	partSteps = 4096
 	partViews = 256
 )
 
-// committed adds a step. losses and hashes are those up to it, shared with the engine.
+// committed adds a step. losses and hashes cover all steps so far, and are shared with the engine.
 func (h *history) committed(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,8 +79,8 @@ func (h *history) viewed(v *swarm.View, step int) {
 	h.share(len(h.Views) - 1)
 }
 
-// share has a view take from those shortly before it what they have too, and keeps the rest in blocks: a long run has many views
-// of few peers, and each small thing that stays holds on to all of the page that it lies in.
+// share makes view i reuse the strings of recent views, and stores new strings in blocks. A long run has many views of
+// the same few peers, and each small, long-lived allocation would pin a whole page of the heap.
 func (h *history) share(i int) {
 	const near, block = 8, 256
 	v := &h.Views[i]
@@ -110,7 +110,7 @@ func (h *history) share(i int) {
 	v.Members = h.ids[begin:len(h.ids):len(h.ids)]
 }
 
-// text is s at the end of a block.
+// text copies s into the current block and returns the copy.
 func (h *history) text(s string) string {
 	const block = 8 << 10
 	if h.texts.Cap()-h.texts.Len() < len(s) {
@@ -122,7 +122,7 @@ func (h *history) text(s string) string {
 	return h.texts.String()[begin:]
 }
 
-// set replaces what is known.
+// set replaces the history.
 func (h *history) set(p past) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,14 +132,14 @@ func (h *history) set(p past) {
 	}
 }
 
-// undo says that the run has gone back behind what is known here: nothing is told to others until it is set again.
+// undo marks the history as stale after a rollback. It isn't served to other peers until set is called.
 func (h *history) undo() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.undone = true
 }
 
-// unknown says that nothing is known of the first steps.
+// unknown replaces the history with the given number of steps whose losses are unknown.
 func (h *history) unknown(steps int) {
 	p := past{Losses: make([]float64, steps)}
 	for i := range p.Losses {
@@ -148,14 +148,15 @@ func (h *history) unknown(steps int) {
 	h.set(p)
 }
 
-// copy is a snapshot.
+// copy returns a snapshot.
 func (h *history) copy() past {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return past{Losses: slices.Clone(h.Losses), StepHashes: slices.Clone(h.StepHashes), Views: slices.Clone(h.Views), Samples: h.Samples}
+	return past{Losses: slices.Clone(h.Losses), StepHashes: slices.Clone(h.StepHashes),
+		Views: slices.Clone(h.Views), Samples: h.Samples}
 }
 
-// encode is the part of the history that follows what somebody knows; nil if this peer can't tell it.
+// encode answers an encoded request for a part of the history. It returns nil if this peer can't answer.
 func (h *history) encode(ask []byte) []byte {
 	var k question
 	if json.Unmarshal(ask, &k) != nil {
@@ -199,14 +200,15 @@ const (
 	historyPause = 200 * time.Millisecond
 )
 
-// fetchHistory asks other members for what happened before this member's first step and view, and keeps it. last is the
-// outcome of the step before: a member that is asked may not have applied it yet.
+// fetchHistory fetches and stores the history up to this peer's first step and view. last is the outcome of the
+// preceding step, which the answering member may not have applied yet.
 func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outcome) error {
 	var err error
 	for range historyTries {
 		var p past
 		tell := func(ask []byte) ([]byte, error) { return m.node.History(ctx, ask) }
-		if p, err = collect(tell, first); err == nil && len(p.Losses) == first.Steps-1 && last.Kind == fsdp.EntryCommit && last.Step == first.Steps-1 {
+		p, err = collect(tell, first)
+		if err == nil && len(p.Losses) == first.Steps-1 && last.Kind == fsdp.EntryCommit && last.Step == first.Steps-1 {
 			p.Losses = append(p.Losses, last.Loss)
 		}
 		if err == nil && len(p.Losses) == first.Steps {
@@ -215,7 +217,7 @@ func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outco
 			return nil
 		}
 		if err == nil {
-			err = fmt.Errorf("it has %d steps of %d", len(p.Losses), first.Steps)
+			err = fmt.Errorf("got %d of %d steps", len(p.Losses), first.Steps)
 		}
 		timer := time.NewTimer(historyPause)
 		select {
@@ -225,10 +227,10 @@ func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outco
 			return context.Cause(ctx)
 		}
 	}
-	return fmt.Errorf("what happened in the run before: %w", err)
+	return fmt.Errorf("fetch the run's history: %w", err)
 }
 
-// collect puts together what others tell, part by part. There can be at most so much.
+// collect assembles a history part by part, up to the position most.
 func collect(tell func(ask []byte) ([]byte, error), most known) (p past, err error) {
 	for {
 		ask, err := json.Marshal(question{p.known(), &most})
@@ -257,19 +259,22 @@ func (p *past) known() known {
 	return k
 }
 
-// add puts a part behind p. False if there is nothing in it: it was the last.
+// add appends a part to p. An empty part marks the end, and makes more false.
 func (p *past) add(next *past, most known) (more bool, err error) {
 	view := p.known().View
 	for _, v := range next.Views {
 		if v.Number <= view || v.Number > most.View {
-			return false, fmt.Errorf("view %d is told of behind view %d, with view %d to come", v.Number, view, most.View)
+			return false, fmt.Errorf("got view %d after view %d, want ascending views up to %d", v.Number, view, most.View)
 		}
 		view = v.Number
 	}
 	if n := len(p.Losses) + len(next.Losses); n > most.Steps || len(next.StepHashes) > len(next.Losses)+1 {
-		return false, fmt.Errorf("%d steps are told of and %d hashes, %d steps have been", n, len(next.StepHashes), most.Steps)
+		return false, fmt.Errorf("got %d steps and %d hashes, but the run has had %d steps",
+			n, len(next.StepHashes), most.Steps)
 	}
-	p.Losses, p.StepHashes, p.Views = append(p.Losses, next.Losses...), append(p.StepHashes, next.StepHashes...), append(p.Views, next.Views...)
+	p.Losses = append(p.Losses, next.Losses...)
+	p.StepHashes = append(p.StepHashes, next.StepHashes...)
+	p.Views = append(p.Views, next.Views...)
 	p.Samples = next.Samples
 	return len(next.Losses)+len(next.Views) > 0, nil
 }

@@ -16,9 +16,8 @@ import (
 	"shoal/swarm"
 )
 
-// TestHistoryKeepsOneCopy follows a history with many views, told by another peer and then gone on with: of each peer id and of
-// each reason there is one text, and lists of ids lie side by side, or a long run's memory would grow by all of that with each
-// view.
+// A history is received from another peer and then extended. It must store each peer id and each reason only once, and
+// keep the member lists contiguous. Otherwise memory would grow with every view of a long run.
 func TestHistoryKeepsOneCopy(t *testing.T) {
 	told, err := json.Marshal(past{Views: []report.View{
 		{Number: 1, Members: []string{"alice", "bob"}},
@@ -34,14 +33,17 @@ func TestHistoryKeepsOneCopy(t *testing.T) {
 	}
 	var h history
 	h.set(p)
-	h.viewed(&swarm.View{Number: 4, Reason: strings.Clone("rebalance"), Members: []swarm.Member{{Peer: strings.Clone("alice")}, {Peer: strings.Clone("dave")}, {Peer: strings.Clone("carol")}}}, 9)
-	h.viewed(&swarm.View{Number: 5, Reason: "voters", Members: []swarm.Member{{Peer: "alice"}, {Peer: "dave"}, {Peer: "carol"}}}, 9)
+	h.viewed(&swarm.View{Number: 4, Reason: strings.Clone("rebalance"), Members: []swarm.Member{
+		{Peer: strings.Clone("alice")}, {Peer: strings.Clone("dave")}, {Peer: strings.Clone("carol")}}}, 9)
+	h.viewed(&swarm.View{Number: 5, Reason: "voters",
+		Members: []swarm.Member{{Peer: "alice"}, {Peer: "dave"}, {Peer: "carol"}}}, 9)
 
-	want := [][]string{{"alice", "bob"}, {"bob", "carol", "alice"}, {"carol", "alice"}, {"alice", "dave", "carol"}, {"alice", "dave", "carol"}}
+	want := [][]string{{"alice", "bob"}, {"bob", "carol", "alice"}, {"carol", "alice"},
+		{"alice", "dave", "carol"}, {"alice", "dave", "carol"}}
 	texts := map[string]*byte{}
 	views := h.copy().Views
 	if &views[4].Members[0] != &views[3].Members[0] {
-		t.Error("the members of a view are kept again, though they are those of the view before")
+		t.Error("an unchanged member list is stored twice")
 	}
 	for i, v := range views[:4] {
 		if got := strings.Join(v.Members, " "); got != strings.Join(want[i], " ") {
@@ -50,7 +52,7 @@ func TestHistoryKeepsOneCopy(t *testing.T) {
 		for _, text := range append(v.Members, v.Reason) {
 			at := unsafe.StringData(text)
 			if first, ok := texts[text]; ok && first != at {
-				t.Errorf("view %d has a copy of its own of %q", v.Number, text)
+				t.Errorf("view %d has its own copy of %q", v.Number, text)
 			}
 			texts[text] = at
 		}
@@ -58,13 +60,14 @@ func TestHistoryKeepsOneCopy(t *testing.T) {
 			continue
 		}
 		before := views[i-1].Members
-		if end := unsafe.Add(unsafe.Pointer(&before[0]), len(before)*int(unsafe.Sizeof(""))); end != unsafe.Pointer(&v.Members[0]) {
-			t.Errorf("the members of view %d don't lie behind those of the one before", v.Number)
+		end := unsafe.Add(unsafe.Pointer(&before[0]), len(before)*int(unsafe.Sizeof("")))
+		if end != unsafe.Pointer(&v.Members[0]) {
+			t.Errorf("the members of view %d don't directly follow the previous view's", v.Number)
 		}
 	}
 }
 
-// A newcomer gets a long history whole, in parts that don't grow with it.
+// A newcomer gets all of a long history, in parts of bounded size.
 func TestLongHistoryIsToldInParts(t *testing.T) {
 	const steps, views = 3*partSteps + 5, 2*partViews + 7
 	var h history
@@ -76,10 +79,12 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 		}
 	}
 	for i := range views {
-		want.Views = append(want.Views, report.View{Number: uint64(i + 1), Reason: fmt.Sprint("the reason of ", i), Members: []string{"alice", fmt.Sprint("peer ", i)}, Step: i})
+		want.Views = append(want.Views, report.View{Number: uint64(i + 1), Reason: fmt.Sprint("the reason of ", i),
+			Members: []string{"alice", fmt.Sprint("peer ", i)}, Step: i})
 	}
 	want.Samples = 12345
-	h.set(past{Losses: slices.Clone(want.Losses), StepHashes: slices.Clone(want.StepHashes), Views: slices.Clone(want.Views), Samples: want.Samples})
+	h.set(past{Losses: slices.Clone(want.Losses), StepHashes: slices.Clone(want.StepHashes),
+		Views: slices.Clone(want.Views), Samples: want.Samples})
 	parts, most := 0, 0
 	tell := func(ask []byte) ([]byte, error) {
 		b := h.encode(ask)
@@ -88,27 +93,28 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 	}
 	got, err := collect(tell, known{steps, views})
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%d steps, %d hashes and %d views are told of %d, %d and %d: %v", len(got.Losses), len(got.StepHashes), len(got.Views), steps, len(want.StepHashes), views, err)
+		t.Errorf("got %d steps, %d hashes and %d views, want %d, %d and %d: %v",
+			len(got.Losses), len(got.StepHashes), len(got.Views), steps, len(want.StepHashes), views, err)
 	}
 	if parts != 5 || most > 1<<18 {
 		t.Errorf("it took %d parts, the longest of %d bytes", parts, most)
 	}
 	for _, few := range []known{{steps - 1, views}, {steps, views - 1}} {
 		if got, err := collect(tell, few); err != nil || got.known() != few {
-			t.Errorf("asked for %+v, it is told %+v: %v", few, got.known(), err)
+			t.Errorf("asked for %+v, got %+v: %v", few, got.known(), err)
 		}
 		all := func(ask []byte) ([]byte, error) { return tell(bytes.Replace(ask, []byte("until"), []byte("never"), 1)) }
 		if _, err := collect(all, few); err == nil {
-			t.Errorf("more is told than the %d steps and %d views that there were", few.Steps, few.View)
+			t.Errorf("accepted more than the %d steps and %d views requested", few.Steps, few.View)
 		}
 	}
 	twice := func([]byte) ([]byte, error) { return h.encode([]byte("{}")), nil }
 	if _, err := collect(twice, known{10 * steps, views}); err == nil {
-		t.Error("what is told twice counts twice")
+		t.Error("a repeated part was accepted")
 	}
 	h.undo()
 	if h.encode([]byte("{}")) != nil {
-		t.Error("a history that is undone is told")
+		t.Error("a stale history was served")
 	}
 	for _, ask := range []string{"", "[]", `{"steps":-1}`, `{"steps":1000000}`} {
 		if new(history).encode([]byte(ask)) != nil {

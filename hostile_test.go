@@ -11,7 +11,7 @@ import (
 	"shoal/internal/text"
 )
 
-// TestWhatOthersSay: the reason with which a member leaves reaches notices, status and report as a line of plain text.
+// A leaving member's reason is reduced to one line of plain text in notices, the status and the report.
 func TestWhatOthersSay(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -50,13 +50,13 @@ func TestWhatOthersSay(t *testing.T) {
 	heard := 0
 	for _, s := range said {
 		if s != text.Line(s) {
-			t.Errorf("%q is no plain text", s)
+			t.Errorf("%q is not plain text", s)
 		}
 		if strings.Contains(s, "bad ]0;news for 2J; shoal: you") {
 			heard++
 		}
 	}
 	if heard < 2 {
-		t.Errorf("nobody said why the other one left: %q", said)
+		t.Errorf("the reason for leaving is missing: %q", said)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"shoal/swarm"
 )
 
-// judge is the leader's part of the training, as the log wants it.
+// judge returns the function that the log's leader calls to decide the outcome of an attempt.
 func (m *member) judge() func(swarm.Attempt) swarm.Decision {
 	t := m.task
 	d := &fsdp.Decider{Layout: fsdp.NewLayout(t.model, t.frozen), Hyper: t.hyper(),
@@ -55,12 +55,14 @@ func (t *task) decide(d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err 
 var decisions = map[fsdp.EntryKind]swarm.EntryKind{fsdp.EntryCommit: swarm.EntryCommit,
 	fsdp.EntryRetry: swarm.EntryRetry, fsdp.EntryDone: swarm.EntryDone}
 
-// standby says whether slow peers stand by. Where the result depends on who computes what, no time may decide anything.
+// standby reports whether slow peers may stand by. They may not if the result depends on who computes what, because
+// timing would then change the result.
 func (t *task) standby() bool {
 	return t.run.Mesh.Standby != "never" && fsdp.Format(t.run.Precision.Reduce).Exact()
 }
 
-// room says how much a peer can hold beside what a step borrows, with a quarter of its memory left for activations.
+// room returns a function that reports whether a peer can hold a number of elements. It sets aside what a step borrows,
+// and a quarter of the memory for activations.
 func (t *task) room() place.Room {
 	const held = bytesPerParameter + 4 // with its gradient
 	c := t.seen(&fsdp.View{Size: 2, Standby: true})

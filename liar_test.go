@@ -17,7 +17,7 @@ import (
 	"shoal/swarm/wire"
 )
 
-// Places in a Ready.
+// Field positions in an encoded Ready.
 const (
 	readyStep    = 0
 	readySamples = 1
@@ -36,7 +36,7 @@ type lie struct {
 	control func(beside *wire.Control) *wire.Control
 }
 
-// liar has a peer tell a lie, again and again, once it is on.
+// liar makes a peer repeat a lie for as long as on is set.
 type liar struct {
 	lie
 	on   atomic.Bool
@@ -147,7 +147,7 @@ var (
 	}}
 )
 
-// whenComputing is l as a broken device tells it: only of samples that it has computed.
+// whenComputing limits l to steps in which the peer computed samples, as with a broken device.
 func whenComputing(l lie) lie {
 	return lie{ready: func(f []any) bool { return f[readySamples] != uint64(0) && l.ready(f) }}
 }

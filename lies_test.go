@@ -17,13 +17,13 @@ import (
 	"shoal/swarm"
 )
 
-var lieSeeds = flag.Int("lies", 0, "tell each lie with so many seeds, among 4 and 8 peers, and hold it to its time")
+var lieSeeds = flag.Int("lies", 0, "tell each lie with this many seeds, among 4 and 8 peers, and check the delay")
 
 // trial is a run in which one peer lies.
 type trial struct {
 	name        string
 	lie         lie
-	says        string // in the reason of its ban
+	says        string // expected in the reason for the ban
 	backups     int
 	checkpoints bool
 }
@@ -31,12 +31,12 @@ type trial struct {
 func lyingRun() *RunFile {
 	r := small()
 	r.Train.Steps, r.Train.Microbatch, r.Data.Samples, r.Data.Eval = 12, 1, 160, 8
-	r.Mesh.AuditEvery, r.Mesh.Standby = 2, "never" // who stands by has little to lie about
+	r.Mesh.AuditEvery, r.Mesh.Standby = 2, "never" // a peer that stands by has little to lie about
 	return r
 }
 
-// TestLies: one peer lies from some step on. It is banned and named, nobody else is out, and the run ends with the
-// honest hash.
+// One peer starts lying at some step. It is named and banned, no other peer is removed, and the run ends with the
+// correct hash.
 func TestLies(t *testing.T) {
 	want := together(t, Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
@@ -67,7 +67,7 @@ func TestLies(t *testing.T) {
 	}
 }
 
-// played is what came of a trial.
+// played is the result of a trial.
 type played struct {
 	reports []*Report
 	errs    []error
@@ -77,11 +77,11 @@ type played struct {
 	liar    int
 	told    time.Time
 	commits []time.Time // as the peer after the liar saw them
-	status  Status      // its last one
+	status  Status      // that peer's last status
 }
 
-// play has the seed choose who lies, and from which step on. Lies about the log are not the leader's, which is trusted
-// with it, and later terms are those of a peer without a vote.
+// play runs the trial. The seed chooses the liar and the step of its first lie. The leader never lies about the log,
+// because it is trusted with the log. Only a non-voter claims a later term.
 func (c trial) play(t *testing.T, n, seed int) *played {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -174,11 +174,11 @@ func (c trial) check(t *testing.T, p *played, want *Report) {
 		}
 	}
 	if t.Logf("at most %d ms without a commit", longest.Milliseconds()); *lieSeeds > 0 && longest > 5*time.Second {
-		t.Error("that is too long")
+		t.Error("want a commit within 5 s")
 	}
 }
 
-// TestOutMeansOut: a device that computes NaN is banned. Its identity is refused until a member readmits it.
+// A device that computes NaN is banned. Its identity is refused until a member readmits it.
 func TestOutMeansOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var others sync.WaitGroup
@@ -196,7 +196,7 @@ func TestOutMeansOut(t *testing.T) {
 	l.possess(&broken)
 	for _, cfg := range []Config{broken, third} {
 		if _, err := Run(ctx, cfg); err == nil || !strings.Contains(err.Error(), "is banned: it got NaN") {
-			t.Fatalf("it ends with %v", err)
+			t.Fatalf("the banned peer ended with %v", err)
 		}
 	}
 	if err := live.Readmit(ctx, swarm.Short(live.Status().Banned[0].Peer)); err != nil {
@@ -223,11 +223,11 @@ func TestDivergesHonestly(t *testing.T) {
 		}
 	}
 	if ends[0] != ends[1] || !strings.Contains(ends[0], "not finite") {
-		t.Errorf("alone and with others it ends with %q", ends)
+		t.Errorf("one and three peers ended with %q", ends)
 	}
 }
 
-// A row that can't be read costs the others neither the report nor the model.
+// An unreadable row in the report doesn't stop the other peers from finishing.
 func TestBrokenRow(t *testing.T) {
 	l := &liar{lie: lie{ready: func(f []any) bool { f[readyRow] = []byte("{"); return true }}, told: func(time.Time) {}}
 	cfgs := peers(2, nil)

@@ -5,10 +5,11 @@ import (
 	"shoal/status"
 )
 
-// tellLive has Config.OnLive know this peer's membership.
+// tellLive creates this peer's Live and passes it to Config.OnLive.
 func (m *member) tellLive() {
-	m.live = newLive(Status{RunID: m.runID, Name: text.Line(m.task.run.Name), Strategy: m.task.run.Mesh.Strategy, Peer: m.host.Self(),
-		Steps: m.task.run.Train.Steps, Files: m.task.chunks != nil}, m.host.Counts, m.traffic, m.relaying)
+	base := Status{RunID: m.runID, Name: text.Line(m.task.run.Name), Strategy: m.task.run.Mesh.Strategy,
+		Peer: m.host.Self(), Steps: m.task.run.Train.Steps, Files: m.task.chunks != nil}
+	m.live = newLive(base, m.host.Counts, m.traffic, m.relaying)
 	m.live.belongs(m)
 	m.live.entered(m.node)
 	if m.cfg.OnLive != nil {
@@ -16,13 +17,14 @@ func (m *member) tellLive() {
 	}
 }
 
-// relaying is what this peer carries for others.
+// relaying returns the traffic that this peer relays for others.
 func (m *member) relaying() status.Relaying {
 	r := m.host.Relaying()
-	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes, MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
+	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes,
+		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
 }
 
-// traffic is what has travelled to and from this peer, by class.
+// traffic returns the bytes that this peer has sent and received, by class.
 func (m *member) traffic() []status.Traffic {
 	node := m.chunks.known.Load()
 	if node == nil {

@@ -16,10 +16,11 @@ import (
 	"shoal/peer"
 )
 
-// loopback carries what a peer gives in a rehearsal over encrypted streams to another host of this process, so that a plan
-// knows what the network costs the processor: what is sent and received here is as much as the peer would send, and receive
-// from others. Other peers have a stream for parameters and one for gradients, and share them where there are more than
-// loopbackLanes: a connection has room for some tens of streams.
+// loopback sends a rehearsing peer's data over encrypted streams to a second host in this process, so that a plan
+// includes the CPU cost of networking. The process sends and receives as much as the peer would in a run.
+//
+// Each simulated receiver gets one stream for parameters and one for gradients. Beyond loopbackLanes receivers the
+// streams are shared, because a connection allows only a few dozen.
 type loopback struct {
 	near, far *peer.Host
 	lanes     map[laneKey]*lane
@@ -29,26 +30,26 @@ type loopback struct {
 }
 
 type laneKey struct {
-	number     int // the rank's, modulo loopbackLanes
+	number     int // the receiver's rank modulo loopbackLanes
 	parameters bool
 }
 
 const (
 	laneProtocol = "/shoal/1/rehearsal"
-	laneHeader   = 52      // bytes before a chunk and of an acknowledgement, as in a run
-	laneChunk    = 1 << 20 // bytes that are sent at once
+	laneHeader   = 52      // size of a chunk header or an acknowledgement, as in a run
+	laneChunk    = 1 << 20 // maximum size of a chunk
 
-	loopbackLanes = 8 // of each class
+	loopbackLanes = 8 // for parameters, and again for gradients
 )
 
-// newLoopback opens the streams to so many others, whose ranks are all below size.
+// newLoopback opens the streams from one rank to the other ranks of a view of the given size.
 func newLoopback(ctx context.Context, rank, size int) (_ *loopback, err error) {
 	l := &loopback{lanes: map[laneKey]*lane{}}
 	l.life, l.end = context.WithCancel(ctx)
 	defer func() {
 		if err != nil {
 			l.Close()
-			err = fmt.Errorf("connect this process with itself: %w", err)
+			err = fmt.Errorf("connect this process to itself: %w", err)
 		}
 	}()
 	cfg := peer.Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Version: version.Version}
@@ -77,7 +78,7 @@ func newLoopback(ctx context.Context, rank, size int) (_ *loopback, err error) {
 	return l, nil
 }
 
-// Close ends all streams. Nothing may be carried any more.
+// Close closes all streams. carry must not be called afterwards.
 func (l *loopback) Close() {
 	l.end()
 	for _, x := range l.lanes {
@@ -91,7 +92,7 @@ func (l *loopback) Close() {
 	}
 }
 
-// carry gives g to all who get it; wait blocks until it is there.
+// carry sends g to each of its receivers. wait blocks until all of them have acknowledged it.
 func (l *loopback) carry(g fsdp.Given) (wait func() error) {
 	var sent []parcel
 	for _, rank := range g.To {
@@ -115,19 +116,19 @@ func (l *loopback) carry(g fsdp.Given) (wait func() error) {
 	}
 }
 
-// parcel is what one other gets.
+// parcel is the data for one receiver.
 type parcel struct {
 	data []byte
 	done chan error
 }
 
-// lane is a stream to one other.
+// lane is a stream to one receiver.
 type lane struct {
 	conn        net.Conn
 	queue, sent chan parcel
 }
 
-// write sends what is queued, chunk by chunk, each behind a header with its length, what is left, and a checksum.
+// write sends the queued parcels in chunks. A chunk's header holds its length, the bytes remaining and a checksum.
 func (x *lane) write(ctx context.Context) {
 	frame := make([]byte, laneHeader+laneChunk)
 	for {
@@ -149,14 +150,14 @@ func (x *lane) write(ctx context.Context) {
 			binary.LittleEndian.PutUint64(frame[4:], uint64(len(left)))
 			binary.LittleEndian.PutUint32(frame[12:], crc32.Checksum(frame[laneHeader:laneHeader+n], castagnoli))
 			if _, err := x.conn.Write(frame[:laneHeader+n]); err != nil {
-				x.conn.Close() // which the other goroutine sees
+				x.conn.Close() // await then reports the error
 				break
 			}
 		}
 	}
 }
 
-// await takes the acknowledgements of what was sent.
+// await reads the acknowledgement of each parcel sent.
 func (x *lane) await(ctx context.Context) {
 	ack := make([]byte, laneHeader)
 	for {
@@ -181,7 +182,10 @@ func takeAll(_ string, conn net.Conn) {
 			return
 		}
 		n := min(binary.LittleEndian.Uint32(header), laneChunk)
-		if _, err := io.ReadFull(in, data[:n]); err != nil || crc32.Checksum(data[:n], castagnoli) != binary.LittleEndian.Uint32(header[12:]) {
+		if _, err := io.ReadFull(in, data[:n]); err != nil {
+			return
+		}
+		if crc32.Checksum(data[:n], castagnoli) != binary.LittleEndian.Uint32(header[12:]) {
 			return
 		}
 		if binary.LittleEndian.Uint64(header[4:]) == 0 {

@@ -10,26 +10,26 @@ import (
 	"shoal/fsdp"
 )
 
-// A member that goes when it has taken everybody's gradients but not given all of its own leaves no stream to break: the
-// others wait for nothing but what will never come, and must hear from the log that it is gone. They come to the same end.
+// A member dies after receiving all gradients but before sending its last one. No stream breaks, so the others can only
+// learn of its death from the log. They must still reach the usual hash.
 func TestLostBeforeItsLastGradient(t *testing.T) {
 	for range 3 {
 		if lostBeforeItsLastGradient(t) {
 			return
 		}
 	}
-	t.Error("the other one was passed over three times, rather than lost")
+	t.Error("the second peer was skipped three times, rather than lost")
 }
 
-// lostBeforeItsLastGradient is false if the first member went on without the other one, as it may when that one gets no time to
-// compute.
+// lostBeforeItsLastGradient returns false if the first peer skipped the second instead of losing it. That can happen
+// when the second gets no CPU time.
 func lostBeforeItsLastGradient(t *testing.T) bool {
 	t.Helper()
 	const step = 2
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	link := make(chan string, 1)
-	given := make(chan struct{}) // rank 0 waits for gradients alone
+	given := make(chan struct{}) // closed when rank 0 is only waiting for gradients
 	var mu sync.Mutex
 	reduced := 0
 	first := Config{RunFile: small(), Memory: 1 << 30, Cores: 1, Peers: 2, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
@@ -48,7 +48,7 @@ func lostBeforeItsLastGradient(t *testing.T) bool {
 		if e.Kind != fsdp.TraceBackward || e.Step != step || e.Unit != 0 {
 			return
 		}
-		if roots++; roots == 2 { // the head's, and now the embedding's: the root's gradient would go next
+		if roots++; roots == 2 { // first the head, now the embedding; the root unit's gradient would be sent next
 			select {
 			case <-given:
 			case <-over:

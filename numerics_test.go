@@ -13,9 +13,10 @@ import (
 	"shoal/runfile"
 )
 
-var numerics = flag.Bool("numerics", false, "compare the formats of precision.reduce, for some minutes, and write the table to docs/numerics.md")
+var numerics = flag.Bool("numerics", false,
+	"compare the formats of precision.reduce, for some minutes, and write the table to docs/numerics.md")
 
-// textRun is a small language model that reads the project's own text for seven epochs.
+// textRun returns a run that trains a small language model on the example text for seven epochs.
 func textRun(reduce string, seed uint64) *RunFile {
 	r, err := runfile.Parse([]byte(`name: numerics
 model: {type: gpt, vocab: 256, context: 64, dim: 64, depth: 2, heads: 4}
@@ -44,11 +45,11 @@ func mean(x []float64) (sum float64) {
 
 func spread(x []float64) float64 { return slices.Max(x) - slices.Min(x) }
 
-// TestNumerics trains the same model with each way to sum gradients and three seeds: how gradients are summed changes the
-// final losses by less than the seed does.
+// TestNumerics trains one model with each gradient format and three seeds. The format must affect the final losses less
+// than the seed does.
 func TestNumerics(t *testing.T) {
 	if !*numerics {
-		t.Skip("takes minutes: run it with `make numerics`")
+		t.Skip("takes minutes: run it with -numerics")
 	}
 	got := map[string]*finals{}
 	formats := []string{"fixed32", "fp32", "fixed16", "bf16"}
@@ -86,11 +87,13 @@ func TestNumerics(t *testing.T) {
 func writeNumerics(t *testing.T, formats []string, got map[string]*finals) {
 	const file, begin, end = "docs/numerics.md", "<!-- table of make numerics -->\n", "<!-- end -->\n"
 	var b strings.Builder
-	b.WriteString("\n| `precision.reduce` | loss, seeds 1, 2, 3 | mean | held-out loss, seeds 1, 2, 3 | mean | spread of seeds | retries |\n")
+	b.WriteString("\n| `precision.reduce` | loss, seeds 1, 2, 3 | mean | held-out loss, seeds 1, 2, 3 | mean " +
+		"| spread of seeds | retries |\n")
 	b.WriteString("| --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, f := range formats {
 		x := got[f]
-		fmt.Fprintf(&b, "| `%s` | %.4f, %.4f, %.4f | %.4f | %.4f, %.4f, %.4f | %.4f | %.4f | %d |\n", f, x.train[0], x.train[1], x.train[2],
+		fmt.Fprintf(&b, "| `%s` | %.4f, %.4f, %.4f | %.4f | %.4f, %.4f, %.4f | %.4f | %.4f | %d |\n",
+			f, x.train[0], x.train[1], x.train[2],
 			mean(x.train), x.held[0], x.held[1], x.held[2], mean(x.held), spread(x.held), x.retries)
 	}
 	b.WriteString("\n")

@@ -24,8 +24,8 @@ const (
 	configFile = "config.json"
 )
 
-// modelConfig is config.json: the usual keys of a GPT-2, so that other programs can load the model, and what Shoal needs
-// to go on with it.
+// modelConfig is the content of config.json: the usual GPT-2 keys, so that other programs can load the model, and the
+// keys that Shoal needs to open it again.
 type modelConfig struct {
 	ModelType     string          `json:"model_type"`
 	Architectures []string        `json:"architectures,omitempty"`
@@ -39,22 +39,22 @@ type modelConfig struct {
 	Begin         json.RawMessage `json:"bos_token_id,omitempty"`
 	End           json.RawMessage `json:"eos_token_id,omitempty"`
 
-	Classes map[string]string `json:"id2label,omitempty"` // names by number, in digits
+	Classes map[string]string `json:"id2label,omitempty"` // class names by decimal label
 
 	RunFile   string         `json:"shoal_run_file"`
 	RunID     string         `json:"shoal_run_id"`
 	StateHash string         `json:"shoal_state_hash"`
-	Data      *data.Identity `json:"shoal_data,omitempty"` // the files that it learned from
+	Data      *data.Identity `json:"shoal_data,omitempty"` // the files it was trained on
 }
 
-// ownType is before model.type in model_type: by the name alone other programs would take a vision transformer for one
-// with other tensors, and go on with random parameters.
+// ownType is the prefix of model_type for models other than GPT. Without it, other programs would mistake the model for
+// their own vision transformer, miss its tensors, and continue with random parameters.
 const ownType = "shoal-"
 
 // endOfText is GPT-2's token between texts, which programs assume unless config.json says otherwise.
 const endOfText = 50256
 
-// describeModel gives the keys that other programs read.
+// describeModel returns the keys that other programs read.
 func describeModel(m runfile.Model) modelConfig {
 	if m.Type != "gpt" {
 		return modelConfig{ModelType: ownType + m.Type}
@@ -67,10 +67,10 @@ func describeModel(m runfile.Model) modelConfig {
 	return c
 }
 
-// agrees says which key contradicts the run file inside, which has the last word.
+// agrees returns an error if a key contradicts the embedded run file, which is authoritative.
 func (c modelConfig) agrees(m runfile.Model) error {
 	want := describeModel(m)
-	if c.ModelType == strings.TrimPrefix(want.ModelType, ownType) { // as the first release wrote it
+	if c.ModelType == strings.TrimPrefix(want.ModelType, ownType) { // release 1 wrote no prefix
 		want.ModelType = c.ModelType
 	}
 	for _, k := range []struct {
@@ -93,29 +93,29 @@ func (c modelConfig) agrees(m runfile.Model) error {
 	return nil
 }
 
-// output writes the final model into a folder while it comes in, unit by unit. Nothing that was there before is touched
-// until the run is done.
+// output writes the final model to a folder as it arrives, unit by unit. Existing files stay untouched until Finish.
 type output struct {
 	dir     string
 	model   model.Model
-	classes []string                                // names, by number; nil if they have none
-	file    *safetensors.Writer                     // nil: an heir's, who needs none so far
+	classes []string                                // class names by label; may be nil
+	file    *safetensors.Writer                     // nil until there is a folder
 	began   func()                                  // called before the first tensor, if set
-	spare   func(why error) (dir string, err error) // Config.SpareOut; may be nil
-	moved   error                                   // why the model isn't where it was to go; nil: it is
-	err     error                                   // the first one: the run goes on without this peer's copy
+	spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
+	moved   error                                   // why the model went to a spare folder, or nil
+	err     error                                   // the first failure; the run continues without this copy
 }
 
-// checkOut says why the model's files can't be put into dir, as far as one can know before training, and removes what runs
-// that were killed left there.
+// checkOut checks before training that the model's files can be written to dir. It also removes temporary files left by
+// killed runs.
 func checkOut(dir string, m model.Model) error {
 	for _, name := range []string{modelFile, configFile} {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-			return &ConfigError{"out", fmt.Errorf("%s is no file, but the model's %s goes there: choose another folder", path, name)}
+			return &ConfigError{"out",
+				fmt.Errorf("%s is no file, but the model's %s goes there: choose another folder", path, name)}
 		}
 		if err := safetensors.RemoveStale(path); err != nil {
-			return &ConfigError{"out", fmt.Errorf("what an earlier run left behind: %w", err)}
+			return &ConfigError{"out", fmt.Errorf("remove an earlier run's temporary files: %w", err)}
 		}
 	}
 	if err := checkRoom(dir, "the model", modelBytes(m)); err != nil {
@@ -124,7 +124,7 @@ func checkOut(dir string, m model.Model) error {
 	return nil
 }
 
-// modelBytes is how long the files of a model are.
+// modelBytes returns the approximate size of a model's files.
 func modelBytes(m model.Model) int64 {
 	need := int64(1 << 16) // headers and config.json
 	for _, u := range m.Units() {
@@ -135,7 +135,7 @@ func modelBytes(m model.Model) int64 {
 	return need
 }
 
-// checkRoom says that the disk of dir has too little room for something, if that is known.
+// checkRoom returns an error if dir's disk is known to have fewer than need bytes free.
 func checkRoom(dir, what string, need int64) error {
 	if free, ok := freeBytes(dir); ok && free < need {
 		return fmt.Errorf("%s needs %s, and the disk of %s has %s left", what, report.Bytes(need), dir, report.Bytes(free))
@@ -143,8 +143,7 @@ func checkRoom(dir, what string, need int64) error {
 	return nil
 }
 
-// CheckOut says why the model of a run can't be kept in dir, a folder that is there, as far as one can know before
-// training.
+// CheckOut checks before training that the run's model can be written to dir, which must exist.
 func CheckOut(run RunFile, dir string) error {
 	m, err := buildModel(run.Model)
 	if err != nil {
@@ -153,7 +152,7 @@ func CheckOut(run RunFile, dir string) error {
 	return checkOut(dir, m)
 }
 
-// newOutput begins the model's file in dir, which checkOut has passed.
+// newOutput creates the model's file in dir. Call Check on dir first.
 func newOutput(dir string, m model.Model) (*output, error) {
 	f, err := createModel(dir, m)
 	if err != nil {
@@ -172,7 +171,7 @@ func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 	return safetensors.Create(filepath.Join(dir, modelFile), list, map[string]string{"format": "pt"})
 }
 
-// move goes on in a spare folder. why is what went wrong in the one before; nil: there was none.
+// move switches to a spare folder. why is the failure in the previous folder, or nil if there was no folder.
 func (o *output) move(why error) error {
 	if o.spare == nil {
 		return why
@@ -196,7 +195,7 @@ func (o *output) move(why error) error {
 	}
 }
 
-// add takes a tensor. Where it can't be written, the others still need this peer to the end of the run.
+// add writes a tensor. It leaves failures for Finish to report, because the others need this peer until the run ends.
 func (o *output) add(p model.Param, values []float32) error {
 	if o.began != nil {
 		o.began()
@@ -217,20 +216,20 @@ func (o *output) add(p model.Param, values []float32) error {
 	return nil
 }
 
-// addAt takes a tensor's values from element first on.
+// addAt writes a tensor's values, starting at element first.
 func (o *output) addAt(p model.Param, first int, values []float32) error {
 	return o.file.WriteAt(p.Name, first, kernel.Bytes(values))
 }
 
-// finish makes the files visible, both of them once they are on disk. If it is interrupted between the two, the state hash
-// in config.json is not that of the model, which whoever opens it checks. A model that can't be put into its folder is
-// kept elsewhere, and the error says where.
+// finish gives both files their final names once both are on disk. A crash between the two renames leaves a state hash
+// in config.json that doesn't match the model, which readers detect. If the model can't be put in its folder, it is
+// kept elsewhere and the error says where.
 func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash string) error {
 	lost := func(err error) error { return fmt.Errorf("the trained model was not written: %w", err) }
 	if o.err != nil {
 		return lost(o.err)
 	}
-	run.Data.Path = "" // of this machine, nobody else's business
+	run.Data.Path = "" // a local path is private
 	c := describeModel(run.Model)
 	c.RunFile, c.RunID, c.StateHash, c.Data = string(runfile.Marshal(run)), runID, stateHash, learned
 	for i, name := range o.classes {
@@ -250,22 +249,23 @@ func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash st
 		}
 		config, err = o.write(text)
 	}
-	defer os.Remove(config) // it is gone if all went well
+	defer os.Remove(config) // already renamed if all went well
 	if err = o.place(config, o.dir); err == nil {
 		return nil
 	}
-	// Another program may have the old model open, which Windows doesn't let anybody replace then.
+	// Windows refuses to replace the old model while another program has it open.
 	other, failed := durable.NewFolder(filepath.Join(o.dir, "new"))
 	if failed == nil {
 		failed = o.place(config, other)
 	}
 	if failed != nil {
-		return fmt.Errorf("the trained model is in %s, move it away before the next run: it can't get its own name: %w", o.file.Keep(), err)
+		return fmt.Errorf("the trained model is in %s, move it away before the next run: it can't be renamed: %w",
+			o.file.Keep(), err)
 	}
 	return fmt.Errorf("the trained model is in %s, since it can't be put into %s: %w", other, o.dir, err)
 }
 
-// write has both files on disk, not yet under their names.
+// write puts both files on disk under temporary names.
 func (o *output) write(text []byte) (config string, err error) {
 	if err := o.file.Finish(); err != nil {
 		return "", err
@@ -281,7 +281,7 @@ func (o *output) place(config, dir string) error {
 	return durable.Place(config, filepath.Join(dir, configFile))
 }
 
-// abort forgets what was written of a model that is not whole.
+// abort removes an unfinished model.
 func (o *output) abort() {
 	if o.file != nil {
 		o.file.Abort()

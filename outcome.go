@@ -15,7 +15,8 @@ import (
 	log "shoal/swarm/member"
 )
 
-// progress turns outcomes into the caller's Progress. When the last step is done, what follows it has begun.
+// progress returns the engine's callback for outcomes. It records each step and calls Config.Progress. After the last
+// step it also announces the next phase.
 func (m *member) progress() func(*fsdp.Outcome, []float64, []fsdp.StepHash) {
 	p := Progress{Phase: Training, Steps: m.task.run.Train.Steps}
 	p.Samples = m.history.copy().Samples
@@ -52,7 +53,7 @@ func (m *member) progress() func(*fsdp.Outcome, []float64, []fsdp.StepHash) {
 	}
 }
 
-// begins is the step with which this run begins or goes on.
+// begins returns the step at which this run starts or resumes.
 func (m *member) begins() int {
 	if m.task.resume == nil {
 		return 0
@@ -60,7 +61,7 @@ func (m *member) begins() int {
 	return m.task.resume.Position.Step
 }
 
-// stats is this member's row of the report, as everybody gets it.
+// stats returns this peer's row of the report, encoded for the other members.
 func (m *member) stats(res *fsdp.Result) []byte {
 	meter, wire := m.device.Meter(), m.node.Stats()
 	chunksSent, chunksReceived := m.chunkBytes()
@@ -69,13 +70,16 @@ func (m *member) stats(res *fsdp.Result) []byte {
 		StandingBy:      m.view.Load().Standby && res.BackupBytes == 0,
 		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
 		OptimizerBytes: res.OptimizerBytes, BackupBytes: meter.Live(kernel.Backups),
-		GatheredPeakBytes: meter.Peak(kernel.Gathered), GradientPeakBytes: meter.Peak(kernel.GradientWork) + res.GradientBytes,
+		GatheredPeakBytes:   meter.Peak(kernel.Gathered),
+		GradientPeakBytes:   meter.Peak(kernel.GradientWork) + res.GradientBytes,
 		ActivationPeakBytes: meter.Peak(kernel.Activations), RSSPeakBytes: sysinfo.PeakRSS(),
-		BytesSent: wire.BytesSent + wire.ControlSent + chunksSent, BytesReceived: wire.BytesReceived + wire.ControlReceived + chunksReceived,
-		ControlSent: wire.ControlSent, ControlReceived: wire.ControlReceived,
+		BytesSent:     wire.BytesSent + wire.ControlSent + chunksSent,
+		BytesReceived: wire.BytesReceived + wire.ControlReceived + chunksReceived,
+		ControlSent:   wire.ControlSent, ControlReceived: wire.ControlReceived,
 		PayloadRawBytes: wire.PayloadRaw, PayloadWireBytes: wire.PayloadWire,
 		Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
-		FirstMS: report.InMillis(res.First), Steps: res.Steps, TimeMS: report.NewTimes(res.Times), Timeline: report.NewTimeline(res.Timeline),
+		FirstMS: report.InMillis(res.First), Steps: res.Steps,
+		TimeMS: report.NewTimes(res.Times), Timeline: report.NewTimeline(res.Timeline),
 	})
 	if err != nil {
 		return nil
@@ -83,11 +87,13 @@ func (m *member) stats(res *fsdp.Result) []byte {
 	return b
 }
 
-// report is the run's report, from what every member has.
+// report builds the run's report from the result, which all members share.
 func (m *member) report(res *fsdp.Result) *Report {
 	r := &Report{
 		Version: report.Version, Name: text.Line(m.task.run.Name), RunID: m.runID, Strategy: m.task.run.Mesh.Strategy,
-		Reduce: m.task.run.Precision.Reduce, Exact: m.task.run.Precision.Exact, Steps: len(res.Losses), Loss: report.Losses(res.Losses), StateHash: res.StateHash, StepHashes: map[string]string{},
+		Reduce: m.task.run.Precision.Reduce, Exact: m.task.run.Precision.Exact,
+		Steps: len(res.Losses), Loss: report.Losses(res.Losses), StateHash: res.StateHash,
+		StepHashes:        map[string]string{},
 		KernelFingerprint: m.opened.Fingerprint, WallSeconds: res.Wall.Seconds(), ResumedStep: m.begins(),
 		TimelineStep: fsdp.TimelineStep(m.task.run.Train.Steps) + 1,
 	}

@@ -9,18 +9,18 @@ import (
 	"shoal/swarm/codec"
 )
 
-// packingTrial finds out what packing makes of the bytes of a step, and whether a run would pack them: with wire.packing:
-// auto by the code that decides it in a run, on a link that is as fast as planned.
+// packingTrial measures how well a step's data compresses, and whether a run would pack it. For wire.packing: auto it
+// asks the same code that decides in a run, given the planned link speed.
 type packingTrial struct {
 	mu                    sync.Mutex // given may be called by several goroutines
 	parameters, gradients packedClass
 }
 
-// packedClass is what is packed, or not, by one decision.
+// packedClass is a class of data that is packed or not as a whole.
 type packedClass struct {
 	choose    *codec.Chooser
-	all       float64 // bytes that were given
-	raw, wire float64 // of those that were tried: before, and after
+	all       float64 // total bytes sent
+	raw, wire float64 // size of the sampled bytes before and after packing
 	took      float64 // seconds to pack them
 }
 
@@ -30,7 +30,7 @@ func newPackingTrial(cfg *PlanConfig) (*packingTrial, error) {
 		return nil, err
 	}
 	link := new(codec.Link)
-	if others := float64(cfg.Peers - 1); cfg.Link > 0 && others > 0 { // all get their parts at once
+	if others := float64(cfg.Peers - 1); cfg.Link > 0 && others > 0 { // the receivers share the link
 		link.Wrote(triedBytes, time.Duration(others*bitsPerByte*triedBytes/cfg.Link*float64(time.Second)))
 	}
 	t := new(packingTrial)
@@ -38,10 +38,10 @@ func newPackingTrial(cfg *PlanConfig) (*packingTrial, error) {
 	return t, nil
 }
 
-// triedBytes is how much of each part is packed, at most.
+// triedBytes is the maximum size of the sample taken from each part.
 const triedBytes = 1 << 20
 
-// given tries the beginning of something that is given to others.
+// given packs a sample from the start of a part that is being sent.
 func (t *packingTrial) given(g fsdp.Given) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,11 +66,11 @@ func (t *packingTrial) given(g fsdp.Given) {
 	c.raw, c.wire = c.raw+float64(len(raw)), c.wire+math.Min(float64(len(packed)), float64(len(raw)))
 }
 
-// result is what is left of all bytes, and how many seconds a core needs to pack one and to unpack another.
+// result returns the fraction of bytes left after packing, and the core-seconds per byte for packing and unpacking.
 func (t *packingTrial) result() (share, cost float64) {
 	all, left := 0.0, 0.0
 	for _, c := range []*packedClass{&t.parameters, &t.gradients} {
-		if all += c.all; c.raw > 0 && c.choose.Pack(8, 4) { // too little to be a trial of its own
+		if all += c.all; c.raw > 0 && c.choose.Pack(8, 4) { // too small for the chooser to pack as a probe
 			left += c.all * c.wire / c.raw
 			cost += c.all * 2 * c.took / c.raw
 		} else {

@@ -13,11 +13,11 @@ import (
 	"shoal/status"
 )
 
-// PausedError comes, with a report so far, from a run that was paused before it was done: see Live.Pause.
+// PausedError is returned, along with a partial report, by a run that was paused.
 type PausedError struct {
-	Step, Steps int    // that were done, and that there are to be
-	Dir         string // folder with the checkpoint of Step, to go on from by Config.Resume; empty if there is none
-	Err         error  // why there is none; nil if there was no step yet, or if others have it: a browser keeps no files
+	Step, Steps int    // steps completed and steps planned
+	Dir         string // folder that holds the checkpoint of Step; empty if this peer has none
+	Err         error  // why saving failed; nil if no step was completed or other peers saved it
 }
 
 func (e *PausedError) Error() string {
@@ -34,10 +34,7 @@ func (e *PausedError) Error() string {
 
 func (e *PausedError) Unwrap() error { return e.Err }
 
-// Pause ends the run for all its members, but so that it can go on from there: each daemon saves its part of a
-// checkpoint into the first of these folders that takes it; without any, into Config.Checkpoint. Where there are
-// several daemons, tell each of them, and one folder that they share. Run returns a *PausedError then. A peer that is
-// alone doesn't finish its step for it.
+// Pause asks all members to stop. This peer saves its part of a checkpoint in the first of dirs that works.
 func (l *Live) Pause(dirs ...string) {
 	l.mu.Lock()
 	m := l.inside
@@ -49,7 +46,7 @@ func (l *Live) Pause(dirs ...string) {
 	}
 }
 
-// CheckPause says why dir, a folder that is there, can't take a checkpoint of this run, as far as one can know before.
+// CheckPause checks in advance that a checkpoint of this run fits in dir.
 func (l *Live) CheckPause(dir string) error {
 	l.mu.Lock()
 	m := l.inside
@@ -60,7 +57,7 @@ func (l *Live) CheckPause(dir string) error {
 	return checkPause(dir, m.task.model)
 }
 
-// CheckPause is Live.CheckPause for who isn't in the run.
+// CheckPause is like Live.CheckPause, for a caller that isn't in the run.
 func CheckPause(run RunFile, dir string) error {
 	m, err := buildModel(run.Model)
 	if err != nil {
@@ -73,10 +70,10 @@ func checkPause(dir string, m model.Model) error {
 	if _, err := durable.MakeFolder(dir); err != nil {
 		return err
 	}
-	return checkRoom(dir, "a checkpoint", 3*modelBytes(m)) // the parameters, and two numbers more for each
+	return checkRoom(dir, "a checkpoint", 3*modelBytes(m)) // the parameters and AdamW's two moments
 }
 
-// Last says whether the run ends when this peer goes, since no other daemon is in it.
+// Last reports whether this peer is the only daemon in the run.
 func (l *Live) Last() bool {
 	s := l.Status()
 	return s.View > 0 && !slices.ContainsFunc(s.Members, func(m status.Member) bool {
@@ -84,7 +81,7 @@ func (l *Live) Last() bool {
 	})
 }
 
-// paused is what Run returns of a run that was paused.
+// paused returns the partial report and the PausedError of a paused run.
 func (m *member) paused(res *fsdp.Result) (*Report, error) {
 	e := &PausedError{Steps: m.task.run.Train.Steps}
 	s := res.Saved
@@ -107,7 +104,7 @@ func (m *member) paused(res *fsdp.Result) (*Report, error) {
 	return m.report(res), e
 }
 
-// saves tells of a checkpoint that is being saved because the run is paused: with a large model that takes a while.
+// saves reports progress at most once a second while a pause is being saved, which takes a while for a large model.
 func (m *member) saves() {
 	if m.pause.Err() != nil && m.tellPausing != nil && time.Since(m.toldPausing) >= time.Second {
 		m.toldPausing = time.Now()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestPause: a run that is paused is saved wherever that is, also where checkpoint.every is 0, and goes on from its
-// last step to the same hash. One peer knows that it is the last one.
+// A paused run is saved at its current step, even if checkpoint.every is 0, and resumes to the same hash. A lone peer
+// knows that it is the last one.
 func TestPause(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	for _, n := range []int{1, 3} {
@@ -24,7 +24,7 @@ func TestPause(t *testing.T) {
 				c.Progress = func(p Progress) {
 					if p.Step == 12 && p.Phase == Training {
 						if live.Last() != (n == 1) {
-							t.Errorf("the last one of %d: %v", n, live.Last())
+							t.Errorf("with %d peers, Last() = %v", n, live.Last())
 						}
 						live.Pause(dir)
 					}
@@ -47,7 +47,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// What can't be saved is said, and there is a report all the same.
+// If a pause can't be saved, the error says so and there is still a report.
 func TestPauseWithoutFolder(t *testing.T) {
 	reports, errs := runAll(t.Context(), func() {}, peers(1, func(_ int, c *Config) {
 		var live *Live

@@ -16,33 +16,32 @@ import (
 	"shoal/report"
 )
 
-// PlanConfig is what MakePlan is to plan. The zero value of each field is its default.
+// PlanConfig describes the run that MakePlan plans. The zero value of each field selects its default.
 type PlanConfig struct {
 	RunFile *RunFile
 	Files   string // as in Config
 
-	// Peers is how many peers take part, all alike: each one has this machine's kind of cores. 0 means 1.
+	// Peers is the number of peers. All are assumed to have this machine's kind of cores. 0 means 1.
 	Peers int
-	// Here is how many of them share this machine, as in a testnet: as many are measured at once. 0 means 1.
+	// Here is how many of the peers share this machine, as in a testnet. They are measured together. 0 means 1.
 	Here int
-	// Memory, Cores and Kernel are those of each peer, as in Config. Memory that is 0 is the machine's, shared by those here;
-	// there can't be more cores than the machine has.
+	// Memory, Cores and Kernel apply to each peer, as in Config. If Memory is 0, the machine's memory is divided by
+	// Here. Cores can't exceed the machine's cores.
 	Memory int64
 	Cores  int
 	Kernel string
-	// Device is as in Config, but that several peers here compute on the CPU by default, as in a testnet.
+	// Device is the same as in Config, except that it defaults to the CPU if Here is more than 1, as in a testnet.
 	Device string
 
-	// Link is how many bits per second a peer can send, and as many receive at the same time. 0 means that the network is
-	// left out.
+	// Link is each peer's bandwidth in each direction, in bits per second. 0 leaves the network out of the plan.
 	Link float64
-	// Latency is the time that a message is on its way.
+	// Latency is the one-way delay of a message.
 	Latency time.Duration
 
-	about time.Duration // how long steps are measured
+	about time.Duration // how long to measure steps; tests shorten it
 }
 
-// Plan is what a run will need and how fast it will be, told before anybody joins. docs/plan.md explains its JSON.
+// Plan predicts what a run will need and how fast it will be. docs/plan.md explains its JSON.
 type Plan struct {
 	Version         int    `json:"version"`
 	Run             string `json:"run"` // hash of the run file
@@ -50,47 +49,46 @@ type Plan struct {
 	Model           string `json:"model"` // in words
 	ModelParameters int64  `json:"model_parameters"`
 	Strategy        string `json:"strategy"`
-	Backups         int    `json:"backups"` // copies of each shard beside its owner's
+	Backups         int    `json:"backups"` // copies of each shard besides the owner's
 	Packing         string `json:"packing"` // wire.packing of the run file
 	Peers           int    `json:"peers"`
-	Here            int    `json:"here"` // of them on this machine
+	Here            int    `json:"here"` // peers on this machine
 	Microbatches    int    `json:"microbatches"`
 	Share           int    `json:"peer_microbatches"` // the most that a peer computes in a step
 
-	// Bytes of tensors, the most of any peer.
+	// Tensor memory in bytes; maximum over the peers.
 	RestBytes  int64 `json:"rest_bytes"`  // between two steps
-	PeakBytes  int64 `json:"peak_bytes"`  // the kinds' peaks in a step, together
-	NeedBytes  int64 `json:"need_bytes"`  // without which a peer doesn't begin
-	LimitBytes int64 `json:"limit_bytes"` // that it offers
+	PeakBytes  int64 `json:"peak_bytes"`  // at the peak of a step
+	NeedBytes  int64 `json:"need_bytes"`  // the minimum that a peer needs to start
+	LimitBytes int64 `json:"limit_bytes"` // what a peer offers
 	Fits       bool  `json:"fits"`
 
-	// Bytes that a peer receives before packing, and as many that it sends: the mean of all.
+	// Bytes that a peer receives before packing; mean over the peers. It sends the same amount.
 	StepTraffic int64   `json:"step_traffic_bytes"`
 	RunTraffic  int64   `json:"run_traffic_bytes"` // with the first step's retry and the evaluation
-	Packed      float64 `json:"packed_share"`      // what packing leaves of them; 1: they are not packed
+	Packed      float64 `json:"packed_share"`      // fraction left after packing; 1 if nothing is packed
 
 	Backend          string   `json:"backend"`
 	Cores            int      `json:"cores"`
-	ComputeSeconds   float64  `json:"compute_seconds"` // of a step, without waiting for the network
+	ComputeSeconds   float64  `json:"compute_seconds"` // per step, without waiting for the network
 	LinkBits         float64  `json:"link_bits"`       // per second; 0: the network is left out
 	LatencySeconds   float64  `json:"latency_seconds"`
-	NetworkSeconds   *float64 `json:"network_seconds"`    // that a step's bytes take on the link; nil: the network is left out
-	StepSeconds      float64  `json:"step_seconds"`       // of a step, all in all
-	SamplesPerSecond float64  `json:"samples_per_second"` // of all peers
+	NetworkSeconds   *float64 `json:"network_seconds"`    // transfer time per step; nil if the network is left out
+	StepSeconds      float64  `json:"step_seconds"`       // total per step
+	SamplesPerSecond float64  `json:"samples_per_second"` // all peers together
 
-	// AloneSamplesPerSecond is what one such peer makes alone; 0 if it has no room for that, or if Peers is 1.
+	// AloneSamplesPerSecond is the speed of one peer training alone. It is 0 if the model wouldn't fit or Peers is 1.
 	AloneSamplesPerSecond float64 `json:"alone_samples_per_second,omitempty"`
 }
 
-// maxStepSeconds is more than any step is planned to take.
+// maxStepSeconds is an upper bound on the step time of any valid plan.
 const maxStepSeconds = 1e12
 
 // planVersion is Plan.Version. It grows when a field changes its meaning or goes away.
 const planVersion = 1
 
-// MakePlan works out what a run needs by the formulas that tests hold runs to, and measures on this machine how long a
-// peer's step takes. That needs a few seconds, and the memory of as many peers as are here. A *ConfigError says what is
-// wrong with cfg.
+// MakePlan computes a run's memory and traffic from formulas, and measures a peer's step time on this machine. It takes
+// a few seconds and the memory of cfg.Here peers. It returns a *ConfigError if cfg is invalid.
 func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	offered := cfg.Memory != 0
 	if err := cfg.fill(); err != nil {
@@ -104,7 +102,8 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	views := t.equals(cfg.Peers)
 	f := t.forecast(views)
 	if has := spareMemory(cfg.Here); f.need > has {
-		return nil, &ConfigError{"peers", fmt.Errorf("a peer's part of the model needs about %s, and this machine has %s for each of %s: plan more peers, or on another machine",
+		return nil, &ConfigError{"peers", fmt.Errorf("a peer's part of the model needs about %s, "+
+			"and this machine has %s for each of %s: plan more peers, or on another machine",
 			report.Bytes(f.need), report.Bytes(has), count(cfg.Here, "peer"))}
 	}
 	r, err := t.rehearse(ctx, &cfg, views)
@@ -135,7 +134,8 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	return p, nil
 }
 
-// alone measures Plan.AloneSamplesPerSecond.
+// alone measures the samples per second of one peer that trains alone. It returns 0 if the model doesn't fit, or if
+// only one peer is planned anyway.
 func (t *task) alone(ctx context.Context, cfg PlanConfig) (float64, error) {
 	views := t.equals(1)
 	if cfg.Peers == 1 || t.forecast(views).need > min(cfg.Memory, spareMemory(1)) {
@@ -143,18 +143,19 @@ func (t *task) alone(ctx context.Context, cfg PlanConfig) (float64, error) {
 	}
 	cfg.Peers, cfg.Here, cfg.about = 1, 1, cfg.about/2
 	r, err := t.rehearse(ctx, &cfg, views)
-	if err != nil { // the same has just worked with a part of the model: there is no room for all of it
+	if err != nil { // a part of the model has just worked, so the whole must be too large
 		return 0, context.Cause(ctx)
 	}
 	return float64(len(t.order(0))) / r.step, nil
 }
 
-// fill checks c and puts in what is left out.
+// fill validates c and fills in the defaults.
 func (c *PlanConfig) fill() error {
 	if c.RunFile == nil {
 		return &ConfigError{Err: errors.New("PlanConfig.RunFile is needed")}
 	}
-	if err := (&Config{Peers: c.Peers, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel, Device: c.Device}).Check(); err != nil {
+	each := Config{Peers: c.Peers, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel, Device: c.Device}
+	if err := each.Check(); err != nil {
 		return err
 	}
 	c.Peers, c.Here = cmp.Or(c.Peers, 1), cmp.Or(c.Here, 1)
@@ -168,7 +169,9 @@ func (c *PlanConfig) fill() error {
 	c.Memory, c.Cores = cmp.Or(c.Memory, spareMemory(c.Here)), cmp.Or(c.Cores, allCores())
 	switch {
 	case c.Cores > allCores():
-		return &ConfigError{"cores", fmt.Errorf("%d are more than this machine has, use 1 to %d, or plan on a machine like the peers'", c.Cores, allCores())}
+		return &ConfigError{"cores", fmt.Errorf(
+			"%d are more than this machine has, use 1 to %d, or plan on a machine like the peers'",
+			c.Cores, allCores())}
 	case c.Link < 0 || math.IsNaN(c.Link) || math.IsInf(c.Link, 0):
 		return &ConfigError{"link", fmt.Errorf("%v bits per second are not allowed here", c.Link)}
 	case c.Latency < 0:
@@ -179,29 +182,32 @@ func (c *PlanConfig) fill() error {
 	return nil
 }
 
-// plan is what is known without measuring.
+// plan returns the parts of a plan that need no measurement.
 func (t *task) plan(cfg *PlanConfig, f forecast) *Plan {
-	p := &Plan{Version: planVersion, Run: runHash(&t.run), Name: t.run.Name, Model: modelInWords(t.run), Strategy: t.run.Mesh.Strategy,
-		Packing: t.run.Wire.Packing, Peers: cfg.Peers, Here: cfg.Here, Backups: t.copies(cfg.Peers), ModelParameters: int64(fsdp.NewLayout(t.model, t.frozen).Parameters()),
-		RestBytes: f.rest, NeedBytes: f.need, LimitBytes: cfg.Memory, StepTraffic: int64(math.Round(f.received)), RunTraffic: int64(math.Round(f.run)),
-		Cores: cfg.Cores, LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds()}
-	p.Microbatches = t.microbatches()
-	return p
+	return &Plan{
+		Version: planVersion, Run: runHash(&t.run), Name: t.run.Name, Model: modelInWords(t.run),
+		ModelParameters: int64(fsdp.NewLayout(t.model, t.frozen).Parameters()), Microbatches: t.microbatches(),
+		Strategy: t.run.Mesh.Strategy, Packing: t.run.Wire.Packing, Backups: t.copies(cfg.Peers),
+		Peers: cfg.Peers, Here: cfg.Here, Cores: cfg.Cores,
+		RestBytes: f.rest, NeedBytes: f.need, LimitBytes: cfg.Memory,
+		StepTraffic: int64(math.Round(f.received)), RunTraffic: int64(math.Round(f.run)),
+		LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds(),
+	}
 }
 
-// microbatches is how many a step has, before its epoch's end.
+// microbatches returns the number of microbatches in a step. The last step of an epoch may have fewer.
 func (t *task) microbatches() int {
 	size := t.run.Train.Microbatch
 	return (len(t.order(0)) + size - 1) / size
 }
 
-// runHash names what a plan is about.
+// runHash identifies the run file that a plan was made for.
 func runHash(r *RunFile) string {
 	h := sha256.Sum256(r.Canonical())
 	return hex.EncodeToString(h[:])
 }
 
-// Check says why p is no plan of this run with so many peers, if it isn't.
+// Check returns an error unless p is a valid plan for the given run file and number of peers.
 func (p *Plan) Check(r *RunFile, peers int) error {
 	switch {
 	case p.Version != planVersion:
@@ -216,7 +222,7 @@ func (p *Plan) Check(r *RunFile, peers int) error {
 	return nil
 }
 
-// count is n things in words.
+// count formats n with a singular or plural noun.
 func count(n int, thing string) string {
 	if n == 1 {
 		return "1 " + thing

@@ -13,11 +13,11 @@ import (
 	"shoal/runfile"
 )
 
-// near says whether got is want within a share of it.
+// near reports whether got equals want within a relative tolerance.
 func near(got, want, within float64) bool { return math.Abs(got-want) <= within*want }
 
-// TestPlanOfBytes holds what is told before a run, of memory and bytes, to what its peers had. A busy machine makes peers
-// seem unequal: with more than two of them sums are those for which work follows no speed.
+// TestPlanOfBytes compares predicted memory and traffic with real runs. A busy machine makes peers seem unequal, so the
+// cases with more than two peers use formats in which work is dealt evenly, regardless of speed.
 func TestPlanOfBytes(t *testing.T) {
 	for _, c := range []struct {
 		strategy string
@@ -26,7 +26,8 @@ func TestPlanOfBytes(t *testing.T) {
 		reduce   string
 	}{
 		{"fsdp", 1, "off", "fixed32"}, {"fsdp", 2, "off", "fixed32"}, {"fsdp", 3, "on", "fp32"}, {"fsdp", 4, "off", "fp32"},
-		{"zero2", 2, "off", "fixed32"}, {"zero2", 4, "on", "fp32"}, {"zero1", 2, "off", "fixed32"}, {"zero1", 3, "off", "bf16"},
+		{"zero2", 2, "off", "fixed32"}, {"zero2", 4, "on", "fp32"},
+		{"zero1", 2, "off", "fixed32"}, {"zero1", 3, "off", "bf16"},
 		{"ddp", 1, "off", "fixed32"}, {"ddp", 2, "on", "fixed16"}, {"ddp", 4, "off", "fp32"},
 	} {
 		t.Run(fmt.Sprintf("%s, %d peers, packing %s, %s", c.strategy, c.peers, c.packing, c.reduce), func(t *testing.T) {
@@ -45,19 +46,21 @@ func TestPlanOfBytes(t *testing.T) {
 			})...)[0]
 			rest, received := r.Measured()
 			if !near(rest, float64(planned.rest), 0.05) {
-				t.Errorf("a peer held %.0f bytes at rest, planned are %d", rest, planned.rest)
+				t.Errorf("a peer held %.0f bytes at rest, planned %d", rest, planned.rest)
 			}
 			if want := planned.run / float64(r.Steps); !near(received, want, 0.05) {
-				t.Errorf("a peer received %.0f bytes a step before packing, planned are %.0f: %+.1f%%", received, want, 100*(received/want-1))
+				t.Errorf("a peer received %.0f bytes a step before packing, planned %.0f: %+.1f%%",
+					received, want, 100*(received/want-1))
 			}
-			if r.Plan == nil || r.Plan.Step != nil || int64(r.Plan.Rest.Planned) != planned.rest || !near(r.Plan.Received.Planned, planned.run/float64(r.Steps), 0.001) {
-				t.Errorf("the report compares with %+v, planned are %+v", r.Plan, planned)
+			if r.Plan == nil || r.Plan.Step != nil || int64(r.Plan.Rest.Planned) != planned.rest ||
+				!near(r.Plan.Received.Planned, planned.run/float64(r.Steps), 0.001) {
+				t.Errorf("the report compares with %+v, want %+v", r.Plan, planned)
 			}
 		})
 	}
 }
 
-// smallPlan is a plan of the small run that takes a moment.
+// smallPlan returns the settings for a quick plan of the small run.
 func smallPlan(change func(*PlanConfig)) PlanConfig {
 	c := PlanConfig{RunFile: small(), Peers: 2, Cores: 1, Memory: 1 << 30, about: 50 * time.Millisecond}
 	if change != nil {
@@ -68,7 +71,7 @@ func smallPlan(change func(*PlanConfig)) PlanConfig {
 
 func TestMakePlan(t *testing.T) {
 	even := small()
-	even.Precision.Reduce = "fp32" // so that work follows no speed
+	even.Precision.Reduce = "fp32" // so that work is dealt evenly
 	run := together(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
 			c.RunFile = even
@@ -78,17 +81,20 @@ func TestMakePlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.ModelParameters != run.ModelParameters || p.Microbatches != 4 || p.Share != 2 || p.Backups != 1 || p.Backend != run.Peers[0].Backend {
+	if p.ModelParameters != run.ModelParameters || p.Microbatches != 4 || p.Share != 2 || p.Backups != 1 ||
+		p.Backend != run.Peers[0].Backend {
 		t.Errorf("planned %+v", p)
 	}
-	if p.NetworkSeconds != nil || p.StepSeconds != p.ComputeSeconds || !near(p.SamplesPerSecond*p.StepSeconds, 16, 1e-9) || p.StepSeconds <= 0 {
+	if p.NetworkSeconds != nil || p.StepSeconds != p.ComputeSeconds ||
+		!near(p.SamplesPerSecond*p.StepSeconds, 16, 1e-9) || p.StepSeconds <= 0 {
 		t.Errorf("times without a network: %+v", p)
 	}
 	for _, r := range run.Peers {
 		rest := float64(r.ParameterBytes + r.GradientBytes + r.OptimizerBytes + r.BackupBytes)
 		most := rest + float64(r.GatheredPeakBytes+r.GradientPeakBytes-r.GradientBytes+r.ActivationPeakBytes)
 		if !near(rest, float64(p.RestBytes), 0.05) || float64(p.PeakBytes) < 0.7*most || float64(p.PeakBytes) > 1.5*most {
-			t.Errorf("rank %d held %.0f bytes at rest and %.0f at most, planned are %d and %d", r.Rank, rest, most, p.RestBytes, p.PeakBytes)
+			t.Errorf("rank %d held %.0f bytes at rest and %.0f at most, planned %d and %d",
+				r.Rank, rest, most, p.RestBytes, p.PeakBytes)
 		}
 	}
 	text, err := json.Marshal(p)
@@ -106,15 +112,17 @@ func TestMakePlan(t *testing.T) {
 		"negative": func(p *Plan) { p.RunTraffic = -5 },
 	} {
 		if spoil(back); back.Check(even, 2) == nil {
-			t.Errorf("a damaged plan was taken: %s", name)
+			t.Errorf("a damaged plan was accepted: %s", name)
 		}
 		*back = *p
 	}
 	other := *even
 	other.Train.Batch++
-	for why, err := range map[string]error{"run": p.Check(&other, 2), "peers": p.Check(even, 3), "version": new(Plan).Check(even, 2)} {
+	for why, err := range map[string]error{
+		"run": p.Check(&other, 2), "peers": p.Check(even, 3), "version": new(Plan).Check(even, 2),
+	} {
 		if err == nil {
-			t.Errorf("a plan of another %s was taken", why)
+			t.Errorf("a plan with the wrong %s was accepted", why)
 		}
 	}
 	if err := p.Check(even, 2); err != nil {
@@ -122,10 +130,10 @@ func TestMakePlan(t *testing.T) {
 	}
 }
 
-// TestPlanOfSlowLink: where the link is what takes long, the bytes are the step.
+// On a slow link, the transfer time determines the step time.
 func TestPlanOfSlowLink(t *testing.T) {
 	p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) {
-		c.RunFile.Mesh.Backups = 0 // or both would hold all
+		c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything
 		c.Link, c.Latency = 1e5, 10*time.Millisecond
 	}))
 	if err != nil {
@@ -135,7 +143,7 @@ func TestPlanOfSlowLink(t *testing.T) {
 	if !near(*p.NetworkSeconds, bytes, 1e-3) {
 		t.Errorf("%d bytes at 100 kbit a second take %v s, want %v", p.StepTraffic, *p.NetworkSeconds, bytes)
 	}
-	// Headers, the first unit's way, and four messages at the end.
+	// Add headers, the first unit's latency, and four messages at the end.
 	if want := 1.05*bytes + 0.05; !near(p.StepSeconds, want, 0.01) || p.StepSeconds < want {
 		t.Errorf("a step takes %v s, want a little more than %v", p.StepSeconds, want)
 	}
@@ -166,7 +174,7 @@ func TestStepTime(t *testing.T) {
 	}
 }
 
-// TestRehearsalFails: peers that rehearse together don't wait for one that can't.
+// Peers that rehearse together don't wait for one that has failed.
 func TestRehearsalFails(t *testing.T) {
 	run := runfile.Default()
 	task, err := newTask(t.Context(), run, Config{})
@@ -185,7 +193,7 @@ func TestRehearsalFails(t *testing.T) {
 	}
 }
 
-// TestPlanOfMany: there can be fewer microbatches than peers, and more peers than one connection has streams for two each.
+// Planning works with fewer microbatches than peers, and with too many peers to give each its own streams.
 func TestPlanOfMany(t *testing.T) {
 	for _, c := range []struct{ peers, here, batch int }{{2, 1, 4}, {3, 2, 4}, {5, 5, 8}, {32, 1, 16}, {20, 20, 100}} {
 		p, err := MakePlan(t.Context(), smallPlan(func(cfg *PlanConfig) {
@@ -196,7 +204,8 @@ func TestPlanOfMany(t *testing.T) {
 			continue
 		}
 		m := (c.batch + 3) / 4
-		if want := (m + c.peers - 1) / c.peers; p.Microbatches != m || p.Share != want || p.LimitBytes != spareMemory(c.here) {
+		want := (m + c.peers - 1) / c.peers
+		if p.Microbatches != m || p.Share != want || p.LimitBytes != spareMemory(c.here) {
 			t.Errorf("%+v: planned %+v, want %d of %d microbatches and %d bytes", c, p, want, m, spareMemory(c.here))
 		}
 	}
@@ -228,20 +237,21 @@ func TestPlanRefuses(t *testing.T) {
 	}
 }
 
-// TestPlanFits: what a peer offers must be enough for all that it holds at one moment.
+// A plan fits only if the offered memory covers the peak.
 func TestPlanFits(t *testing.T) {
 	for _, memory := range []int64{1 << 20, 1 << 30} {
 		p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile.Model.Dim, c.Memory = 64, memory }))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := memory >= max(p.PeakBytes, p.NeedBytes); p.Fits != want || p.Fits != (memory > 1<<20) || p.LimitBytes != memory {
+		want := memory >= max(p.PeakBytes, p.NeedBytes)
+		if p.Fits != want || p.Fits != (memory > 1<<20) || p.LimitBytes != memory {
 			t.Errorf("%d bytes offered, %d at most, %d needed: fits %v", memory, p.PeakBytes, p.NeedBytes, p.Fits)
 		}
 	}
 }
 
-// TestPlanOfPacking compares what packing is expected to leave with what it left.
+// TestPlanOfPacking compares the predicted compression with a real run.
 func TestPlanOfPacking(t *testing.T) {
 	run := small()
 	run.Wire.Packing = "on"
@@ -258,9 +268,9 @@ func TestPlanOfPacking(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := float64(packed) / float64(sent); !near(p.Packed, want, 0.1) || p.Packed > 0.95 {
-		t.Errorf("packed to %.3f, planned were %.3f", want, p.Packed)
+		t.Errorf("packed to %.3f, planned %.3f", want, p.Packed)
 	}
-	// What is smaller than 64 KiB is never packed by itself. Larger parts are, on a slow link.
+	// With packing: auto, parts under 64 KiB are never packed. Larger parts are packed on a slow link.
 	for link, want := range map[float64]bool{0: false, 1e6: true, 1e13: false} {
 		large := *small()
 		large.Model.Dim, large.Mesh.Backups = 128, 0

@@ -13,23 +13,24 @@ import (
 	"shoal/kernel"
 )
 
-// rehearsed is what was measured of a peer's step.
+// rehearsed holds the measurements of a peer's step.
 type rehearsed struct {
 	backend      string
-	card         int64 // bytes that were free on the GPU; 0 without one
-	offload      bool  // shards are not there
-	share        int   // microbatches
-	peak         int64 // bytes in a step, beside those at rest
-	step, update float64
-	packed       float64 // what packing leaves of the bytes, as a share
-	packing      float64 // what it costs a core, in seconds a byte
+	card         int64   // bytes that were free on the GPU; 0 without one
+	offload      bool    // the shards are kept in main memory, not on the GPU
+	share        int     // microbatches per step
+	peak         int64   // bytes that a step needs on top of the resting state
+	step, update float64 // seconds for a whole step, and for its update alone
+	packed       float64 // fraction of the bytes left after packing
+	packing      float64 // cost of packing in core-seconds per byte
 }
 
-// rehearse has as many peers as cfg.Here names take steps at once on this machine, each waiting for the others as in a run, but
-// for those to whom no microbatch is left. Times are their median, memory is the most of any. One that fails ends all.
+// rehearse runs the steps of cfg.Here peers on this machine. They wait for each other as in a real run. Peers that
+// would get no microbatch are left out. It returns the median times and the highest memory use. If one peer fails, all
+// stop.
 func (t *task) rehearse(ctx context.Context, cfg *PlanConfig, views []fsdp.View) (r rehearsed, err error) {
 	n := min(cfg.Here, t.microbatches())
-	defer sysinfo.SpareProcs(n*(allCores()+1) - allCores())() // as so many processes would have
+	defer sysinfo.SpareProcs(n*(allCores()+1) - allCores())() // the threads of n separate processes
 	list, company := make([]rehearsed, n), fsdp.NewCompany(n)
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range list {
@@ -49,8 +50,10 @@ func (t *task) rehearse(ctx context.Context, cfg *PlanConfig, views []fsdp.View)
 	return r, nil
 }
 
-func (t *task) rehearseOne(ctx context.Context, cfg *PlanConfig, v *fsdp.View, company *fsdp.Company) (r rehearsed, err error) {
-	d, err := openDevice(&Config{Device: cfg.Device, Cores: cfg.Cores, Kernel: cfg.Kernel, Memory: cfg.Memory}, t.computes(cfg.Peers))
+func (t *task) rehearseOne(ctx context.Context, cfg *PlanConfig, v *fsdp.View,
+	company *fsdp.Company) (r rehearsed, err error) {
+	d, err := openDevice(&Config{Device: cfg.Device, Cores: cfg.Cores, Kernel: cfg.Kernel, Memory: cfg.Memory},
+		t.computes(cfg.Peers))
 	if err != nil {
 		return r, err
 	}
@@ -81,28 +84,32 @@ func (t *task) rehearseOne(ctx context.Context, cfg *PlanConfig, v *fsdp.View, c
 		return r, err
 	}
 	meter, left := c.Device.Meter(), time.Duration(took.Share-took.Microbatches)
-	r = rehearsed{backend: c.Device.Name(), card: d.Card, offload: d.Offload, share: took.Share, update: took.Update.Seconds(),
-		step: (took.Step + left*took.Microbatch).Seconds()}
+	r = rehearsed{backend: c.Device.Name(), card: d.Card, offload: d.Offload, share: took.Share,
+		update: took.Update.Seconds(), step: (took.Step + left*took.Microbatch).Seconds()}
 	r.packed, r.packing = packing.result()
-	rest := meter.Peak(kernel.Parameters) + meter.Peak(kernel.Gradients) + meter.Peak(kernel.Optimizer) + meter.Peak(kernel.Backups)
-	r.peak = meter.Most() - rest + meter.Peak(kernel.Activations)*int64(took.Share-took.Microbatches)/int64(took.Microbatches)
+	rest := meter.Peak(kernel.Parameters) + meter.Peak(kernel.Gradients) +
+		meter.Peak(kernel.Optimizer) + meter.Peak(kernel.Backups)
+	r.peak = meter.Most() - rest +
+		meter.Peak(kernel.Activations)*int64(took.Share-took.Microbatches)/int64(took.Microbatches)
 	return r, nil
 }
 
-// travel is how long a step's bytes and messages are on their way, in seconds.
+// travel holds the network times of a step, in seconds.
 type travel struct {
-	bytes float64 // all bytes, one after another on the link
-	back  float64 // of these, gradients and sums, which the backward pass has to compute first
-	start float64 // until the first byte of the first unit is there; later ones are asked for ahead of time
-	first float64 // until the first unit is there, before which nothing is computed
-	last  float64 // for the last gradient, when nothing is left to compute
-	end   float64 // the messages by which all know that a step is committed
-	pause float64 // the part of computing beside which nothing travels: between the last unit's arrival and its gradient, if units stay
+	bytes float64 // to send all bytes back to back
+	back  float64 // the part of that for gradients and sums, which must wait for the backward pass
+	start float64 // until the first byte of the first unit arrives; later units are prefetched
+	first float64 // until the whole first unit has arrived and computing can start
+	last  float64 // to send the last gradient, after computing has ended
+	end   float64 // for the messages that commit the step
+	// pause is the fraction of the compute time during which the link is idle. If gathered units are kept, nothing
+	// travels between the arrival of the last unit and its gradient.
+	pause float64
 }
 
 const (
 	bitsPerByte = 8
-	framing     = 1.05 // bytes on a link for each one of a stream: headers of Ethernet, IP, TCP and TLS
+	framing     = 1.05 // link bytes per stream byte, due to Ethernet, IP, TCP and TLS headers
 )
 
 func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed float64) travel {
@@ -124,22 +131,21 @@ func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed flo
 	}
 }
 
-// messages is how many must arrive, one after another, from the moment when the last gradient is computed to the commit of
-// the step everywhere.
+// messages returns the number of sequential messages between the last gradient and the step's commit on all peers.
 func messages(peers int) int {
 	if peers == 1 {
 		return 0
 	}
-	n := 4 // a gradient, its sum for backups or that it has arrived, Ready, the commit
+	n := 4 // the gradient, its sum for the backups or its acknowledgement, Ready, the commit
 	if peers > 2 {
-		n += 2 // the other voters say that they have the log's entry
+		n += 2 // the other voters receive and acknowledge the log entry
 	}
 	return n
 }
 
-// step is how long a step takes. Bytes travel while others are computed with, so of the two what takes longer counts, with
-// what can't go on beside it: the ends of the network's part, or the update. The forward pass, a third of the
-// computing, hides no gradients.
+// step returns the duration of a step. Transfer and computation overlap, so the slower one counts, plus whatever can't
+// overlap with it: the first and last transfer, or the update. No gradients travel during the forward pass, which is a
+// third of the computation.
 func (n travel) step(r rehearsed) float64 {
 	travelling := max(n.start+n.bytes, n.first+r.step/3+n.back) + n.pause*r.step + r.update
 	return max(n.first+r.step+n.last, travelling) + n.end

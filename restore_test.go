@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// TestGoesBack: without backups, one of three dies after step 15. The others go back to the checkpoint of step 10 by
-// themselves: what came after it is dropped and made again, and they end as if nothing had happened.
+// Without backups, one of three peers dies after step 15. The others roll back to the checkpoint of step 10 on their
+// own, repeat the later steps, and finish as if nothing had happened.
 func TestGoesBack(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	dir, out := t.TempDir(), t.TempDir()
@@ -41,7 +41,8 @@ func TestGoesBack(t *testing.T) {
 	for _, got := range reports[:2] {
 		sameRun(t, want, got)
 		if got.ResumedStep != 10 || got.Steps != 30 || !maps.Equal(got.StepHashes, want.StepHashes) {
-			t.Errorf("it says that it went on from step %d of %d with hashes %v, want step 10 of 30 and %v", got.ResumedStep, got.Steps, got.StepHashes, want.StepHashes)
+			t.Errorf("resumed at step %d of %d with hashes %v, want step 10 of 30 and %v",
+				got.ResumedStep, got.Steps, got.StepHashes, want.StepHashes)
 		}
 		if n := len(got.Views); n != 2 || got.Views[1].Step != 10 || len(got.Views[1].Members) != 2 {
 			t.Errorf("the views are %+v", got.Views)
@@ -58,21 +59,22 @@ func TestGoesBack(t *testing.T) {
 		all = append(all, s)
 	}
 	if !slices.Equal(steps, all) {
-		t.Errorf("it says that it has done the steps %v, want %v", steps, all)
+		t.Errorf("reported steps %v, want %v", steps, all)
 	}
-	if said.count("unless that comes back, the run goes back to the checkpoint of step 10") != 1 || said.count(": going back to the checkpoint of step 10: 2 peers now") != 1 {
+	if said.count("unless that comes back, the run goes back to the checkpoint of step 10") != 1 ||
+		said.count(": going back to the checkpoint of step 10: 2 peers now") != 1 {
 		t.Errorf("said %q", said.lines)
 	}
 	if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
-		t.Errorf("%v is there at the end, want the newest two", got)
+		t.Errorf("found %v at the end, want the newest two", got)
 	}
 	if _, err := OpenTrained(out); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestGoesBackWithoutAllFiles: the run goes back when two peers are in it that have not all files of the checkpoint. These stay
-// members, wait until the others have read it, and get their parts from them; all end as if nothing had happened.
+// The run rolls back while two of its peers lack the checkpoint's files. These two stay members, wait until the others
+// have read it, and get their shards from them. All finish as if nothing had happened.
 func TestGoesBackWithoutAllFiles(t *testing.T) {
 	run := small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
@@ -113,7 +115,8 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 			case <-ctx.Done():
 				return
 			}
-			late[i], lateErr[i] = Run(ctx, Config{Link: link, Memory: 1 << 30, Cores: 1, Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Checkpoint: t.TempDir(), OnNotice: said.add})
+			late[i], lateErr[i] = Run(ctx, Config{Link: link, Memory: 1 << 30, Cores: 1,
+				Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Checkpoint: t.TempDir(), OnNotice: said.add})
 		})
 	}
 	reports, errs := runAll(ctx, cancel, cfgs)
@@ -124,13 +127,13 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 		}
 		sameRun(t, want, got)
 		if got.ResumedStep == 0 || got.ResumedStep%150 != 0 || !maps.Equal(got.StepHashes, want.StepHashes) {
-			t.Errorf("peer %d: it says that it went on from step %d", i, got.ResumedStep)
+			t.Errorf("peer %d: resumed at step %d", i, got.ResumedStep)
 		}
 		if !reflect.DeepEqual(got.Views, reports[0].Views) {
 			t.Errorf("peer %d: the views are %+v, want %+v", i, got.Views, reports[0].Views)
 		}
 	}
-	if said.count("this peer doesn't have all of it, and comes in again when the others have read it") != 2 {
+	if said.count("this peer doesn't have all of it, and will rejoin once the others have read it") != 2 {
 		t.Errorf("the late ones said %q", said.lines)
 	}
 }

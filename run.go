@@ -17,35 +17,35 @@ import (
 	"shoal/swarm"
 )
 
-// member is one peer's part in a run while it lasts.
+// member is one peer's part in a run.
 type member struct {
 	cfg        Config
 	task       *task
 	device     kernel.Device
-	opened     *device.Device // the same, as it was opened
+	opened     *device.Device // device without the wrapper for Config.Slow
 	memory     int64          // bytes that this peer offers
 	host       *peer.Host
-	link       peer.Link // of the run
+	link       peer.Link // the run's link
 	runID      string
-	undo       func() // removes the folders that were made for it, if nothing came into them; nil if there are none
+	undo       func() // removes the folders created for Config.Out if they are empty; may be nil
 	chunks     exchange
-	checkpoint *checkpoint.Checkpoint // that the run goes on from; nil: it begins afresh
-	lock       *checkpoint.Lock       // on Config.Checkpoint; nil without
-	missing    error                  // why a peer that joins has no such checkpoint: it comes in once the run has begun
+	checkpoint *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
+	lock       *checkpoint.Lock       // on Config.Checkpoint; nil if that is empty
+	missing    error                  // why this peer lacks that checkpoint; it then joins after the start
 	history    history
 	live       *Live
 
-	pause       context.Context // ends when the run is to be paused
+	pause       context.Context // cancelled to request a pause
 	pauseNow    func()
-	pauseDirs   atomic.Pointer[[]string] // where its checkpoint goes: into the first that takes it
-	tellPausing func()                   // tells Config.Progress
+	pauseDirs   atomic.Pointer[[]string] // folders to try, in order, for the pause's checkpoint
+	tellPausing func()                   // reports the Pausing phase to Config.Progress
 	toldPausing time.Time
 
-	// Of this membership: a peer that was taken out by mistake joins again as another member.
+	// The current membership. A peer that was removed by mistake rejoins as a new member.
 	node *swarm.Node
 	view atomic.Pointer[swarm.View]
 	out  *output // nil: this peer doesn't keep the model
-	comm *comm   // of the engine
+	comm *comm   // the engine's view of node
 }
 
 func run(ctx context.Context, cfg Config) (rep *Report, err error) {
@@ -64,7 +64,7 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 			m.undo()
 		}
 	}()
-	// What is opened lasts until this peer is out of the run, which is some time after ctx has ended.
+	// The network and the data must outlive ctx, because a peer that leaves first hands over its shards.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
@@ -102,7 +102,8 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 	}
 }
 
-// prepare checks the configuration and opens the device and the network, but talks to nobody.
+// prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
+// doesn't use the network.
 func (m *member) prepare(ctx context.Context) (err error) {
 	cfg := &m.cfg
 	if cfg.Log == nil {
@@ -128,7 +129,7 @@ func (m *member) prepare(ctx context.Context) (err error) {
 			m.task.close()
 		}
 	}()
-	if cfg.joins() { // and learns later what is trained
+	if cfg.joins() { // the task comes later, from the run's description
 		return m.openDevice()
 	}
 	if cfg.RunFile == nil {
@@ -162,9 +163,9 @@ func (m *member) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// cores is how many this peer computes with.
+// cores returns the number of cores that this peer computes with.
 func (m *member) cores() int {
-	if d, ok := m.device.(interface{ Workers() int }); ok { // a browser may give fewer than were asked for
+	if d, ok := m.device.(interface{ Workers() int }); ok { // a browser may start fewer than requested
 		return d.Workers()
 	}
 	if m.cfg.Cores > 0 {
@@ -173,13 +174,13 @@ func (m *member) cores() int {
 	return allCores()
 }
 
-// cause prefers what the log says about the end of the run to what a stream said when it broke.
+// cause returns the best explanation of why training ended. The log's reason is better than a broken stream's error.
 func (m *member) cause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if errors.Is(err, fsdp.ErrLeft) {
-		m.node.Status() // waits for the log, which says that this peer is out first, and why a moment later
+		m.node.Status() // waits for the log, which reports the removal first and its reason a moment later
 	}
 	if stopped := m.node.Err(); stopped != nil {
 		err = stopped
@@ -189,7 +190,7 @@ func (m *member) cause(ctx context.Context, err error) error {
 	return err
 }
 
-// close ends this peer's part.
+// close releases everything that the session has opened.
 func (m *member) close() {
 	if m.chunks.server != nil {
 		m.chunks.server.Close()

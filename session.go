@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	leaveWait  = 3500 * time.Millisecond // for the others to take over what a peer that is leaving holds
-	enterTries = 3                       // to join again
+	leaveWait  = 3500 * time.Millisecond // how long a leaving peer waits for the others to take over its shards
+	enterTries = 3                       // how often a peer tries to rejoin
 )
 
-// entry is how a membership begins.
+// entry holds what a peer needs to start a run or to join one.
 type entry struct {
-	Run      []byte // creator: the run's description
+	Run      []byte // the run's description; set only on the peer that starts it
 	Contacts []swarm.Contact
 }
 
-// open connects to the network and, where this peer joins a run, learns what it trains. It is not a member then.
+// open connects to the network. A joining peer also fetches the run's description, but doesn't become a member yet.
 func (m *member) open(ctx context.Context) (start entry, err error) {
 	m.host, err = peer.New(ctx, peer.Config{Identity: m.cfg.Identity, Listen: m.cfg.Listen, Announce: m.cfg.Announce,
 		Version: version.Version, Log: m.cfg.Log})
@@ -76,13 +76,13 @@ func (m *member) open(ctx context.Context) (start entry, err error) {
 	return start, m.joinCheckpoints()
 }
 
-// knows says whether a peer is a member of the run, as far as this one knows.
+// knows reports whether peer is a known member of the run.
 func (m *member) knows(peer string) bool {
 	node := m.chunks.known.Load()
 	return node != nil && slices.ContainsFunc(node.Members(), func(p swarm.Member) bool { return p.Peer == peer })
 }
 
-// session is one membership: from being admitted to the run's end, or to where this peer is not in it any more.
+// session runs one membership, from admission until the run ends or this peer is out of it.
 func (m *member) session(ctx context.Context, start entry) (rep *Report, err error) {
 	if err := m.enter(ctx, start); err != nil {
 		return nil, m.missed(err)
@@ -122,7 +122,7 @@ func (m *member) session(ctx context.Context, start entry) (rep *Report, err err
 	return rep, fmt.Errorf("the trained model is in %s, since %s can't take it: %w", m.out.dir, m.cfg.Out, m.out.moved)
 }
 
-// output takes the final parameters, if this peer keeps the model or is an heir.
+// output returns a writer for the final parameters, or nil if this peer neither wants the model nor is an heir.
 func (m *member) output() (o *output, err error) {
 	switch {
 	case m.cfg.Out != "":
@@ -138,7 +138,7 @@ func (m *member) output() (o *output, err error) {
 	return o, nil
 }
 
-// heir says whether this peer keeps the model if nobody is left who wants it.
+// heir reports whether this peer keeps the model if all peers that asked for it have left.
 func (m *member) heir() swarm.Heir {
 	if m.cfg.Out == "" && m.cfg.SpareOut != nil && m.task.kept {
 		return swarm.IsAHeir
@@ -146,7 +146,7 @@ func (m *member) heir() swarm.Heir {
 	return swarm.NoHeir
 }
 
-// bequeath tells who will keep the model in place of this peer, which has left.
+// bequeath tells the user which peer will keep the model now that this one has left.
 func (m *member) bequeath() {
 	if m.cfg.Out == "" {
 		return
@@ -160,13 +160,13 @@ func (m *member) bequeath() {
 	m.notice("nobody who is left will keep the trained model: to have it, join again and name a folder, as in --out ~/model")
 }
 
-// keeps says whether this peer keeps the model of the view that is.
+// keeps reports whether this peer keeps the model in the current view.
 func (m *member) keeps() bool {
 	v := m.view.Load()
 	return slices.Contains(keepers(v.Members), v.Rank)
 }
 
-// trainFrom trains from a view's beginning to the run's end, or to where the run goes back to a checkpoint.
+// trainFrom trains from the start of a view until the run ends or rolls back to a checkpoint.
 func (m *member) trainFrom(ctx context.Context, first swarm.Entry) (*fsdp.Result, error) {
 	if err := m.follow(first); err != nil {
 		return nil, err
@@ -180,8 +180,8 @@ func (m *member) trainFrom(ctx context.Context, first swarm.Entry) (*fsdp.Result
 	return m.train(ctx, engine)
 }
 
-// goBack prepares for another engine, since the run goes back to a checkpoint or this peer has missed steps, and
-// returns the entry to go on with. A peer that can't read the checkpoint waits until the others let it in again.
+// goBack prepares for a new engine after the run has rolled back or this peer has missed steps. It returns the entry to
+// continue from. A peer that can't read the checkpoint waits until the others admit it again.
 func (m *member) goBack(ctx context.Context) (first swarm.Entry, err error) {
 	used := m.opened
 	if err := m.openDevice(); err != nil {
@@ -193,13 +193,13 @@ func (m *member) goBack(ctx context.Context) (first swarm.Entry, err error) {
 	}
 	m.history.undo()
 	if v := first.View; v != nil && m.knows(m.host.Self()) {
-		m.notice("%s: this peer doesn't have all of it, and comes in again when the others have read it", v.Reason)
+		m.notice("%s: this peer doesn't have all of it, and will rejoin once the others have read it", v.Reason)
 	}
 	first, err = m.node.View(ctx)
 	return first, m.missed(err)
 }
 
-// train runs the engine. A user who wants to stop it waits, for a moment, until others have what is held here.
+// train runs the engine. When ctx is cancelled, the engine keeps running briefly while the others take over the shards.
 func (m *member) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result, error) {
 	training, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
@@ -220,11 +220,12 @@ func (m *member) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result, 
 	return res, err
 }
 
-// leave hands over what this peer holds, and returns once it is out of the run, has waited long enough, or has failed.
+// leave hands over this peer's shards. It returns when the peer is out of the run, on a timeout, or if the engine
+// fails.
 func (m *member) leave(why error, failed <-chan struct{}) {
 	others := len(m.view.Load().Members) > 1
 	if others {
-		m.notice("leaving: the others take over what is held here ...")
+		m.notice("leaving: handing this peer's shards over to the others ...")
 	}
 	start := time.Now()
 	m.node.Leave(why.Error())
@@ -234,19 +235,19 @@ func (m *member) leave(why error, failed <-chan struct{}) {
 	case <-m.node.Left():
 		switch {
 		case m.node.Deserted() && others:
-			m.notice("left the run, and so have all others: it is over")
+			m.notice("left the run, and so have all other peers: the run is over")
 		case others:
-			m.notice("left the run after %.1f s, which goes on", time.Since(start).Seconds())
+			m.notice("left the run after %.1f s; the others continue", time.Since(start).Seconds())
 			m.bequeath()
 		}
 	case <-m.node.Context().Done():
 	case <-failed:
 	case <-timer.C:
-		m.notice("left the run before all was handed over: the others go on from what they hold")
+		m.notice("left the run before the handover was complete: the others continue with the shards they hold")
 	}
 }
 
-// enter starts the run, or has the others admit this peer.
+// enter starts the run, or asks its members to admit this peer.
 func (m *member) enter(ctx context.Context, start entry) (err error) {
 	cfg := m.swarmConfig()
 	if cfg.Run = start.Run; cfg.Run != nil {
@@ -284,15 +285,16 @@ func (m *member) enter(ctx context.Context, start entry) (err error) {
 	return nil
 }
 
-// ownLink leads to this peer.
+// ownLink returns the link for joining through this peer.
 func (m *member) ownLink() peer.Link {
 	own := m.link
 	own.Peer, own.Addrs = m.host.Self(), m.host.Addrs()
 	return own
 }
 
-// enterBy asks the first of the known members that answers to let this peer in. Some are stopped, or in no run either.
-func (m *member) enterBy(ctx context.Context, cfg swarm.Config, contacts []swarm.Contact) (node *swarm.Node, err error) {
+// enterBy joins through the first contact that answers. Some contacts may be suspended or no longer in the run.
+func (m *member) enterBy(ctx context.Context, cfg swarm.Config,
+	contacts []swarm.Contact) (node *swarm.Node, err error) {
 	for range enterTries {
 		if cfg.Contact, err = firstToAnswer(ctx, cfg, contacts); err == nil {
 			node, err = swarm.Start(ctx, cfg)
@@ -306,7 +308,7 @@ func (m *member) enterBy(ctx context.Context, cfg swarm.Config, contacts []swarm
 	return nil, fmt.Errorf("join the run again: %w", err)
 }
 
-// missed is ErrEnded, with what this peer has of the run, if err says that the run has ended while it was not in it.
+// missed turns err into ErrEnded if the run ended while this peer was out of it. The message says how far the peer got.
 func (m *member) missed(err error) error {
 	been := m.view.Load() != nil
 	if !errors.Is(err, swarm.ErrDone) && !(been && deserted(err)) {
@@ -328,13 +330,13 @@ func (m *member) missed(err error) error {
 	return fmt.Errorf("%w without this peer, which %s", ErrEnded, text)
 }
 
-// deserted says whether err is that of asking a peer whose program has ended, or that is in no run any more.
+// deserted reports whether err means that the contacted peer has exited or is no longer in a run.
 func deserted(err error) bool {
 	return errors.Is(err, swarm.ErrRefused) || errors.Is(err, swarm.ErrNoRun)
 }
 
-// firstToAnswer asks all contacts at once about the run. The error is that of one who may still be in it, if there is
-// any.
+// firstToAnswer asks all contacts about the run at once, and returns the first that answers. If none does, it prefers
+// the error of a contact that may still be in the run.
 func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Contact) (*swarm.Contact, error) {
 	if len(contacts) == 1 {
 		return &contacts[0], nil
@@ -367,7 +369,7 @@ func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Conta
 	return nil, fmt.Errorf("none of the other members answers: %w", err)
 }
 
-// contacts are the other members that were there last.
+// contacts returns the other members, as last known.
 func (m *member) contacts() (list []swarm.Contact) {
 	for _, p := range m.node.Members() {
 		if p.Peer != m.host.Self() {
@@ -383,9 +385,11 @@ func (m *member) swarmConfig() swarm.Config {
 		Transport: m.transport(), Log: m.cfg.Log, RunID: m.link.Run, Secret: m.link.Secret,
 		Peers: m.cfg.Peers, OnWait: m.waits, OnStuck: m.stuck, OnStalled: m.stalled, Exact: true,
 		Judge: m.judge(), Standby: m.task.standby(), Room: m.task.room(),
-		Packing: m.task.run.Wire.Packing, Timing: timing(mesh.Timing), Backups: m.task.backups(), Ranges: m.task.ranges(), History: m.history.encode,
+		Packing: m.task.run.Wire.Packing, Timing: timing(mesh.Timing),
+		Backups: m.task.backups(), Ranges: m.task.ranges(), History: m.history.encode,
 		Offer: swarm.Offer{Kind: kind, Weight: m.memory >> 20, Cores: m.cores(), Backend: m.device.Name(),
-			Fingerprint: m.opened.Fingerprint, ModelHash: m.task.fingerprint, Version: version.Version, Out: m.cfg.Out != "", Heir: m.heir(),
+			Fingerprint: m.opened.Fingerprint, ModelHash: m.task.fingerprint, Version: version.Version,
+			Out: m.cfg.Out != "", Heir: m.heir(),
 			Late: m.missing != nil, Data: m.hasFiles(), Rate: peer.CipherRate()},
 	}
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
@@ -400,14 +404,14 @@ func (m *member) swarmConfig() swarm.Config {
 	return cfg
 }
 
-// waits tells how many peers are there, until the run has begun.
+// waits reports the number of peers to Config.OnWait until the run starts.
 func (m *member) waits(have, want int) {
 	if m.cfg.OnWait != nil && m.view.Load() == nil {
 		m.cfg.OnWait(have, want)
 	}
 }
 
-// timing is what mesh.timing names.
+// timing returns the timeouts that mesh.timing selects.
 func timing(name string) log.Timing {
 	if name == "wan" {
 		return log.WAN()
@@ -415,7 +419,7 @@ func timing(name string) log.Timing {
 	return log.LAN()
 }
 
-// stuck tells the user that the run waits for somebody, and that it goes on.
+// stuck tells the user why the run is stuck. An empty reason means that it continues.
 func (m *member) stuck(reason string) {
 	if reason == "" {
 		m.notice("the run goes on")
@@ -424,14 +428,14 @@ func (m *member) stuck(reason string) {
 	m.notice("%s", reason)
 }
 
-// stalled tells the user what a run waits for that could go on.
+// stalled tells the user what is holding up a run that isn't stuck.
 func (m *member) stalled(reason string) {
-	if m.pause.Err() == nil { // or it is being saved, which is told
+	if m.pause.Err() == nil { // a pause reports its own progress
 		m.notice("%s", reason)
 	}
 }
 
-// entered takes note of a view that begins. payload is that of the last outcome, nil before the first.
+// entered records the start of a view. payload is the last outcome, or nil if there is none yet.
 func (m *member) entered(v *swarm.View, payload []byte) {
 	m.forgetLost(v)
 	before := m.view.Swap(v)
@@ -450,7 +454,7 @@ func (m *member) entered(v *swarm.View, payload []byte) {
 	m.history.viewed(v, step)
 }
 
-// forgetLost has the network forget those who are not in the view that begins.
+// forgetLost makes the host forget the peers that are missing from the new view.
 func (m *member) forgetLost(v *swarm.View) {
 	before := m.view.Load()
 	if before == nil {
@@ -470,7 +474,7 @@ func peersInWords(n int) string {
 	return fmt.Sprintf("%d peers now", n)
 }
 
-// engine makes this member's training engine for its first view.
+// engine creates this peer's training engine, starting at the given entry.
 func (m *member) engine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
 	cfg := m.task.training()
 	cfg.Device, cfg.Start = m.device, engineEntry(first)
@@ -500,7 +504,7 @@ func (m *member) engine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, e
 	return fsdp.NewEngine(cfg)
 }
 
-// recall gets what happened in the run before this member's first step.
+// recall loads the history that precedes this peer's first step, from other members or from the checkpoint.
 func (m *member) recall(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
 	if first.Payload != nil {
 		last, err := fsdp.DecodeOutcome(first.Payload)

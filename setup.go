@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -20,39 +21,39 @@ import (
 	"shoal/runfile"
 )
 
-// task is what a run trains: the run file made real.
+// task is what a run trains: a run file with its model built and its data opened.
 type task struct {
 	run         RunFile
 	model       model.Model
 	data, eval  Dataset
-	chunks      data.ChunkSource       // what data and eval are read from, a *data.Local or *dataserve.Fetcher; nil if they are not files
-	fetched     *attemptChunks         // the same, as they are read in training; nil if they are on this machine
-	manifest    *data.Manifest         // of chunks
-	files       string                 // what was read on this machine, in words
-	notes       []string               // what a person should know of that
-	classes     []string               // of own images, by number; nil of other data
-	frozen      func(name string) bool // nil: nothing
-	fingerprint string                 // of run file, model and data
-	trained     string                 // the same without what has no influence on the result
-	resume      *resumePoint           // nil: the run begins afresh
+	chunks      data.ChunkSource       // the files' contents: a *data.Local or *dataserve.Fetcher; nil without files
+	fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local
+	manifest    *data.Manifest         // describes Chunks
+	files       string                 // names the local files in messages
+	notes       []string               // remarks about the files for the user
+	classes     []string               // class names by label; only for folders of images
+	frozen      func(name string) bool // nil if no parameter is frozen
+	fingerprint string                 // hash of run file, model and data
+	trained     string                 // the same without settings that don't affect the result
+	resume      *resumePoint           // nil if the run starts from scratch
 	kept        bool                   // the peer that started the run wants the model to be kept
 }
 
-// description is what a peer that joins fetches before it is admitted. Its JSON fields are part of the protocol.
+// description is what a joining peer fetches before it is admitted. Its JSON fields are part of the protocol.
 type description struct {
 	RunFile string         `json:"run_file"`       // without data.path
 	Model   string         `json:"model"`          // fingerprint of the task
-	Data    *data.Identity `json:"data,omitempty"` // the files that it learns from
+	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
 	Resume  *resumePoint   `json:"resume,omitempty"`
-	Kept    bool           `json:"kept,omitempty"` // see task
+	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
 }
 
-// newTask builds what run and cfg say. Its data can be read until ctx ends.
+// newTask builds the model and opens the data of a run. The data can be read until ctx ends.
 func newTask(ctx context.Context, run RunFile, cfg Config) (*task, error) {
 	return newTaskFrom(ctx, run, cfg, nil)
 }
 
-// newTaskFrom is newTask where data whose files are not on this machine come from fetch, unless that is nil.
+// newTaskFrom is like New, but uses fetch, if it isn't nil, for files that aren't on this machine.
 func newTaskFrom(ctx context.Context, run RunFile, cfg Config, fetch openFetcher) (_ *task, err error) {
 	if err := run.Validate(); err != nil {
 		return nil, err
@@ -68,7 +69,8 @@ func newTaskFrom(ctx context.Context, run RunFile, cfg Config, fetch openFetcher
 			return nil, err
 		}
 	} else if run.Model.Type != runfile.Custom || run.Data.Source != runfile.Custom {
-		return nil, fmt.Errorf("the run file says model.type: %s, data.source: %s, but the program brings its own: set both to %q",
+		return nil, fmt.Errorf(
+			"the run file says model.type: %s, data.source: %s, but the program brings its own: set both to %q",
 			run.Model.Type, run.Data.Source, runfile.Custom)
 	}
 	if t.data == nil {
@@ -83,7 +85,7 @@ func newTaskFrom(ctx context.Context, run RunFile, cfg Config, fetch openFetcher
 	return t, nil
 }
 
-// hash is a fingerprint of a run's text, a model and the data.
+// hash returns a fingerprint of a run file's text, a model and the task's data.
 func (t *task) hash(run string, m model.Model) string {
 	h := sha256.New()
 	h.Write([]byte(run))
@@ -98,13 +100,13 @@ func (t *task) hash(run string, m model.Model) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// prepareModel makes of a model what the run file says of it: its units, and which of its parameters are frozen.
+// prepareModel applies mesh.wrap and train.frozen to a model.
 func prepareModel(m model.Model, run RunFile) (wrapped model.Model, frozen func(name string) bool, err error) {
 	if err := model.Validate(m); err != nil {
 		return nil, nil, err
 	}
 	if err := fsdp.CheckFrozen(m, run.Train.Frozen); err != nil {
-		return nil, nil, fmt.Errorf("train.%w", err) // it says "frozen: ..."
+		return nil, nil, fmt.Errorf("train.%w", err) // err starts with "frozen: "
 	}
 	if frozen, err = fsdp.FrozenBy(run.Train.Frozen); err != nil {
 		return nil, nil, err
@@ -113,7 +115,7 @@ func prepareModel(m model.Model, run RunFile) (wrapped model.Model, frozen func(
 	return wrapped, frozen, err
 }
 
-// CheckModel says what is wrong with the model of a run file, as far as it can be told without data: a *ConfigError, or nil.
+// CheckModel validates a run file's model without reading any data. It returns a *ConfigError or nil.
 func CheckModel(run RunFile) error {
 	if run.Model.Type == runfile.Custom {
 		return nil
@@ -132,7 +134,8 @@ func CheckModel(run RunFile) error {
 func (t *task) build(ctx context.Context, cfg Config, fetch openFetcher) (err error) {
 	m := t.run.Model
 	if m.Type == runfile.Custom {
-		return fmt.Errorf("this run trains a Go program's own model (model.type: %s): join it with that program", runfile.Custom)
+		return fmt.Errorf("this run trains a Go program's own model (model.type: %s): join it with that program",
+			runfile.Custom)
 	}
 	if t.model, err = buildModel(m); err != nil {
 		return err
@@ -140,7 +143,7 @@ func (t *task) build(ctx context.Context, cfg Config, fetch openFetcher) (err er
 	return t.openData(ctx, cfg, fetch)
 }
 
-// buildModel makes the network that the run file names.
+// buildModel builds the network that a run file describes.
 func buildModel(m runfile.Model) (model.Model, error) {
 	if m.Type == "gpt" {
 		return gpt.New(gpt.Config{Vocab: m.Vocab, Context: m.Context, Dim: m.Dim, Depth: m.Depth, Heads: m.Heads})
@@ -149,8 +152,8 @@ func buildModel(m runfile.Model) (model.Model, error) {
 		Heads: m.Heads, Classes: m.Classes})
 }
 
-// describe is what others need to build the same task, of a run that goes on from a checkpoint or, where that is nil, begins
-// afresh.
+// describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
+// nil.
 func (t *task) describe(from *resumePoint) ([]byte, error) {
 	run := t.run
 	run.Data.Path = ""
@@ -158,8 +161,8 @@ func (t *task) describe(from *resumePoint) ([]byte, error) {
 		Resume: from, Kept: t.kept})
 }
 
-// parseDescription is describe's inverse. A program with a model of its own must come to the same fingerprint. fetch, unless
-// it is nil, gets data whose files are not on this machine.
+// parseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
+// fingerprint. fetch, if it isn't nil, gets the files that aren't on this machine.
 func parseDescription(ctx context.Context, b []byte, cfg Config, fetch fetchData) (*task, error) {
 	var d description
 	if err := json.Unmarshal(b, &d); err != nil {
@@ -169,7 +172,7 @@ func parseDescription(ctx context.Context, b []byte, cfg Config, fetch fetchData
 	if err != nil {
 		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
 	}
-	run.Data.Path = "" // others don't say which of this machine's files to open
+	run.Data.Path = "" // another peer must not choose which local files are opened
 	var others openFetcher
 	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
 		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }
@@ -188,13 +191,14 @@ func parseDescription(ctx context.Context, b []byte, cfg Config, fetch fetchData
 	}
 	if t.fingerprint != d.Model {
 		t.close()
-		return nil, fmt.Errorf("this program builds another model or data set than the peer that started the run: use the same program and version")
+		return nil, errors.New("this program builds another model or data set than the peer that started the run: " +
+			"use the same program and version")
 	}
 	t.resume, t.kept = d.Resume, d.Kept
 	return t, nil
 }
 
-// newRunID names one start of a task: two starts of one run file never meet.
+// newRunID returns a random id, so that two runs of the same run file never mix.
 func (t *task) newRunID() string {
 	nonce := make([]byte, 16)
 	rand.Read(nonce) // never fails
@@ -202,15 +206,18 @@ func (t *task) newRunID() string {
 	return hex.EncodeToString(h[:16])
 }
 
-// hyper are the training settings of the run file.
+// hyper returns the run file's hyperparameters.
 func (t *task) hyper() fsdp.Hyper {
 	r := t.run.Train
-	return fsdp.Hyper{Steps: r.Steps, Microbatch: r.Microbatch, Batch: r.Batch, LR: r.LR, MinLR: r.MinLR, Schedule: r.Schedule,
-		Warmup: r.Warmup, WeightDecay: r.WeightDecay, Clip: r.Clip, Beta1: r.Beta1, Beta2: r.Beta2, Eps: r.Eps, Seed: r.Seed,
-		HashEvery: hashEvery, Reduce: fsdp.Format(t.run.Precision.Reduce)}
+	return fsdp.Hyper{
+		Steps: r.Steps, Microbatch: r.Microbatch, Batch: r.Batch, Seed: r.Seed,
+		LR: r.LR, MinLR: r.MinLR, Schedule: r.Schedule, Warmup: r.Warmup,
+		WeightDecay: r.WeightDecay, Clip: r.Clip, Beta1: r.Beta1, Beta2: r.Beta2, Eps: r.Eps,
+		HashEvery: hashEvery, Reduce: fsdp.Format(t.run.Precision.Reduce),
+	}
 }
 
-// training is what all members' engines have in common.
+// training returns the engine settings that all members share.
 func (t *task) training() fsdp.Config {
 	mesh := t.run.Mesh
 	return fsdp.Config{
@@ -220,10 +227,12 @@ func (t *task) training() fsdp.Config {
 	}
 }
 
-// mostKept is how many bytes of gathered parameters each member keeps from the forward pass to the backward pass, if mesh.reshard is
-// auto: so much every device has, and it saves a gather.
+// mostKept is the largest model, in bytes, that mesh.reshard: auto keeps gathered. Every device can spare this much,
+// and it saves one gather per unit.
 const mostKept = 64 << 20
 
+// keepsGathered applies mesh.reshard. It reports whether a gathered unit stays in memory from the forward pass to the
+// backward pass, which is the opposite of resharding it. fsdp/schedule.go acts on the result.
 func (t *task) keepsGathered() bool {
 	mesh := t.run.Mesh
 	if mesh.Strategy != string(fsdp.FSDP) || mesh.Reshard != "auto" {
@@ -232,7 +241,7 @@ func (t *task) keepsGathered() bool {
 	return 4*fsdp.NewLayout(t.model, t.frozen).Parameters() <= mostKept
 }
 
-// backups is how many members are to hold each range beside its owner.
+// backups returns how many members should hold each range besides its owner.
 func (t *task) backups() int {
 	if t.run.Mesh.Strategy == string(fsdp.DDP) {
 		return place.All
@@ -240,7 +249,7 @@ func (t *task) backups() int {
 	return t.run.Mesh.Backups
 }
 
-// copies is how many there are of each range beside its owner's, among so many members.
+// copies returns how many backups each range actually gets, given the number of members.
 func (t *task) copies(members int) int {
 	if b := t.backups(); b >= 0 {
 		return min(b, members-1)
@@ -248,7 +257,7 @@ func (t *task) copies(members int) int {
 	return members - 1
 }
 
-// ranges are what the model is cut into, for the log.
+// ranges returns the pieces of the model that the log assigns to members.
 func (t *task) ranges() []place.Range {
 	var list []place.Range
 	for _, r := range fsdp.NewLayout(t.model, t.frozen).Ranges {
@@ -257,7 +266,7 @@ func (t *task) ranges() []place.Range {
 	return list
 }
 
-// paramType is the type in which parameters travel and are computed with.
+// paramType returns the type in which parameters are sent and used (precision.params).
 func (t *task) paramType() kernel.DType {
 	if t.run.Precision.Params == "fp32" {
 		return kernel.F32
@@ -268,7 +277,7 @@ func (t *task) paramType() kernel.DType {
 // hashEvery is the number of steps between two state hashes in the report.
 const hashEvery = 10
 
-// order is the global batch of a step, by index into the data set.
+// order returns the global batch of a step, as indices into the data set.
 func (t *task) order(step int) []int {
 	_, indices := data.Batch(t.run.Train.Seed, t.data.Len(), t.run.Train.Batch, step)
 	return indices

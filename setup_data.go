@@ -11,8 +11,7 @@ import (
 	"shoal/runfile"
 )
 
-// openData makes the samples that the run file names: they are drawn, or lie in files on this machine, or come from others
-// by fetch.
+// openData opens the samples that the run file names. They are generated, read from local files, or fetched.
 func (t *task) openData(ctx context.Context, cfg Config, fetch openFetcher) (err error) {
 	m, d := t.run.Model, t.run.Data
 	if !d.Files() {
@@ -34,7 +33,8 @@ func (t *task) openData(ctx context.Context, cfg Config, fetch openFetcher) (err
 	if fetched {
 		from = t.fetched
 	}
-	shape := data.Shape{Image: m.Image, Channels: m.Channels, Classes: m.Classes, Context: m.Context, Vocab: m.Vocab, Width: d.Width, Eval: d.Eval}
+	shape := data.Shape{Image: m.Image, Channels: m.Channels, Classes: m.Classes,
+		Context: m.Context, Vocab: m.Vocab, Width: d.Width, Eval: d.Eval}
 	shape.All = cfg.judges && cfg.began != nil && cfg.began.Compare(t.manifest.Identity) != ""
 	train, held, err := data.Open(ctx, t.manifest, from, shape)
 	if err != nil {
@@ -47,7 +47,7 @@ func (t *task) openData(ctx context.Context, cfg Config, fetch openFetcher) (err
 	if held != nil {
 		t.eval = held
 	}
-	if fetched { // whoever has the files has checked them, and each sample is checked when it is read
+	if fetched { // the peer with the files has checked them, and each sample is checked when it is read
 		return nil
 	}
 	if err := train.Check(); err != nil || held == nil {
@@ -76,7 +76,7 @@ func (t *task) drawDigits() (err error) {
 	return err
 }
 
-// paths are where the run's files are on this machine.
+// paths returns the locations of the run's files on this machine.
 func (t *task) paths(cfg Config) (paths []string, err error) {
 	d := t.run.Data
 	if cfg.Files == "" {
@@ -98,21 +98,21 @@ func (t *task) paths(cfg Config) (paths []string, err error) {
 	return paths, nil
 }
 
-// CheckData reads the files that a run's data.path names as the run will, and says in words what was read. An error
-// says why it can't learn from them.
+// CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
+// an error if the run can't train on them.
 func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 	t, err := newTask(ctx, run, Config{})
 	if err != nil {
 		return nil, configError(ctx, err)
 	}
 	defer t.close()
-	if t.manifest == nil { // they aren't files
+	if t.manifest == nil { // the data is generated
 		return nil, nil
 	}
 	return t.wasRead(), nil
 }
 
-// tellData says what was read from files on this machine.
+// tellData tells the user what was read from local files.
 func (m *member) tellData() {
 	if m.hasFiles() {
 		for _, text := range m.task.wasRead() {
@@ -121,7 +121,7 @@ func (m *member) tellData() {
 	}
 }
 
-// wasRead says in words what was read from files, and what a person should know of it.
+// wasRead returns lines for the user that describe the files read.
 func (t *task) wasRead() []string {
 	held := "too little to hold anything out"
 	if t.run.Data.Eval == 0 {
@@ -136,7 +136,9 @@ func (t *task) wasRead() []string {
 		if t.eval != nil {
 			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.eval.Len())))
 		}
-		return append([]string{fmt.Sprintf("%s: %s images of %d x %[3]d, %s", t.files, grouped(int64(t.data.Len())), t.run.Model.Image, held)}, t.notes...)
+		line := fmt.Sprintf("%s: %s images of %d x %[3]d, %s",
+			t.files, grouped(int64(t.data.Len())), t.run.Model.Image, held)
+		return append([]string{line}, t.notes...)
 	}
 	if t.eval != nil {
 		held = "the last tenth held out"
@@ -144,17 +146,20 @@ func (t *task) wasRead() []string {
 			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.eval.Len())))
 		}
 	}
-	notes := append([]string{fmt.Sprintf("%s: %s, %s samples of %d tokens, %s", t.files, ids, grouped(int64(t.data.Len())), t.run.Model.Context, held)}, t.notes...)
+	line := fmt.Sprintf("%s: %s, %s samples of %d tokens, %s",
+		t.files, ids, grouped(int64(t.data.Len())), t.run.Model.Context, held)
+	notes := append([]string{line}, t.notes...)
 	if v := t.run.Model.Vocab; t.run.Data.Bytes() && v > 256 {
-		notes = append(notes, fmt.Sprintf("model.vocab is %d, and a text has 256 different bytes: with model.vocab: 256 the model is smaller", v))
+		notes = append(notes, fmt.Sprintf(
+			"model.vocab is %d, and a text has 256 different bytes: with model.vocab: 256 the model is smaller", v))
 	}
 	return notes
 }
 
-// grouped is n with a comma between thousands.
+// grouped formats n with commas between thousands.
 func grouped(n int64) string { return report.Grouped(n, ",") }
 
-// identity says which files the run learns from; nil if there are none.
+// identity identifies the files that the run trains on. It returns nil if there are none.
 func (t *task) identity() *data.Identity {
 	if t.manifest == nil {
 		return nil
@@ -162,7 +167,7 @@ func (t *task) identity() *data.Identity {
 	return &t.manifest.Identity
 }
 
-// close gives the data's files back. Nobody may read samples any more.
+// close closes the data. No samples may be read afterwards. t may be nil.
 func (t *task) close() {
 	if t == nil {
 		return

@@ -15,7 +15,7 @@ import (
 	"shoal/runfile"
 )
 
-// ofFiles is the small run on data of the given source.
+// ofFiles returns the small run, adapted to files of the given data.source.
 func ofFiles(source string) *RunFile {
 	r := small()
 	r.SetSource(source)
@@ -28,7 +28,7 @@ func ofFiles(source string) *RunFile {
 	return r
 }
 
-// someFiles writes data for source and returns what --data says of them.
+// someFiles writes a tiny data set of the given source, and returns its value for Config.Files.
 func someFiles(t testing.TB, source string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -65,7 +65,7 @@ func someFiles(t testing.TB, source string) string {
 	return source + ":" + filepath.Join(dir, "file")
 }
 
-// One run, one hash, on files too; each peer has its own copy.
+// A run on files also has one hash for any number of peers. Each peer has its own copy of the files.
 func TestFilesOneRunOneHash(t *testing.T) {
 	hashes := map[string]string{}
 	for _, source := range []string{"mnist", "text", "tokens"} {
@@ -119,7 +119,7 @@ func TestFilesRefused(t *testing.T) {
 	}
 }
 
-// Others learn what is in the files, not where they are; and don't say which files to open here.
+// A description identifies the files' contents but not their paths. A path in a received description is ignored.
 func TestDescriptionHasNoPath(t *testing.T) {
 	run := ofFiles("text")
 	_, run.Data.Path, _ = strings.Cut(someFiles(t, "text"), ":")
@@ -129,7 +129,8 @@ func TestDescriptionHasNoPath(t *testing.T) {
 	}
 	defer first.close()
 	b, err := first.describe(nil)
-	if err != nil || strings.Contains(string(b), run.Data.Path) || !strings.Contains(string(b), first.manifest.Files[0].Root.String()) {
+	if err != nil || strings.Contains(string(b), run.Data.Path) ||
+		!strings.Contains(string(b), first.manifest.Files[0].Root.String()) {
 		t.Errorf("description is %s, %v", b, err)
 	}
 	second, err := parseDescription(t.Context(), b, Config{Files: someFiles(t, "text")}, nil)
@@ -141,7 +142,8 @@ func TestDescriptionHasNoPath(t *testing.T) {
 		t.Errorf("fingerprints %s and %s", first.fingerprint, second.fingerprint)
 	}
 	with := strings.Replace(string(b), "source: text", `source: text\n  path: `+filepath.ToSlash(run.Data.Path), 1)
-	if _, err := parseDescription(t.Context(), []byte(with), Config{}, nil); err == nil || !strings.Contains(err.Error(), "say where they are") {
+	_, err = parseDescription(t.Context(), []byte(with), Config{}, nil)
+	if err == nil || !strings.Contains(err.Error(), "say where they are") {
 		t.Errorf("a path in the description: %v, from %s", err, with)
 	}
 	other := someFiles(t, "text")
@@ -149,12 +151,14 @@ func TestDescriptionHasNoPath(t *testing.T) {
 	if err := os.WriteFile(path, []byte("another text, and a shorter one"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := parseDescription(t.Context(), b, Config{Files: other}, nil); err == nil || !strings.Contains(err.Error(), "text has 31 bytes, not 2000 (file): leave --data out and they are fetched") {
+	const want = "text has 31 bytes, not 2000 (file): leave --data out and they are fetched"
+	_, err = parseDescription(t.Context(), b, Config{Files: other}, nil)
+	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("other data: %v", err)
 	}
 }
 
-// A file that changes while its run goes on ends the run, with the file's name, for all.
+// If a file changes during a run, the run ends with an error that names the file.
 func TestFileThatChangesInARun(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -163,7 +167,8 @@ func TestFileThatChangesInARun(t *testing.T) {
 	run := ofFiles("text")
 	run.Train.Steps = 100000
 	var change sync.Once
-	_, err := Run(ctx, Config{RunFile: run, Files: files, Memory: 1 << 30, Cores: 1, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
+	_, err := Run(ctx, Config{RunFile: run, Files: files, Memory: 1 << 30, Cores: 1,
+		Listen: []string{"/ip4/127.0.0.1/tcp/0"},
 		Progress: func(Progress) {
 			change.Do(func() {
 				if err := os.WriteFile(path, []byte("another text"), 0o600); err != nil {

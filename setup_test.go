@@ -28,13 +28,14 @@ func TestDescriptionRefused(t *testing.T) {
 		"bad run file":  {strings.Replace(good, "depth: 3", "depth: -3", 1), "model.depth"},
 		"another model": {strings.Replace(good, "depth: 3", "depth: 4", 1), "another model"},
 	} {
-		if _, err := parseDescription(t.Context(), []byte(c.text), Config{}, nil); err == nil || !strings.Contains(err.Error(), c.says) {
+		_, err := parseDescription(t.Context(), []byte(c.text), Config{}, nil)
+		if err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want an error that says %q", name, err, c.says)
 		}
 	}
 }
 
-// What a peer that joins is told about the run comes from the network.
+// A description comes from the network, so the parser must handle any input.
 func FuzzParseDescription(f *testing.F) {
 	f.Add(describeSmall(f))
 	f.Add([]byte(`{"run_file":"model: {depth: 1024, dim: 16384}","model":""}`))
@@ -46,7 +47,8 @@ func FuzzParseDescription(f *testing.F) {
 			}
 			return
 		}
-		if again, err := runfile.Parse(runfile.Marshal(task.run)); err != nil || string(again.Canonical()) != string(task.run.Canonical()) {
+		again, err := runfile.Parse(runfile.Marshal(task.run))
+		if err != nil || string(again.Canonical()) != string(task.run.Canonical()) {
 			t.Fatalf("%s was read as %+v, which reads back as %+v, %v", b, task.run, again, err)
 		}
 	})

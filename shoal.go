@@ -23,106 +23,108 @@ import (
 // Dataset is a list of samples (see fsdp.Dataset).
 type Dataset = fsdp.Dataset
 
-// RunFile is what a run file says; its fields are documented in docs/run-file.md.
+// RunFile is a parsed run file. See package [runfile] for its fields and docs/run-file.md for its keys.
 type RunFile = runfile.Run
 
-// ParseRunFile reads a run file (YAML). A key that is left out has its default; an unknown key or a value that is not
-// allowed is an error that names it.
+// ParseRunFile parses a run file (YAML). Missing keys get their defaults. An unknown key or an invalid value is an
+// error that names the key.
 func ParseRunFile(text []byte) (RunFile, error) { return runfile.Parse(text) }
 
-// Report is the result of a run; its fields are documented in docs/report.md.
+// Report is the result of a run. See package [report] and docs/report.md for its fields.
 type Report = report.Report
 
-// Config is one peer's part in a run. The zero value of each field is its default.
+// Config configures one peer. The zero value of each field selects its default.
 type Config struct {
-	// RunFile is what is trained and how. The peer that starts the run sets it; a peer that joins gets it from the
-	// run and leaves it nil. With a Model of one's own its model type is "custom".
+	// RunFile says what to train and how. Only the peer that starts the run sets it; joining peers receive it from the
+	// run. If Model is set, the run file's model.type and data.source must be "custom".
 	RunFile *RunFile
 
-	// Model and Data are the program's own model and samples, the same on every peer; Eval are held-out samples, or
-	// nil. Where Model is nil, all three are made from the run file.
+	// Model and Data are the program's own model and samples, and must be the same on every peer. Eval holds optional
+	// held-out samples. If Model is nil, all three are built from the run file.
 	Model model.Model
 	Data  Dataset
 	Eval  Dataset
 
-	// Files is where this machine has the files of a run file whose data.source is files, as in "text:FILE"; several have
-	// a line each. Empty means data.path of RunFile, and for a peer that joins, that it fetches them from others. What is
-	// in them must be the same on every peer.
+	// Files locates the run's data files on this machine, one per line, as in "text:FILE". Their contents must be the
+	// same on every peer. If Files is empty, the starting peer uses the run file's data.path, and a joining peer
+	// fetches the data from the others.
 	Files string
-	// Cache is the folder for what is fetched from others, "none" for memory alone. Empty means shoal/chunks in the
-	// system's folder for caches (os.UserCacheDir).
+	// Cache is the folder for fetched data, or "none" to keep it in memory only. Empty means shoal/chunks under
+	// os.UserCacheDir.
 	Cache string
 
-	// Link joins the run that it names. Empty means: start one, or join the one that LAN names.
+	// Link names the run to join. If it is empty, the peer starts a run or joins the one that LAN names.
 	Link string
-	// Via are addresses (host:port or multiaddrs) of peers of any runs. With them, Link is the short form RUN-ID.SECRET,
-	// and they are asked where that run is. A run that is started can be found through them.
+	// Via lists addresses (host:port or multiaddrs) of peers in any run. A joining peer asks them where its run is, and
+	// Link must then have the short form RUN-ID.SECRET. A new run can be found through them.
 	Via []string
-	// LAN is the run's name on the local network. Where RunFile starts a run, it is found there by this name, and
-	// whoever is on that network may join. Where RunFile is nil and Link empty, the run of this name is joined.
+	// LAN is the run's name on the local network. A peer that starts a run advertises it under this name, and anyone on
+	// that network may join. A peer with neither RunFile nor Link joins the run with this name.
 	LAN string
 	// Peers is how many peers a new run waits for, this one included. 0 means 1.
 	Peers int
 
-	// Device is what this peer computes with: "cpu", "cuda" or, for one of several GPUs, "cuda:1". Empty, or "auto", means a
-	// GPU if there is one that computes the same bits and has memory for the run, else the processor.
+	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU if there is one that
+	// computes the same bits and has enough memory, and the CPU otherwise.
 	Device string
-	// Memory is the number of bytes that this peer offers: its share of the parameters and of the work follows it. 0
-	// means what the machine, or its container, has beside the program and a margin, or what is free on the GPU if it
-	// keeps its share there.
+	// Memory is the number of bytes that this peer offers. It determines the peer's share of the parameters and the
+	// work. 0 means the memory of the machine or container, less the program and a margin. If the shards are kept on a
+	// GPU, 0 means the GPU's free memory.
 	Memory int64
 	// Cores is the number of cores to compute with. 0 means all.
 	Cores int
-	// Kernel is the code path of the CPU: "avx512", "avx2", "neon" or "generic". Empty means the best there is. A path asks for
-	// the CPU, unless Device asks for a GPU.
+	// Kernel selects the CPU code path: "avx512", "avx2", "neon" or "generic". Empty means the best available. Setting
+	// it also selects the CPU, unless Device names a GPU.
 	Kernel string
 
-	// Listen are the addresses to listen on, as multiaddrs or host:port. Empty means all interfaces, any port.
+	// Listen lists the addresses to listen on, as multiaddrs or host:port. Empty means all interfaces, any port.
 	Listen []string
-	// Announce are further addresses under which others can dial this peer.
+	// Announce lists additional addresses at which others can dial this peer.
 	Announce []string
-	// Identity is the file with this peer's key, made if it is missing. Empty means a new key for this run.
+	// Identity is the file that holds this peer's key. It is created if missing. Empty means a new key for this run.
 	Identity string
 
 	// Out is a folder for the trained model: model.safetensors and config.json, which OpenTrained reads. Empty means that
 	// this peer doesn't keep it.
 	Out string
 
-	// SpareOut names another folder, made for it, for a model that would be lost: the one before can't take it, which is
-	// why. On a peer without Out it is asked, with nil, if the peer that started the run wanted the model and nobody who
-	// does is left. It is asked again until a folder takes it, or until it returns an error.
+	// SpareOut creates and returns a fallback folder for a model that would otherwise be lost. why is the failure in
+	// the previous folder. It is called repeatedly until a folder works or it returns an error.
+	//
+	// On a peer without Out, it is called with nil if the starting peer wanted the model and every peer that wanted it
+	// has left.
 	SpareOut func(why error) (dir string, err error)
 
-	// Checkpoint is the folder for this peer's parts of checkpoints, which it must have if checkpoint.every of the run file
-	// is not 0. Peers of one machine may share it. If it is 0, a checkpoint is saved when the run is paused (Live.Pause).
+	// Checkpoint is the folder for this peer's parts of checkpoints. Peers on one machine may share it. It is required
+	// unless the run file's checkpoint.every is 0, in which case only Live.Pause saves a checkpoint.
 	Checkpoint string
-	// Resume has a run that is started go on from the newest good checkpoint in the folder Checkpoint, which must have the
-	// files of all peers then; without one it begins afresh. Peers that join need no such word.
+	// Resume starts the run from the newest good checkpoint in Checkpoint, which must then hold the files of all peers.
+	// If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
 	Resume bool
 
-	// OnSelf is called once, with this peer's id, before it talks to anybody.
+	// OnSelf is called once with this peer's id, before it contacts any other peer.
 	OnSelf func(peerID string)
-	// OnLink is called once the run can be joined, with the link for others, on the peer that starts it.
+	// OnLink is called on the starting peer with the run's link, as soon as others can join.
 	OnLink func(link string)
-	// OnOwnLink is called on every peer once the run can be joined by way of it, with the link for that: whoever started the
-	// run may be gone when others come.
+	// OnOwnLink is called on every peer with a link for joining through that peer. This link still works after the
+	// starting peer has left.
 	OnOwnLink func(link string)
-	// OnNotice is called with each line that a user should read: that a run is being looked for, and what was found instead;
-	// that the result depends on the peers (precision.reduce: fp32 or bf16, exact: false); which GPU was taken; what a run goes on from; that a checkpoint
-	// could not be saved. It may be called at any time before Run returns, once at a time.
+	// OnNotice receives lines for the user: for example which GPU was chosen, which checkpoint the run resumes from,
+	// that a checkpoint could not be saved, or that the result depends on the peers. It may be called at any time
+	// before Run returns, one call at a time.
 	OnNotice func(text string)
-	// OnWait is called as the number of peers in a run that has not begun changes.
+	// OnWait is called whenever the number of peers changes before the run starts.
 	OnWait func(have, want int)
-	// OnLost is called when the others have gone on without this peer, before it joins again as a newcomer.
+	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
 	OnLost func(reason string)
-	// Progress is called after each step, and when what follows the last one begins; one call at a time.
+	// Progress is called after each step and at the start of each later phase, one call at a time.
 	Progress func(Progress)
 	// Trace is called for each span of a step, from several goroutines.
 	Trace func(fsdp.Event)
-	// OnLive is called once, when this peer is in the run, with what tells about it and can act on it meanwhile.
+	// OnLive is called once, when this peer has joined, with a handle for observing and controlling the run.
 	OnLive func(*Live)
-	// At is called at the points of each step at which faults are tried out, by the goroutine that computes, which waits
-	// for it. Slow, if more than 1, has this peer compute as many times slower than it could. Both are for tests.
+	// At and Slow are for tests. The computing goroutine calls At at each point of a step where a fault can be
+	// injected. If Slow is more than 1, this peer computes that many times slower.
 	At   func(fsdp.Point)
 	Slow float64
 
@@ -135,21 +137,21 @@ type Config struct {
 	wrapComm      func(fsdp.TimedComm) fsdp.Comm
 	wrapTransport func(swarm.Transport) swarm.Transport
 
-	// Log gets what a maintainer wants to know. Nil means none.
+	// Log receives diagnostics for maintainers. Nil discards them.
 	Log *slog.Logger
 }
 
-// Phase is what a run is busy with.
+// Phase is what a run is currently doing.
 type Phase string
 
 const (
 	Training   Phase = "training"
 	Evaluating Phase = "evaluating" // on held-out samples, after the last step
-	Saving     Phase = "saving"     // the model into Config.Out, after that
-	Pausing    Phase = "pausing"    // a checkpoint, since the run is paused; told again while it is written
+	Saving     Phase = "saving"     // writing the model to Config.Out, after the evaluation
+	Pausing    Phase = "pausing"    // writing the checkpoint of a pause; reported repeatedly
 )
 
-// Progress is where a run is.
+// Progress says how far a run has got.
 type Progress struct {
 	Phase       Phase
 	Step, Steps int
@@ -159,15 +161,16 @@ type Progress struct {
 	Peers       int
 }
 
-// ErrEnded is wrapped by the error of a Run whose peer was not in the run when that ended: it came too late, or came
-// back too late after the others had gone on without it.
+// ErrEnded is wrapped in Run's error if the run ended without this peer, because it joined or rejoined too late.
 var ErrEnded = errors.New("the run has ended")
 
-// Run takes part in a run until it is done, and returns its report, which is the same on every peer but for wall times.
-// When ctx is cancelled, the others take over what this peer holds before it goes. If all went well but for the files in Config.Out, there is both a
-// report and an error.
+// Run starts or joins a run, trains until it is done, and returns the report. The report is the same on every peer,
+// except for wall times. If ctx is cancelled, the peer hands its shards over to the others and leaves.
 //
-// If all cores compute, GOMAXPROCS is higher by one while it lasts, so that the network is answered at once.
+// Run returns both a report and an error if the run was paused (see [PausedError]), or if training succeeded but the
+// model could not be written to Config.Out.
+//
+// If the peer computes on all cores, Run raises GOMAXPROCS by one until it returns, to keep the network responsive.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return run(ctx, cfg)
 }

@@ -18,9 +18,9 @@ import (
 	"shoal/runfile"
 )
 
-var update = flag.Bool("update", false, "write the golden hash anew")
+var update = flag.Bool("update", false, "rewrite the golden hash")
 
-// small is a run of seconds: dim 16, depth 3, 30 steps.
+// small returns a run that takes about a second: width 16, depth 3, 30 steps.
 func small() *RunFile {
 	r := runfile.Default()
 	r.Model.Dim, r.Model.Depth, r.Model.Heads = 16, 3, 2
@@ -43,7 +43,7 @@ func together(t testing.TB, cfgs ...Config) []*Report {
 	return reports
 }
 
-// runAll runs cfgs until all have ended: the first starts the run, the others join it. An error of one cancels all.
+// runAll runs cfgs until all have ended. The first starts the run and the others join. Any error calls cancel.
 func runAll(ctx context.Context, cancel func(), cfgs []Config) ([]*Report, []error) {
 	reports := make([]*Report, len(cfgs))
 	errs := make([]error, len(cfgs))
@@ -71,7 +71,7 @@ func runAll(ctx context.Context, cancel func(), cfgs []Config) ([]*Report, []err
 	return reports, errs
 }
 
-// peers are n configurations of the small run with equal memory.
+// peers returns n configurations of the small run with equal memory.
 func peers(n int, change func(i int, c *Config)) []Config {
 	var list []Config
 	for i := range n {
@@ -100,7 +100,7 @@ func sameRun(t *testing.T, want, got *Report) {
 	}
 }
 
-// golden is the committed state hash of the small run.
+// golden returns the committed state hash of the small run.
 func golden(t testing.TB) string {
 	t.Helper()
 	text, err := os.ReadFile("testdata/small.hash")
@@ -111,7 +111,7 @@ func golden(t testing.TB) string {
 }
 
 // TestOneRunOneHash changes one factor at a time. The hash is also committed, so that other architectures, other
-// instruction sets and the noasm build are held to it.
+// instruction sets and the noasm build must match it.
 func TestOneRunOneHash(t *testing.T) {
 	want := together(t, peers(1, nil)...)[0]
 	if *update {
@@ -120,7 +120,7 @@ func TestOneRunOneHash(t *testing.T) {
 		}
 	}
 	if got := golden(t); got != want.StateHash {
-		t.Errorf("the small run's state hash is %s, committed is %s: a change moved the numbers", want.StateHash, got)
+		t.Errorf("the small run's state hash is %s, want %s: a change moved the numbers", want.StateHash, got)
 	}
 	if first, last := want.Loss[0], want.Loss[29]; !(last < first) {
 		t.Errorf("loss went from %v to %v", first, last)
@@ -193,8 +193,8 @@ func TestOneRunOneHash(t *testing.T) {
 			}
 			slices.Sort(computed)
 			slices.Sort(told)
-			if !slices.Equal(told, computed) { // whoever is first in the list need not be of rank 0
-				t.Errorf("peers tell of %v samples that they computed, the report of %v", told, computed)
+			if !slices.Equal(told, computed) { // sorted, because the peers' order need not match their ranks
+				t.Errorf("Live.Computed returns %v samples, the report has %v", told, computed)
 			}
 			if want := int64(4*100 + 32); samples != want { // 30 steps are four epochs and two batches
 				t.Errorf("peers computed %d samples, want %d", samples, want)
@@ -203,7 +203,7 @@ func TestOneRunOneHash(t *testing.T) {
 	}
 }
 
-// TestReduceOverStreams: fixed16 has one hash for any number of peers, fp32 says that it has not.
+// fixed16 gives one hash for any number of peers. fp32 warns that it doesn't.
 func TestReduceOverStreams(t *testing.T) {
 	run := func(n int, reduce string, log *bytes.Buffer) *Report {
 		return together(t, peers(n, func(i int, c *Config) {
@@ -218,7 +218,8 @@ func TestReduceOverStreams(t *testing.T) {
 	sameRun(t, one, three)
 	const says = "precision.reduce fp32: the result depends on the peers"
 	float := run(2, "fp32", &loud)
-	if strings.Contains(quiet.String(), "depends on the peers") || strings.Count(loud.String(), says) != 1 || !strings.Contains(float.Warning(), says) {
+	if strings.Contains(quiet.String(), "depends on the peers") || strings.Count(loud.String(), says) != 1 ||
+		!strings.Contains(float.Warning(), says) {
 		t.Errorf("fixed16 logs %q, fp32 %q and reports %q", quiet.String(), loud.String(), float.Warning())
 	}
 	if float.Reduce != "fp32" || float.StateHash == one.StateHash || !(float.Loss[29] < float.Loss[0]) {
@@ -226,8 +227,8 @@ func TestReduceOverStreams(t *testing.T) {
 	}
 }
 
-// allComputed runs until there is a run in which every peer computed in every step, and received at least want for the evaluation,
-// too: on a busy machine one that is slow for a moment gets nothing, and fetches nothing then.
+// allComputed repeats a run until every peer has computed in every step and received at least want bytes. On a busy
+// machine, a peer that is briefly slow gets no work in a step or in the evaluation, and then gathers nothing.
 func allComputed(t *testing.T, want []int64, run func() *Report) *Report {
 	t.Helper()
 	for range 10 {
@@ -240,15 +241,18 @@ func allComputed(t *testing.T, want []int64, run func() *Report) *Report {
 			return r
 		}
 	}
-	t.Fatalf("in ten runs somebody computed nothing in a step, or received less than %d bytes: the formula is wrong or this machine too busy", want)
+	t.Fatalf("in each of ten runs a peer was idle for a step or received less than %d bytes: "+
+		"the formula is wrong or this machine is too busy", want)
 	return nil
 }
 
-// TestReceivedBytes holds what the peers counted on their streams to the formula of docs/traffic.md.
+// TestReceivedBytes compares the bytes counted on the peers' streams with the formula in docs/costs.md.
 func TestReceivedBytes(t *testing.T) {
-	for _, c := range []struct{ strategy, reshard, reduce string }{{"fsdp", "auto", "fixed32"}, {"fsdp", "true", "fixed32"}, {"zero2", "auto", "fixed32"},
-		{"zero1", "auto", "fixed32"}, {"ddp", "auto", "fixed32"}, {"fsdp", "true", "fixed16"}, {"ddp", "auto", "fixed16"}, {"fsdp", "auto", "fp32"},
-		{"ddp", "auto", "bf16"}} {
+	for _, c := range []struct{ strategy, reshard, reduce string }{
+		{"fsdp", "auto", "fixed32"}, {"fsdp", "true", "fixed32"}, {"zero2", "auto", "fixed32"},
+		{"zero1", "auto", "fixed32"}, {"ddp", "auto", "fixed32"}, {"fsdp", "true", "fixed16"},
+		{"ddp", "auto", "fixed16"}, {"fsdp", "auto", "fp32"}, {"ddp", "auto", "bf16"},
+	} {
 		t.Run(c.strategy+" "+c.reshard+" "+c.reduce, func(t *testing.T) {
 			run := runfile.Default()
 			run.Train.Steps, run.Train.Warmup, run.Data.Eval = 4, 1, 64
@@ -289,13 +293,16 @@ func TestReceivedBytes(t *testing.T) {
 	}
 }
 
-// TestReshardAuto: members of a small model keep gathered units, those of a large one don't, unless the run file says so.
+// Gathered units are kept for a small model and dropped for a large one, unless the run file says otherwise.
 func TestReshardAuto(t *testing.T) {
 	for _, c := range []struct {
 		reshard, strategy string
 		dim               int
 		keep              bool
-	}{{"auto", "fsdp", 64, true}, {"true", "fsdp", 64, false}, {"auto", "zero2", 64, false}, {"auto", "fsdp", 512, false}, {"false", "fsdp", 512, true}} {
+	}{
+		{"auto", "fsdp", 64, true}, {"true", "fsdp", 64, false}, {"auto", "zero2", 64, false},
+		{"auto", "fsdp", 512, false}, {"false", "fsdp", 512, true},
+	} {
 		run := runfile.Default()
 		run.Mesh.Reshard, run.Mesh.Strategy, run.Model.Dim = c.reshard, c.strategy, c.dim
 		task, err := newTask(t.Context(), run, Config{})
@@ -308,16 +315,16 @@ func TestReshardAuto(t *testing.T) {
 	}
 }
 
-// TestPrefetchOverStreams records a trace: the next unit is on its way before the one before it is computed, and
-// gradients travel while earlier units are computed.
+// TestPrefetchOverStreams checks in a trace that the next unit is requested before the current one is finished, and
+// that gradients are sent during the backward pass of other units.
 func TestPrefetchOverStreams(t *testing.T) {
 	var mu sync.Mutex
 	var events []fsdp.Event
 	together(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
-			c.RunFile.Mesh.Backups = 0 // or both would hold all, and borrow nothing
+			c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything and gather nothing
 			c.RunFile.Mesh.Standby = "never"
-			c.Slow = 8 // or a moment in which the other got no processor would leave it nothing to compute
+			c.Slow = 8 // so that the other peer gets work even if it is briefly starved of CPU
 		}
 		if i == 1 {
 			c.Trace = func(e fsdp.Event) {
@@ -341,7 +348,7 @@ func TestPrefetchOverStreams(t *testing.T) {
 			}
 		}
 		if len(seen[key{fsdp.TraceForward, 0}]) == 0 {
-			continue // nothing to compute: an epoch's last batch is one microbatch, and a peer that was slow is spared
+			continue // no work: an epoch's last batch is one microbatch, and a slow peer may be skipped
 		}
 		for u := 1; u < 3; u++ {
 			next, now := seen[key{fsdp.TraceGather, u + 1}], seen[key{fsdp.TraceForward, u}]
@@ -358,7 +365,7 @@ func TestPrefetchOverStreams(t *testing.T) {
 	if ahead < 20 {
 		t.Errorf("this peer computed in %d steps of 29", ahead/2)
 	}
-	// One that waited for each reduction before it went on would have none at all.
+	// An engine that waited for each reduction would show no overlap at all.
 	if overlapped < 5 {
 		t.Errorf("%d of %d reductions overlapped the next unit's backward pass", overlapped, ahead)
 	}

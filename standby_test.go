@@ -13,7 +13,7 @@ import (
 	"shoal/swarm"
 )
 
-// withSlowPeer is three peers of which the last one needs a minute for a microbatch, or says so.
+// withSlowPeer returns three peers. The last one claims to need a minute per microbatch.
 func withSlowPeer() []Config {
 	slow := &liar{lie: whenComputing(lie{ready: func(f []any) bool { f[readyCost] = 60_000_000; return true }})}
 	slow.told = func(time.Time) {}
@@ -32,7 +32,7 @@ func standingBy(r *Report) (n int) {
 	return n
 }
 
-// TestStandsBy: a slow peer hands over what it holds, and then no step waits for it.
+// A slow peer hands over its shards, and after that no step waits for it.
 func TestStandsBy(t *testing.T) {
 	cfgs, ahead := withSlowPeer(), make(chan struct{})
 	var said notices
@@ -66,7 +66,7 @@ func TestNeverStandsBy(t *testing.T) {
 	}
 }
 
-// TestStandbyStepsIn: the leader, one of two holders, dies. The peer that stood by is filled, and nothing is lost.
+// The leader, one of two holders, dies. The peer that stood by becomes a holder, and nothing is lost.
 func TestStandbyStepsIn(t *testing.T) {
 	cfgs := withSlowPeer()
 	var stands atomic.Bool

@@ -15,29 +15,29 @@ import (
 	"shoal/swarm"
 )
 
-// Status is a run at one moment, as this peer sees it; its fields are documented in docs/status.md.
+// Status is a snapshot of a run as one peer sees it. See package [status] and docs/status.md for its fields.
 type Status = status.Status
 
-// bytesPerParameter is what a holder keeps of one: itself and two moments of AdamW, as float32.
+// bytesPerParameter is the state stored for each parameter: its value and AdamW's two moments, all float32.
 const bytesPerParameter = 12
 
 // rateWindow is how far back a rate looks: long enough to be steady, short enough to follow a change.
 const rateWindow = 10 * time.Second
 
-// Live is a run while it lasts. Its methods may be called from any goroutine, also after the run.
+// Live observes and controls a running session. Its methods may be called from any goroutine, even after the run.
 type Live struct {
 	mu     sync.Mutex
-	base   Status // what doesn't change
+	base   Status // the fields that never change
 	node   liveNode
 	counts func() (streams, conns int)
 	bytes  func() []status.Traffic
 	relays func() status.Relaying
-	lacks  string // what this peer waits for of the data; empty if it does not
+	lacks  string // why this peer is waiting for data; empty if it isn't
 	now    progressed
 	seen   []progressed // within rateWindow, oldest first
-	own    int64        // samples that were computed here
-	added  int64        // samples of the steps that were committed since this peer is there; it never falls
-	retry  int          // retries since this peer is there
+	own    int64        // samples computed by this peer
+	added  int64        // samples committed since this peer joined; never decreases
+	retry  int          // retries since this peer joined
 	membership
 }
 
@@ -48,7 +48,7 @@ type liveNode interface {
 	Readmit(ctx context.Context, peer string) error
 }
 
-// progressed is where the run was at a time.
+// progressed is the run's progress at one point in time.
 type progressed struct {
 	at      time.Time
 	step    int
@@ -56,35 +56,36 @@ type progressed struct {
 	loss    float64
 }
 
-// newLive is a Live without a membership. base has what doesn't change. counts are the host's open streams and
-// connections, bytes what has travelled, relays what is carried for others.
-func newLive(base Status, counts func() (streams, conns int), bytes func() []status.Traffic, relays func() status.Relaying) *Live {
+// newLive returns a Live without a membership. base holds the fields that never change. The functions return the host's
+// open streams and connections, its traffic, and the traffic it relays.
+func newLive(base Status, counts func() (streams, conns int), bytes func() []status.Traffic,
+	relays func() status.Relaying) *Live {
 	base.Version, base.PID = status.Version, os.Getpid()
 	return &Live{base: base, counts: counts, bytes: bytes, relays: relays, now: progressed{loss: math.NaN()}}
 }
 
-// entered begins a membership: a peer that was taken out by mistake has one after another.
+// entered starts a membership. It is called again each time the peer rejoins.
 func (l *Live) entered(node liveNode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.node = node
 }
 
-// lacking says what this peer waits for of the data, or "".
+// lacking records why this peer is waiting for data, or "" once it no longer is.
 func (l *Live) lacking(what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lacks = what
 }
 
-// retried takes note of an attempt that was begun again.
+// retried counts a retry.
 func (l *Live) retried() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.retry++
 }
 
-// committed takes note of a step. step counts from 1, samples are those of the whole run, added those of the step.
+// committed records a step, counted from 1. samples is the run's total, and added is this step's part of it.
 func (l *Live) committed(step int, samples, added int64, loss float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,21 +102,21 @@ func (l *Live) committed(step int, samples, added int64, loss float64) {
 	l.seen = l.seen[drop:]
 }
 
-// computed takes note of samples of a committed step that were computed here.
+// computed counts the samples that this peer computed in a committed step.
 func (l *Live) computed(samples int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.own += samples
 }
 
-// Computed is how many samples this peer has computed in committed steps.
+// Computed returns the number of samples that this peer has computed in committed steps.
 func (l *Live) Computed() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.own
 }
 
-// rate is the run's samples per second; 0 if it is not known.
+// rate returns the run's samples per second, or 0 if that isn't known yet.
 func (l *Live) rate() float64 {
 	if len(l.seen) < 2 {
 		return 0
@@ -127,7 +128,7 @@ func (l *Live) rate() float64 {
 	return 0
 }
 
-// Status is the run as it is now.
+// Status returns a snapshot of the run.
 func (l *Live) Status() Status {
 	l.mu.Lock()
 	s, node, lacks := l.base, l.node, l.lacks
@@ -135,9 +136,10 @@ func (l *Live) Status() Status {
 	s.SamplesAdded = l.added
 	s.SamplesPerSecond = l.rate()
 	l.mu.Unlock()
+	// Empty lists must be [] in JSON, not null.
 	s.Banned = []status.Ban{}
-	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{} // lists in JSON, also when empty
-	if l.counts != nil {                                                             // nil in a zero Live, which tests have
+	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{}
+	if l.counts != nil { // nil in the zero Live
 		s.Streams, s.Connections = l.counts()
 		s.Traffic, s.Relaying = l.bytes(), l.relays()
 	}
@@ -150,7 +152,7 @@ func (l *Live) Status() Status {
 	return s
 }
 
-// addMesh adds what the log says.
+// addMesh copies the log's status into s.
 func addMesh(s *Status, m swarm.Status) {
 	s.Generation, s.View, s.Fence, s.Applied, s.Leader = m.Generation, m.View, m.Fence, m.Applied, m.Leader
 	s.Survives, s.Redundancy, s.Wanted = m.Promise, m.Redundancy, m.Wanted
@@ -160,8 +162,9 @@ func addMesh(s *Status, m swarm.Status) {
 		if p.Voter {
 			s.Voters++
 		}
-		s.Members = append(s.Members, status.Member{ID: p.ID, Peer: text.Line(p.Peer), Kind: text.Line(p.Kind), Rank: p.Rank, Voter: p.Voter,
-			Data: p.Data, Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft,
+		s.Members = append(s.Members, status.Member{
+			ID: p.ID, Peer: text.Line(p.Peer), Kind: text.Line(p.Kind), Rank: p.Rank, Voter: p.Voter, Data: p.Data,
+			Owned: p.Owns * bytesPerParameter, BackedUp: p.Holds * bytesPerParameter, ToFill: p.FillsLeft,
 			Micros: p.Work, Standby: p.Standby})
 	}
 	status.Sort(s.Members)
@@ -174,8 +177,7 @@ func addMesh(s *Status, m swarm.Status) {
 	}
 }
 
-// Recover has the run go on without members whose loss has stopped it: from what the members that can be reached hold,
-// under a new generation of the log. It fails if the run is not stuck, or if nobody holds a part of the model.
+// Recover continues a stuck run without its lost members.
 func (l *Live) Recover(ctx context.Context) error {
 	l.mu.Lock()
 	node := l.node
@@ -189,7 +191,7 @@ func (l *Live) Recover(ctx context.Context) error {
 // readmitTime is how long the log may take to lift a ban.
 const readmitTime = 10 * time.Second
 
-// Readmit lets a banned peer join again. peer is its id, or the end of that; Status lists the bans.
+// Readmit lifts the ban on the peer with the given id or id suffix.
 func (l *Live) Readmit(ctx context.Context, peer string) error {
 	s := l.Status()
 	ban, err := s.FindBan(peer)

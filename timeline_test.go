@@ -11,8 +11,8 @@ import (
 	"shoal/swarm/wire"
 )
 
-// TestTimesInReport: each peer's row tells where its time went, and what it did in one step. Under fp32 work is dealt
-// evenly, so that the others wait for a slow peer.
+// Each peer's row shows where its time went and what it did in one step. With fp32, work is dealt evenly, so the other
+// peer has to wait for the slow one.
 func TestTimesInReport(t *testing.T) {
 	ids := make([]string, 2)
 	reports := together(t, peers(2, func(i int, c *Config) {
@@ -50,11 +50,12 @@ func TestTimesInReport(t *testing.T) {
 	}
 }
 
-// TestRowsFit: the rows of as many peers as there can be, with long timelines, fit into the entry that ends a run.
+// The rows of MaxPeers peers with full timelines fit in the log entry that ends a run.
 func TestRowsFit(t *testing.T) {
 	events := make([]fsdp.Event, fsdp.MaxEvents)
 	for i := range events {
-		events[i] = fsdp.Event{Kind: fsdp.TraceBackward, Unit: 1000, Start: 99999*time.Second + 123456789, End: 99999*time.Second + 987654321}
+		events[i] = fsdp.Event{Kind: fsdp.TraceBackward, Unit: 1000,
+			Start: 99999*time.Second + 123456789, End: 99999*time.Second + 987654321}
 	}
 	row, err := json.Marshal(report.Peer{Timeline: report.NewTimeline(events)})
 	if err != nil {

@@ -22,9 +22,9 @@ import (
 	"shoal/runfile"
 )
 
-// Trained is a model in a folder that a run wrote (Config.Out).
+// Trained is a model that a run wrote to a folder (see Config.Out).
 type Trained struct {
-	// OtherData lets Evaluate use other data than those that the run learned from.
+	// OtherData allows Evaluate to use data that the run was not trained on.
 	OtherData bool
 
 	task   *task
@@ -83,7 +83,7 @@ func (t *Trained) check() error {
 	return nil
 }
 
-// Continues says whether Sample can continue a text with it: whether it is a language model of bytes.
+// Continues reports whether this is a byte-level language model, which Sample requires.
 func (t *Trained) Continues() bool {
 	g, ok := t.task.model.(*gpt.Model)
 	return ok && (g.Config().Vocab == 256 || t.task.run.Data.Bytes())
@@ -92,23 +92,23 @@ func (t *Trained) Continues() bool {
 // Close closes the model's file.
 func (t *Trained) Close() error { return t.file.Close() }
 
-// read fills dst with a tensor's values from element first on.
+// read fills dst with a tensor's values, starting at element first.
 func (t *Trained) read(name string, first int, dst []float32) error {
 	return t.file.ReadAt(name, first, kernel.Bytes(dst))
 }
 
-// Evaluation is what a trained model does on held-out samples.
+// Evaluation is a trained model's result on held-out samples.
 type Evaluation struct {
-	Accuracy float64 // share of the labels that it predicts
+	Accuracy float64 // fraction of the labels predicted correctly
 	Loss     float64 // mean over the labels
 	Labels   int64
 
-	// OtherData says in what way the data are other ones than the run's; empty if they are the same.
+	// OtherData describes how the data differs from the run's data. It is empty if they are the same.
 	OtherData string
 }
 
-// Evaluate repeats the evaluation at the end of the run, on the data in cfg.Files.
-// It fails if the parameters are not those that the run ended with, and on other data unless OtherData allows them.
+// Evaluate repeats the run's final evaluation on the data in cfg.Files. It fails if the parameters have changed since
+// the run ended. It also fails if the data has changed, unless t.OtherData is set.
 func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
@@ -120,7 +120,8 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	}
 	defer full.close()
 	if full.eval == nil && full.run.Data.Eval > 0 {
-		return nil, &ConfigError{"data", fmt.Errorf("%s is too short to hold anything out: there is nothing to evaluate on", full.run.Data.Source)}
+		return nil, &ConfigError{"data", fmt.Errorf(
+			"%s is too short to hold anything out: there is nothing to evaluate on", full.run.Data.Source)}
 	}
 	if full.eval == nil {
 		return nil, fmt.Errorf("the run file holds nothing out (data.eval: 0)")
@@ -148,19 +149,21 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		OtherData: other}, nil
 }
 
-// end repeats the end of the run, after its last step: the evaluation, if full has samples for it, and the state hash,
-// which must be the run's.
+// end repeats what the run did after its last step. It evaluates the model if full has held-out samples, and checks
+// that the state hash matches config.json.
 func (t *Trained) end(ctx context.Context, dev kernel.Device, full *task) (*fsdp.Result, error) {
 	res, err := full.withParameters(ctx, dev, t.read)
 	if err == nil && res.StateHash != t.config.StateHash {
-		err = fmt.Errorf("%s has state hash %s, %s says %s: the parameters were changed, or the two files are not of one run",
+		err = fmt.Errorf("%s has state hash %s, %s says %s: "+
+			"the parameters were changed, or the two files come from different runs",
 			modelFile, res.StateHash, configFile, t.config.StateHash)
 	}
 	return res, err
 }
 
-// withParameters is a run of no steps on one peer whose parameters are those that read gives.
-func (t *task) withParameters(ctx context.Context, dev kernel.Device, read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
+// withParameters runs zero steps on one peer, with parameters from read. That yields the evaluation and state hash.
+func (t *task) withParameters(ctx context.Context, dev kernel.Device,
+	read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
 	c := t.training()
 	c.Hyper.Steps, c.Device, c.Initial = 0, dev, read
 	d := &fsdp.Decider{Layout: fsdp.NewLayout(c.Model, c.Frozen), Hyper: c.Hyper,
@@ -178,7 +181,7 @@ func (t *task) withParameters(ctx context.Context, dev kernel.Device, read func(
 	return e.Run(ctx)
 }
 
-// noSamples stands for the training data where nobody trains.
+// noSamples is a placeholder for the training data when no step is run.
 type noSamples struct{ model model.Model }
 
 func (n noSamples) Len() int         { return 1 }
@@ -187,17 +190,17 @@ func (n noSamples) Read([]int, *model.Batch) error {
 	return errors.New("a trained model has no samples of its own")
 }
 
-// Sampling says how a text is continued.
+// Sampling configures Trained.Sample.
 type Sampling struct {
 	Prompt      string
 	Tokens      int     // bytes to add
 	Temperature float64 // 0 always takes the likeliest byte
-	TopK        int     // choose among so many of the likeliest bytes; 0 means all
-	Seed        uint64  // another seed, another text
+	TopK        int     // choose among this many of the likeliest bytes; 0 means all
+	Seed        uint64  // different seeds give different texts
 }
 
-// Sample continues a text by a byte-level language model: it writes the prompt, and each further byte as it comes. It
-// writes nothing if the parameters are not those that the run ended with.
+// Sample continues a text with a byte-level language model. It writes the prompt to w, then each byte as it is
+// generated. It writes nothing if the parameters have changed since the run ended.
 func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
 	g, ok := t.task.model.(*gpt.Model)
 	if !ok || !t.Continues() {
@@ -240,7 +243,8 @@ func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
 			return err
 		}
 		if slices.ContainsFunc(scores, func(v float32) bool { return v-v != 0 }) { // NaN or infinite
-			return fmt.Errorf("after %d bytes the model's scores are no numbers: its training went astray, see the report's losses", i)
+			return fmt.Errorf("after %d bytes the model's scores are not finite: "+
+				"its training diverged, see the losses in the report", i)
 		}
 		next := pick(scores, s, float64(ref.Counter(key, uint64(i))>>11)/(1<<53))
 		text = append(text, next)
@@ -251,7 +255,7 @@ func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
 	return nil
 }
 
-// load brings all parameters to the device, rounded as the run's stages saw them.
+// load uploads all parameters to the device, rounded as they were during training.
 func (t *Trained) load(dev kernel.Device) (map[string]kernel.Buffer, error) {
 	params := map[string]kernel.Buffer{}
 	for _, u := range t.task.model.Units() {
@@ -272,7 +276,7 @@ func (t *Trained) load(dev kernel.Device) (map[string]kernel.Buffer, error) {
 	return params, dev.Sync()
 }
 
-// nextScores are the model's scores of each byte after text, which is not empty and at most a context long.
+// nextScores returns the model's logits for the byte after text. text must be non-empty and fit in the context.
 func nextScores(dev kernel.Device, g *gpt.Model, params map[string]kernel.Buffer, text []byte) ([]float32, error) {
 	c := g.Config()
 	b := &model.Batch{N: 1, Tokens: make([]int32, c.Context), Labels: make([]int32, c.Context)}
@@ -307,7 +311,7 @@ func nextScores(dev kernel.Device, g *gpt.Model, params map[string]kernel.Buffer
 	return scores, dev.Download(kernel.Bytes(scores), x.Slice((len(text)-1)*c.Vocab, c.Vocab))
 }
 
-// pick chooses a byte by its score; u is uniform in [0, 1). What a vocabulary has beyond the bytes is never taken.
+// pick chooses a byte by its score; u is uniform in [0, 1). Tokens above 255 are never chosen.
 func pick(scores []float32, s Sampling, u float64) byte {
 	order := make([]int, min(256, len(scores)))
 	for i := range order {

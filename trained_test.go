@@ -11,7 +11,7 @@ import (
 	"shoal/kernel/cpu"
 )
 
-// A model whose training went astray is whole, by its hash, but has nothing to say.
+// A model that diverged has a valid hash, but can't be sampled.
 func TestSampleOfNaN(t *testing.T) {
 	dir, run := t.TempDir(), ofFiles("text")
 	m, err := buildModel(run.Model)
@@ -57,7 +57,7 @@ func TestSampleOfNaN(t *testing.T) {
 	defer trained.Close()
 	var text bytes.Buffer
 	err = trained.Sample(t.Context(), &text, Sampling{Prompt: "a", Tokens: 3, Temperature: 1})
-	if err == nil || !strings.Contains(err.Error(), "are no numbers") || text.String() != "a" {
+	if err == nil || !strings.Contains(err.Error(), "are not finite") || text.String() != "a" {
 		t.Errorf("sampled %q, %v", text.String(), err)
 	}
 }
@@ -71,7 +71,8 @@ func TestEvaluateTinyText(t *testing.T) {
 	run := ofFiles("text")
 	run.Model.Context, run.Train.Steps, run.Train.Batch, run.Train.Microbatch = 8, 1, 1, 1
 	run.Train.Warmup = 0
-	cfg := Config{RunFile: run, Files: "text:" + file, Out: t.TempDir(), Memory: 1 << 30, Cores: 1, Listen: []string{"/ip4/127.0.0.1/tcp/0"}}
+	cfg := Config{RunFile: run, Files: "text:" + file, Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
+		Listen: []string{"/ip4/127.0.0.1/tcp/0"}}
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -80,19 +81,19 @@ func TestEvaluateTinyText(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	if _, err := m.Evaluate(t.Context(), Config{Files: cfg.Files}); err == nil || !strings.Contains(err.Error(), "text is too short to hold anything out") {
+	_, err = m.Evaluate(t.Context(), Config{Files: cfg.Files})
+	if err == nil || !strings.Contains(err.Error(), "text is too short to hold anything out") {
 		t.Errorf("evaluated with %v", err)
 	}
 }
 
-// A model of a text whose vocabulary has more than the 256 bytes continues it all the same, and is told before the
-// first step that it needs no more.
+// A text model with more than 256 tokens can still be sampled. Before training, the user is told that 256 would do.
 func TestSampleOfALargeVocabulary(t *testing.T) {
 	run := ofFiles("text")
 	run.Model.Vocab, run.Train.Steps, run.Train.Warmup = 300, 1, 0
 	var said notices
-	cfg := Config{RunFile: run, Files: someFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
-		OnNotice: said.add}
+	cfg := Config{RunFile: run, Files: someFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
+		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, OnNotice: said.add}
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +106,8 @@ func TestSampleOfALargeVocabulary(t *testing.T) {
 	}
 	defer m.Close()
 	var text strings.Builder
-	if err := m.Sample(t.Context(), &text, Sampling{Prompt: "The ", Tokens: 50, Temperature: 1}); err != nil || text.Len() != 54 {
+	err = m.Sample(t.Context(), &text, Sampling{Prompt: "The ", Tokens: 50, Temperature: 1})
+	if err != nil || text.Len() != 54 {
 		t.Errorf("sampled %d bytes, %v", text.Len(), err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"shoal/swarm"
 )
 
-// transport is the host as swarm wants it: it says when a peer's machine answers that nobody listens there any more, and
-// when a peer listens that is in no run.
+// transport adapts a peer.Host to swarm.Transport. It translates two errors: the connection was refused, or the peer is
+// listening but is in no run.
 type transport struct{ *peer.Host }
 
 func (m *member) transport() swarm.Transport {
@@ -32,7 +32,7 @@ func (t transport) Open(ctx context.Context, id string, addrs []string, protocol
 	return conn, err
 }
 
-// noRun is a swarm.ErrNoRun in the words of the error that it wraps.
+// noRun matches swarm.ErrNoRun, but keeps the message of the error that it wraps.
 type noRun struct{ error }
 
 func (e noRun) Unwrap() error        { return e.error }

@@ -5,16 +5,16 @@ import (
 	"sync"
 )
 
-// Go runs GOMAXPROCS goroutines at a time. While all of them compute, it looks at the network only every 10 ms, and a
-// step has several messages that wait for each other. With one more, a thread always listens, and the system gives it a
-// core when something arrives.
+// Go runs GOMAXPROCS goroutines at a time. While all of them compute, it polls the network only every 10 ms, and a step
+// has several messages in sequence. With one spare, a thread is always polling, and the system gives it a core when
+// something arrives.
 
 var procs struct {
 	sync.Mutex
-	spare int // by which GOMAXPROCS is raised
+	spare int // how far GOMAXPROCS has been raised
 }
 
-// Cores is how many this process may compute with.
+// Cores returns the number of cores that this process may compute with.
 func Cores() int {
 	procs.Lock()
 	defer procs.Unlock()

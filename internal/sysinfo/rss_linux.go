@@ -8,7 +8,7 @@ import (
 
 func rss() int64 { return statm(1) }
 
-// statm is how many bytes the process has of a kind: 0 is its address space, 1 what is resident.
+// statm returns a field of /proc/self/statm in bytes: 0 is the address space, 1 the resident memory.
 func statm(kind int) int64 {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

@@ -1,12 +1,12 @@
-// Package sysinfo tells what the machine and the process have and use.
+// Package sysinfo reports the machine's memory, cores and disk space, and how much of them this process uses.
 package sysinfo
 
 import "time"
 
-// AssumedMemory is what Memory says where the system can't be asked.
+// AssumedMemory is what Memory returns if the system doesn't report its memory.
 const AssumedMemory = 4 << 30
 
-// Memory is the machine's memory in bytes.
+// Memory returns the machine's memory in bytes, or this process's limit if that is lower.
 func Memory() int64 {
 	if n := memory(); n > 0 {
 		return n
@@ -14,14 +14,14 @@ func Memory() int64 {
 	return AssumedMemory
 }
 
-// PeakRSS is the most memory, in bytes, that this process ever had resident; 0 where the system can't be asked.
+// PeakRSS returns the peak resident memory of this process in bytes, or 0 if it is unknown.
 func PeakRSS() int64 { return peakRSS() }
 
-// RSS is how much memory, in bytes, this process has resident now; 0 where the system can't be asked.
+// RSS returns the current resident memory of this process in bytes, or 0 if it is unknown.
 func RSS() int64 { return rss() }
 
-// CPU is the processor time that this process has used, all threads together; 0 where the system can't be asked.
+// CPU returns the processor time used by all threads of this process, or 0 if it is unknown.
 func CPU() time.Duration { return cpuTime() }
 
-// ChildrenCPU is the same of all processes that this one has started and that have ended.
+// ChildrenCPU returns the processor time used by child processes that have exited.
 func ChildrenCPU() time.Duration { return childrenCPU() }

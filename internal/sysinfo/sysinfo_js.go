@@ -6,7 +6,7 @@ func memory() int64 { return 0 }
 
 func confined() bool { return false }
 
-// rss is the memory of this program in a browser, which never gives any back. What it computes with lies elsewhere.
+// rss returns the Go runtime's memory, which never shrinks in a browser. Tensors live in a separate memory.
 func rss() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -12,16 +12,16 @@ import (
 
 func memory() int64 { return min(limited(installed(), "/"), addressSpace()) }
 
-// addressSpace is what a limit of it, `ulimit -v`, leaves to this process.
+// addressSpace returns how much address space this process has left under `ulimit -v`.
 func addressSpace() int64 {
 	var r unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_AS, &r) != nil || r.Cur > math.MaxInt64 { // no limit is the largest number
+	if unix.Getrlimit(unix.RLIMIT_AS, &r) != nil || r.Cur > math.MaxInt64 { // the largest value means no limit
 		return math.MaxInt64
 	}
 	return max(1, int64(r.Cur)-statm(0))
 }
 
-// installed is the machine's memory.
+// installed returns the machine's physical memory.
 func installed() int64 {
 	var s unix.Sysinfo_t
 	if unix.Sysinfo(&s) != nil {
@@ -30,11 +30,11 @@ func installed() int64 {
 	return int64(uint64(s.Totalram) * uint64(s.Unit))
 }
 
-// confined says whether this process may have less memory than there is, and is ended when it takes more.
+// confined reports whether this process has a memory limit below the physical memory. Exceeding it is fatal.
 func confined() bool { return memory() < installed() }
 
-// limited is total, or the least limit that a control group of this process sets: that of a container or a batch job. The
-// file system is looked at under root.
+// limited returns total, capped by the limits of this process's control groups, as set for a container or a batch job.
+// root is the root of the file system.
 func limited(total int64, root string) int64 {
 	text, err := os.ReadFile(path.Join(root, "proc/self/cgroup"))
 	if err != nil {
@@ -69,5 +69,5 @@ func readLimit(file string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // "max" is no number: no limit
+	return strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // fails on "max", which means no limit
 }

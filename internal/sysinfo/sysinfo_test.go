@@ -26,7 +26,7 @@ func TestSysinfo(t *testing.T) {
 
 func TestCPU(t *testing.T) {
 	if runtime.GOOS != "linux" && runtime.GOOS != "darwin" {
-		t.Skip("the system can't be asked")
+		t.Skip("this system doesn't report processor time")
 	}
 	before := CPU()
 	for start := time.Now(); CPU() == before; {

@@ -1,12 +1,12 @@
 package sysinfo
 
-// Of its memory a process can't fill all with tensors. docs/memory.md has the measurements behind these numbers.
+// A process can't use all of its memory for tensors. docs/costs.md has the measurements behind these numbers.
 const (
 	programBytes = 64 << 20 // the program itself, with its connections
-	marginShare  = 10       // one part in so many: what is on its way, garbage, and freed memory that is kept for the next step
+	marginShare  = 10       // a tenth is reserved for data in transit, garbage, and buffers kept for reuse
 )
 
-// ForTensors is how many bytes of tensors each of so many processes on this machine should offer to hold.
+// ForTensors returns how many bytes of tensors each process should offer when the given number share this machine.
 func ForTensors(processes int) int64 { return forTensors(Memory(), int64(processes)) }
 
 func forTensors(memory, processes int64) int64 {
@@ -14,14 +14,14 @@ func forTensors(memory, processes int64) int64 {
 	return (left - left/marginShare) / processes
 }
 
-// besideProgram leaves a quarter in any case, so that there is something to offer where even the programs have too
-// little.
+// besideProgram returns the memory left after the programs themselves. It is at least a quarter of the total, so that
+// even a very small machine has something to offer.
 func besideProgram(memory, processes int64) int64 {
 	return max(memory-processes*programBytes, memory/4)
 }
 
-// MostTensors is with how many bytes of tensors a process comes so near to the limit of its container that the system
-// would end it soon after; 0 where there is no such limit.
+// MostTensors returns how many bytes of tensors a process can hold before it risks being killed for exceeding its
+// container's limit. It returns 0 if there is no limit.
 func MostTensors() int64 {
 	if !confined() {
 		return 0
@@ -29,6 +29,6 @@ func MostTensors() int64 {
 	return besideProgram(Memory(), 1)
 }
 
-// GoLimit is what Go's runtime should keep to by collecting garbage earlier; 0 where the machine's memory isn't known.
-// The rest is for what the runtime doesn't count, such as the program's code.
+// GoLimit returns a soft memory limit for the Go runtime, or 0 if the machine's memory is unknown. It leaves room for
+// memory that the runtime doesn't count, such as the program's code.
 func GoLimit() int64 { return memory() / 16 * 15 }

@@ -15,7 +15,7 @@ func cpuTime() time.Duration {
 	return span(kernel) + span(user)
 }
 
-// span is a length of time, which Windows counts in units of 100 ns.
+// span converts a duration from Windows units of 100 ns.
 func span(t windows.Filetime) time.Duration {
 	return time.Duration(int64(t.HighDateTime)<<32|int64(t.LowDateTime)) * 100
 }
@@ -37,7 +37,9 @@ var getProcessMemoryInfo = windows.NewLazySystemDLL("kernel32.dll").NewProc("K32
 
 func memoryCounters() (c counters) {
 	c.size = uint32(unsafe.Sizeof(c))
-	if ok, _, _ := getProcessMemoryInfo.Call(uintptr(windows.CurrentProcess()), uintptr(unsafe.Pointer(&c)), uintptr(c.size)); ok == 0 {
+	ok, _, _ := getProcessMemoryInfo.Call(uintptr(windows.CurrentProcess()),
+		uintptr(unsafe.Pointer(&c)), uintptr(c.size))
+	if ok == 0 {
 		return counters{}
 	}
 	return c
