@@ -12,6 +12,7 @@ import (
 	"shoal/internal/data"
 	"shoal/internal/durable"
 	"shoal/internal/safetensors"
+	"shoal/internal/sysinfo"
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/report"
@@ -137,7 +138,7 @@ func modelBytes(m model.Model) int64 {
 
 // checkRoom returns an error if dir's disk is known to have fewer than need bytes free.
 func checkRoom(dir, what string, need int64) error {
-	if free, ok := freeBytes(dir); ok && free < need {
+	if free, ok := sysinfo.FreeBytes(dir); ok && free < need {
 		return fmt.Errorf("%s needs %s, and the disk of %s has %s left", what, report.Bytes(need), dir, report.Bytes(free))
 	}
 	return nil

@@ -25,3 +25,6 @@ func CPU() time.Duration { return cpuTime() }
 
 // ChildrenCPU returns the processor time used by child processes that have exited.
 func ChildrenCPU() time.Duration { return childrenCPU() }
+
+// FreeBytes returns the free space on the disk that holds dir. ok is false if it is unknown.
+func FreeBytes(dir string) (n int64, ok bool) { return freeBytes(dir) }

@@ -1,5 +1,5 @@
 //go:build !(linux || darwin || freebsd || windows)
 
-package shoal
+package sysinfo
 
 func freeBytes(string) (n int64, ok bool) { return 0, false }

@@ -1,4 +1,4 @@
-package shoal
+package sysinfo
 
 import "golang.org/x/sys/windows"
 

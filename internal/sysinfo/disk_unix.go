@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd
 
-package shoal
+package sysinfo
 
 import "golang.org/x/sys/unix"
 
