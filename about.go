@@ -1,13 +1,8 @@
 package shoal
 
 import (
-	"fmt"
-
 	"shoal/fsdp"
-	"shoal/kernel"
-	"shoal/peer"
 	"shoal/report"
-	"shoal/swarm"
 )
 
 // mostLosses is the maximum number of points in About.Losses.
@@ -86,93 +81,4 @@ func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
 	_, peak := fsdp.Need(&cfg)
 	return run, AboutJoining{ParameterBytes: 4 * run.Parameters / all, MemoryBytes: peak,
 		DownloadBytes: bytesPerParameter * run.Parameters * (1 + copies) / all}
-}
-
-// modelInWords returns a short description of a run's model.
-func modelInWords(r RunFile) string {
-	m := r.Model
-	switch m.Type {
-	case "gpt":
-		return fmt.Sprintf("GPT, %d blocks of width %d, context %d", m.Depth, m.Dim, m.Context)
-	case "vit":
-		return fmt.Sprintf("vision transformer, %d blocks of width %d, images of %d x %d", m.Depth, m.Dim, m.Image, m.Image)
-	}
-	return "a program's own model"
-}
-
-// Backend returns the name of this peer's device, or "" before it has joined.
-func (l *Live) Backend() string {
-	if d := l.computesWith(); d != nil {
-		return d.Name()
-	}
-	return ""
-}
-
-// Workers returns the number of compute workers in a browser, and 0 elsewhere.
-func (l *Live) Workers() int {
-	if d, ok := l.computesWith().(interface{ Workers() int }); ok {
-		return d.Workers()
-	}
-	return 0
-}
-
-// Transports lists the transports of this peer's open connections.
-func (l *Live) Transports() []string {
-	l.mu.Lock()
-	inside := l.inside
-	l.mu.Unlock()
-	if inside == nil {
-		return nil
-	}
-	return inside.host.Transports()
-}
-
-// Memory returns the number of bytes that this peer's tensors use now.
-func (l *Live) Memory() (used int64) {
-	if d := l.computesWith(); d != nil {
-		for c := range kernel.NumClasses {
-			used += d.Meter().Live(c)
-		}
-	}
-	return used
-}
-
-func (l *Live) computesWith() kernel.Device {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.device
-}
-
-// Links returns a link through each other known member that can be dialled.
-func (l *Live) Links() (links []string) {
-	l.mu.Lock()
-	inside, members := l.inside, l.members
-	l.mu.Unlock()
-	if inside == nil || members == nil {
-		return nil
-	}
-	for _, p := range members() {
-		if p.Peer == inside.host.Self() || p.Offer.Kind == "browser" {
-			continue
-		}
-		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: inside.link.Run, Secret: inside.link.Secret}.String()
-		if link != "" {
-			links = append(links, link)
-		}
-	}
-	return links
-}
-
-// membership is the part of a Live that is replaced when the peer rejoins.
-type membership struct {
-	inside  *member // nil in tests that have no run
-	device  kernel.Device
-	members func() []swarm.Member
-}
-
-// belongs points l at the peer's new membership.
-func (l *Live) belongs(m *member) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.membership = membership{m, m.device, m.node.Members}
 }

@@ -9,36 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"shoal/runfile"
 )
-
-// notices collects the lines passed to Config.OnNotice.
-type notices struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-func (n *notices) add(text string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.lines = append(n.lines, text)
-}
-
-func (n *notices) count(part string) (c int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, l := range n.lines {
-		if strings.Contains(l, part) {
-			c++
-		}
-	}
-	return c
-}
 
 // keeping returns n peers of the small run that save a checkpoint in dir every 10 steps.
 func keeping(n int, dir string, change func(i int, c *Config)) []Config {

@@ -98,25 +98,6 @@ var entryKinds = map[swarm.EntryKind]fsdp.EntryKind{
 	swarm.EntryView: fsdp.EntryView, swarm.EntryLate: fsdp.EntryLate,
 }
 
-// keepers returns the ranks that receive the final parameters: the members that asked for the model or, if none of them
-// is left, the first heir. Every member computes the same list.
-func keepers(members []swarm.Member) (ranks []int) {
-	heir := -1
-	for r, p := range members {
-		switch {
-		case p.Offer.Out:
-			ranks = append(ranks, r)
-		case p.Offer.Heir == swarm.IsAHeir && heir < 0:
-			heir = r
-		}
-	}
-	strangers := slices.ContainsFunc(members, func(p swarm.Member) bool { return p.Offer.Heir == swarm.NoIdea })
-	if len(ranks) == 0 && heir >= 0 && !strangers {
-		return []int{heir}
-	}
-	return ranks
-}
-
 // engineEntry converts a log entry to the engine's type.
 func engineEntry(e swarm.Entry) fsdp.Entry {
 	to := fsdp.Entry{Fence: e.Fence, Kind: entryKinds[e.Kind], Payload: e.Payload, Work: e.Work}

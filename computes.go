@@ -2,33 +2,13 @@ package shoal
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"shoal/fsdp"
 	"shoal/internal/device"
-	"shoal/kernel"
 	"shoal/kernel/slow"
 	"shoal/report"
 )
-
-// computes returns what the run requires of each peer's device, given the number of peers.
-func (t *task) computes(peers int) device.Config {
-	p := t.run.Precision
-	c := device.Config{Inexact: !p.Exact, Fast: p.Compute == "bf16", Offload: t.run.Mesh.Offload == "cpu"}
-	train := t.seen(&t.equals(peers)[0])
-	c.Need = onCard(&train, c.Offload)
-	return c
-}
-
-// onCard returns the number of bytes that must fit in a GPU's memory, not counting activations.
-func onCard(c *fsdp.Config, offload bool) int64 {
-	rest, need := fsdp.Need(c)
-	if offload {
-		return need - rest
-	}
-	return need
-}
 
 // openDevice opens this peer's device. Every membership needs a new one, because a cancelled device can't be reused.
 func (m *member) openDevice() error {
@@ -87,18 +67,6 @@ func (m *member) activations(cfg *fsdp.Config) int64 {
 	return activationBudget(most, need)
 }
 
-// activationBudget returns a quarter of a device's memory, or what remains after need bytes if that is less.
-func activationBudget(memory, need int64) int64 { return max(1, min(memory/4, memory-need)) }
-
-// tooLarge adds advice to the error of a step that hit the container's memory limit. Other errors pass through.
-func tooLarge(err error) error {
-	if most := mostMemory(); most > 0 && errors.Is(err, kernel.ErrMemory) {
-		return fmt.Errorf("memory: a step needs more than the %s available for tensors in this container: "+
-			"take a smaller train.microbatch, or more peers", report.Bytes(most))
-	}
-	return err
-}
-
 // enough returns an error if this peer's part of the model doesn't fit in the memory that it offers.
 func (m *member) enough(cfg *fsdp.Config) error {
 	if _, need := fsdp.Need(cfg); need > m.memory {
@@ -111,4 +79,15 @@ func (m *member) enough(cfg *fsdp.Config) error {
 			report.Bytes(need), report.Bytes(card))
 	}
 	return nil
+}
+
+// cores returns the number of cores that this peer computes with.
+func (m *member) cores() int {
+	if d, ok := m.device.(interface{ Workers() int }); ok { // a browser may start fewer than requested
+		return d.Workers()
+	}
+	if m.cfg.Cores > 0 {
+		return m.cfg.Cores
+	}
+	return allCores()
 }

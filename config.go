@@ -1,136 +1,118 @@
 package shoal
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
+	"log/slog"
 
-	"shoal/internal/device"
-	"shoal/kernel/cpu/gemm"
-	"shoal/peer"
-	log "shoal/swarm/member"
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/model"
+	"shoal/swarm"
 )
 
-const (
-	// MaxPeers is the maximum number of members in a run. More would need a two-dimensional mesh instead of direct
-	// exchange.
-	MaxPeers = log.MaxMembers
+// Config configures one peer. The zero value of each field selects its default.
+type Config struct {
+	// RunFile says what to train and how. Only the peer that starts the run sets it; joining peers receive it from the
+	// run. If Model is set, the run file's model.type and data.source must be "custom".
+	RunFile *RunFile
 
-	minMemory = 1 << 20 // bytes
-	maxCores  = 4096
-)
+	// Model and Data are the program's own model and samples, and must be the same on every peer. Eval holds optional
+	// held-out samples. If Model is nil, all three are built from the run file.
+	Model model.Model
+	Data  Dataset
+	Eval  Dataset
 
-// ConfigError reports an invalid setting.
-type ConfigError struct {
-	// Field is the setting's name in lower case. It is empty if the fault is in the run file or in several settings.
-	Field string
-	Err   error
-}
+	// Files locates the run's data files on this machine, one per line, as in "text:FILE". Their contents must be the
+	// same on every peer. If Files is empty, the starting peer uses the run file's data.path, and a joining peer
+	// fetches the data from the others.
+	Files string
+	// Cache is the folder for fetched data, or "none" to keep it in memory only. Empty means shoal/chunks under
+	// os.UserCacheDir.
+	Cache string
 
-func (e *ConfigError) Error() string {
-	if e.Field == "" {
-		return e.Err.Error()
-	}
-	return e.Field + ": " + e.Err.Error()
-}
+	// Link names the run to join. If it is empty, the peer starts a run or joins the one that LAN names.
+	Link string
+	// Via lists addresses (host:port or multiaddrs) of peers in any run. A joining peer asks them where its run is, and
+	// Link must then have the short form RUN-ID.SECRET. A new run can be found through them.
+	Via []string
+	// LAN is the run's name on the local network. A peer that starts a run advertises it under this name, and anyone on
+	// that network may join. A peer with neither RunFile nor Link joins the run with this name.
+	LAN string
+	// Peers is how many peers a new run waits for, this one included. 0 means 1.
+	Peers int
 
-func (e *ConfigError) Unwrap() error { return e.Err }
+	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU if there is one that
+	// computes the same bits and has enough memory, and the CPU otherwise.
+	Device string
+	// Memory is the number of bytes that this peer offers. It determines the peer's share of the parameters and the
+	// work. 0 means the memory of the machine or container, less the program and a margin. If the shards are kept on a
+	// GPU, 0 means the GPU's free memory.
+	Memory int64
+	// Cores is the number of cores to compute with. 0 means all.
+	Cores int
+	// Kernel selects the CPU code path: "avx512", "avx2", "neon" or "generic". Empty means the best available. Setting
+	// it also selects the CPU, unless Device names a GPU.
+	Kernel string
 
-// configError marks err as a mistake in the caller's settings, unless ctx was cancelled or err is already marked.
-func configError(ctx context.Context, err error) error {
-	var wrong *ConfigError
-	if ctx.Err() != nil || errors.As(err, &wrong) {
-		return err
-	}
-	return &ConfigError{Err: err}
-}
+	// Listen lists the addresses to listen on, as multiaddrs or host:port. Empty means all interfaces, any port.
+	Listen []string
+	// Announce lists additional addresses at which others can dial this peer.
+	Announce []string
+	// Identity is the file that holds this peer's key. It is created if missing. Empty means a new key for this run.
+	Identity string
 
-// Check validates c as far as possible without opening anything. It returns a *ConfigError or nil.
-func (c *Config) Check() error {
-	for _, f := range []struct {
-		name  string
-		check func() error
-	}{
-		{"peers", func() error { return within(c.Peers, 1, MaxPeers) }},
-		{"cores", func() error { return within(c.Cores, 1, maxCores) }},
-		{"memory", func() error {
-			if c.Memory != 0 && c.Memory < minMemory {
-				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, minMemory>>20)
-			}
-			return nil
-		}},
-		{"kernel", func() error { return CheckKernel(c.Kernel) }},
-		{"device", func() error { return device.Check(c.Device) }},
-		{"listen", func() error { return each(c.Listen, peer.CheckListen) }},
-		{"announce", func() error { return each(c.Announce, peer.CheckAnnounce) }},
-		{"resume", func() error {
-			switch {
-			case c.Resume && c.Checkpoint == "":
-				return errors.New("give the folder of the checkpoints too, as --checkpoint DIR")
-			case c.Resume && c.joins():
-				return errors.New("a peer that joins follows the run: only the peer that starts it can resume")
-			}
-			return nil
-		}},
-		{"lan", func() error {
-			if c.LAN == "" {
-				return nil
-			}
-			return peer.CheckLANName(c.LAN)
-		}},
-		{"identity", func() error { return hasFolder(c.Identity) }},
-	} {
-		if err := f.check(); err != nil {
-			return &ConfigError{f.name, err}
-		}
-	}
-	return nil
-}
+	// Out is a folder for the trained model: model.safetensors and config.json, which OpenTrained reads. Empty means that
+	// this peer doesn't keep it.
+	Out string
 
-// CheckKernel returns an error unless this machine supports the given value of Config.Kernel.
-func CheckKernel(path string) error {
-	if paths := gemm.Paths(); path != "" && !slices.Contains(paths, path) {
-		return fmt.Errorf("this machine has no %.100q, use %s", path, strings.Join(paths, ", "))
-	}
-	return nil
-}
+	// SpareOut creates and returns a fallback folder for a model that would otherwise be lost. why is the failure in
+	// the previous folder. It is called repeatedly until a folder works or it returns an error.
+	//
+	// On a peer without Out, it is called with nil if the starting peer wanted the model and every peer that wanted it
+	// has left.
+	SpareOut func(why error) (dir string, err error)
 
-// within checks that n is between lo and hi. It also accepts 0, which selects the default.
-func within(n, lo, hi int) error {
-	if n != 0 && (n < lo || n > hi) {
-		return fmt.Errorf("%d is not allowed here, use %d to %d", n, lo, hi)
-	}
-	return nil
-}
+	// Checkpoint is the folder for this peer's parts of checkpoints. Peers on one machine may share it. It is required
+	// unless the run file's checkpoint.every is 0, in which case only Live.Pause saves a checkpoint.
+	Checkpoint string
+	// Resume starts the run from the newest good checkpoint in Checkpoint, which must then hold the files of all peers.
+	// If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
+	Resume bool
 
-func each(list []string, check func(string) error) error {
-	for _, s := range list {
-		if err := check(s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+	// OnSelf is called once with this peer's id, before it contacts any other peer.
+	OnSelf func(peerID string)
+	// OnLink is called on the starting peer with the run's link, as soon as others can join.
+	OnLink func(link string)
+	// OnOwnLink is called on every peer with a link for joining through that peer. This link still works after the
+	// starting peer has left.
+	OnOwnLink func(link string)
+	// OnNotice receives lines for the user: for example which GPU was chosen, which checkpoint the run resumes from,
+	// that a checkpoint could not be saved, or that the result depends on the peers. It may be called at any time
+	// before Run returns, one call at a time.
+	OnNotice func(text string)
+	// OnWait is called whenever the number of peers changes before the run starts.
+	OnWait func(have, want int)
+	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
+	OnLost func(reason string)
+	// Progress is called after each step and at the start of each later phase, one call at a time.
+	Progress func(Progress)
+	// Trace is called for each span of a step, from several goroutines.
+	Trace func(fsdp.Event)
+	// OnLive is called once, when this peer has joined, with a handle for observing and controlling the run.
+	OnLive func(*Live)
+	// At and Slow are for tests. The computing goroutine calls At at each point of a step where a fault can be
+	// injected. If Slow is more than 1, this peer computes that many times slower.
+	At   func(fsdp.Point)
+	Slow float64
 
-// hasFolder checks that a file's folder exists, so that a mistyped path doesn't create folders.
-func hasFolder(file string) error {
-	if file == "" {
-		return nil
-	}
-	dir := filepath.Dir(file)
-	info, err := os.Stat(dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("there is no folder %s, make it first", dir)
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return fmt.Errorf("%s is not a folder", dir)
-	}
-	return nil
+	// began is the data set with which the run began, or that a model has learned from; nil if that isn't known. judges
+	// says that a model is evaluated: of other data it may use all.
+	began  *data.Identity
+	judges bool
+
+	// Tests make a peer misbehave by these.
+	wrapComm      func(fsdp.TimedComm) fsdp.Comm
+	wrapTransport func(swarm.Transport) swarm.Transport
+
+	// Log receives diagnostics for maintainers. Nil discards them.
+	Log *slog.Logger
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/text"
 	"shoal/peer"
 )
 
@@ -61,13 +60,6 @@ func (m *member) find(ctx context.Context) (peer.Link, error) {
 		return m.host.FindRun(ctx, run, secret, m.cfg.Via)
 	}
 	return peer.ParseLink(m.cfg.Link)
-}
-
-// notice sends the user one line of text.
-func (m *member) notice(format string, args ...any) {
-	if m.cfg.OnNotice != nil {
-		m.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
-	}
 }
 
 // beFound makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also

@@ -1,12 +1,10 @@
 package shoal
 
 import (
-	"math"
 	"slices"
 
 	"shoal/fsdp"
 	"shoal/internal/place"
-	"shoal/report"
 )
 
 // forecastSteps limits how many steps the traffic is averaged over. The rotation of work repeats sooner than that.
@@ -35,13 +33,6 @@ func viewsOf(n int, at place.Map) (views []fsdp.View) {
 	return views
 }
 
-// seen returns the engine settings of the member that has view v.
-func (t *task) seen(v *fsdp.View) fsdp.Config {
-	c := t.training()
-	c.Backups, c.Start.View = t.backups(), v
-	return c
-}
-
 func (t *task) forecast(views []fsdp.View) (f forecast) {
 	var retried []int
 	if fsdp.Format(t.run.Precision.Reduce).Exact() {
@@ -60,18 +51,4 @@ func (t *task) forecast(views []fsdp.View) (f forecast) {
 		f.run += (whole + step*float64(steps-c.Hyper.Steps)) / members
 	}
 	return f
-}
-
-// planned compares a run with its forecast. It returns nil unless the formulas apply: the run had a single view from
-// its first step on, and no peer stood by.
-func (m *member) planned(r *Report) *report.Plan {
-	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
-	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {
-		return nil
-	}
-	v := m.view.Load()
-	f := m.task.forecast(viewsOf(len(v.Members), v.Place))
-	rest, received := r.Measured()
-	return &report.Plan{Rest: report.Compared{Planned: float64(f.rest), Measured: rest},
-		Received: report.Compared{Planned: math.Round(f.run / float64(r.Steps)), Measured: math.Round(received)}}
 }

@@ -6,7 +6,6 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
-	"shoal/internal/place"
 	"shoal/swarm"
 )
 
@@ -55,17 +54,26 @@ func (t *task) decide(d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err 
 var decisions = map[fsdp.EntryKind]swarm.EntryKind{fsdp.EntryCommit: swarm.EntryCommit,
 	fsdp.EntryRetry: swarm.EntryRetry, fsdp.EntryDone: swarm.EntryDone}
 
-// standby reports whether slow peers may stand by. They may not if the result depends on who computes what, because
-// timing would then change the result.
-func (t *task) standby() bool {
-	return t.run.Mesh.Standby != "never" && fsdp.Format(t.run.Precision.Reduce).Exact()
+// startOf returns the position at which the described run resumes, or nil if it starts from scratch.
+func startOf(run []byte) (*fsdp.Position, error) {
+	r, err := resumeOf(run)
+	if err != nil || r == nil {
+		return nil, err
+	}
+	return &r.Position, nil
 }
 
-// room returns a function that reports whether a peer can hold a number of elements. It sets aside what a step borrows,
-// and a quarter of the memory for activations.
-func (t *task) room() place.Room {
-	const held = bytesPerParameter + 4 // with its gradient
-	c := t.seen(&fsdp.View{Size: 2, Standby: true})
-	_, borrowed := fsdp.Need(&c)
-	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
+// keeps returns the checkpoint that an encoded outcome completes, or nil if it completes none.
+func (t *task) keeps(payload []byte) (*swarm.Saved, error) {
+	o, err := fsdp.DecodeOutcome(payload)
+	if err != nil || o.Saved == nil || o.Saved.Failed != "" {
+		return nil, err
+	}
+	return t.known(&resumePoint{o.Saved.Manifest, o.Saved.Position})
+}
+
+// known returns the log's record of a checkpoint.
+func (t *task) known(p *resumePoint) (*swarm.Saved, error) {
+	run, err := t.describe(p)
+	return &swarm.Saved{Name: p.Manifest, Step: p.Position.Step, Run: run}, err
 }

@@ -7,92 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"shoal/internal/data"
 	"shoal/internal/durable"
 	"shoal/internal/safetensors"
-	"shoal/internal/sysinfo"
 	"shoal/kernel"
 	"shoal/model"
-	"shoal/report"
 	"shoal/runfile"
 )
-
-// The files of a trained model's folder.
-const (
-	modelFile  = "model.safetensors"
-	configFile = "config.json"
-)
-
-// modelConfig is the content of config.json: the usual GPT-2 keys, so that other programs can load the model, and the
-// keys that Shoal needs to open it again.
-type modelConfig struct {
-	ModelType     string          `json:"model_type"`
-	Architectures []string        `json:"architectures,omitempty"`
-	VocabSize     int             `json:"vocab_size,omitempty"`
-	Positions     int             `json:"n_positions,omitempty"`
-	Width         int             `json:"n_embd,omitempty"`
-	Layers        int             `json:"n_layer,omitempty"`
-	Heads         int             `json:"n_head,omitempty"`
-	Activation    string          `json:"activation_function,omitempty"`
-	Tied          bool            `json:"tie_word_embeddings,omitempty"`
-	Begin         json.RawMessage `json:"bos_token_id,omitempty"`
-	End           json.RawMessage `json:"eos_token_id,omitempty"`
-
-	Classes map[string]string `json:"id2label,omitempty"` // class names by decimal label
-
-	RunFile   string         `json:"shoal_run_file"`
-	RunID     string         `json:"shoal_run_id"`
-	StateHash string         `json:"shoal_state_hash"`
-	Data      *data.Identity `json:"shoal_data,omitempty"` // the files it was trained on
-}
-
-// ownType is the prefix of model_type for models other than GPT. Without it, other programs would mistake the model for
-// their own vision transformer, miss its tensors, and continue with random parameters.
-const ownType = "shoal-"
-
-// endOfText is GPT-2's token between texts, which programs assume unless config.json says otherwise.
-const endOfText = 50256
-
-// describeModel returns the keys that other programs read.
-func describeModel(m runfile.Model) modelConfig {
-	if m.Type != "gpt" {
-		return modelConfig{ModelType: ownType + m.Type}
-	}
-	c := modelConfig{ModelType: "gpt2", Architectures: []string{"GPT2LMHeadModel"}, Activation: "gelu_new", Tied: true,
-		VocabSize: m.Vocab, Positions: m.Context, Width: m.Dim, Layers: m.Depth, Heads: m.Heads}
-	if m.Vocab <= endOfText {
-		c.Begin, c.End = json.RawMessage("null"), json.RawMessage("null")
-	}
-	return c
-}
-
-// agrees returns an error if a key contradicts the embedded run file, which is authoritative.
-func (c modelConfig) agrees(m runfile.Model) error {
-	want := describeModel(m)
-	if c.ModelType == strings.TrimPrefix(want.ModelType, ownType) { // release 1 wrote no prefix
-		want.ModelType = c.ModelType
-	}
-	for _, k := range []struct {
-		key       string
-		got, want any
-	}{
-		{"model_type", c.ModelType, want.ModelType},
-		{"vocab_size", c.VocabSize, want.VocabSize},
-		{"n_positions", c.Positions, want.Positions},
-		{"n_embd", c.Width, want.Width},
-		{"n_layer", c.Layers, want.Layers},
-		{"n_head", c.Heads, want.Heads},
-		{"activation_function", c.Activation, want.Activation},
-		{"tie_word_embeddings", c.Tied, want.Tied},
-	} {
-		if k.got != k.want {
-			return fmt.Errorf("%s is %v, but by shoal_run_file it is %v: the file was changed", k.key, k.got, k.want)
-		}
-	}
-	return nil
-}
 
 // output writes the final model to a folder as it arrives, unit by unit. Existing files stay untouched until Finish.
 type output struct {
@@ -104,53 +26,6 @@ type output struct {
 	spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
 	moved   error                                   // why the model went to a spare folder, or nil
 	err     error                                   // the first failure; the run continues without this copy
-}
-
-// checkOut checks before training that the model's files can be written to dir. It also removes temporary files left by
-// killed runs.
-func checkOut(dir string, m model.Model) error {
-	for _, name := range []string{modelFile, configFile} {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-			return &ConfigError{"out",
-				fmt.Errorf("%s is no file, but the model's %s goes there: choose another folder", path, name)}
-		}
-		if err := safetensors.RemoveStale(path); err != nil {
-			return &ConfigError{"out", fmt.Errorf("remove an earlier run's temporary files: %w", err)}
-		}
-	}
-	if err := checkRoom(dir, "the model", modelBytes(m)); err != nil {
-		return &ConfigError{"out", err}
-	}
-	return nil
-}
-
-// modelBytes returns the approximate size of a model's files.
-func modelBytes(m model.Model) int64 {
-	need := int64(1 << 16) // headers and config.json
-	for _, u := range m.Units() {
-		for _, p := range u.Params {
-			need += 4 * int64(p.Len())
-		}
-	}
-	return need
-}
-
-// checkRoom returns an error if dir's disk is known to have fewer than need bytes free.
-func checkRoom(dir, what string, need int64) error {
-	if free, ok := sysinfo.FreeBytes(dir); ok && free < need {
-		return fmt.Errorf("%s needs %s, and the disk of %s has %s left", what, report.Bytes(need), dir, report.Bytes(free))
-	}
-	return nil
-}
-
-// CheckOut checks before training that the run's model can be written to dir, which must exist.
-func CheckOut(run RunFile, dir string) error {
-	m, err := buildModel(run.Model)
-	if err != nil {
-		return err
-	}
-	return checkOut(dir, m)
 }
 
 // newOutput creates the model's file in dir. Call Check on dir first.

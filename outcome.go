@@ -2,6 +2,7 @@ package shoal
 
 import (
 	"encoding/json"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,17 +54,9 @@ func (m *member) progress() func(*fsdp.Outcome, []float64, []fsdp.StepHash) {
 	}
 }
 
-// begins returns the step at which this run starts or resumes.
-func (m *member) begins() int {
-	if m.task.resume == nil {
-		return 0
-	}
-	return m.task.resume.Position.Step
-}
-
 // stats returns this peer's row of the report, encoded for the other members.
 func (m *member) stats(res *fsdp.Result) []byte {
-	meter, wire := m.device.Meter(), m.node.Stats()
+	meter, traffic := m.device.Meter(), m.node.Stats()
 	chunksSent, chunksReceived := m.chunkBytes()
 	b, err := json.Marshal(report.Peer{
 		Rank: m.view.Load().Rank, PeerID: m.host.Self(), Kind: kind, Backend: m.device.Name(),
@@ -73,10 +66,10 @@ func (m *member) stats(res *fsdp.Result) []byte {
 		GatheredPeakBytes:   meter.Peak(kernel.Gathered),
 		GradientPeakBytes:   meter.Peak(kernel.GradientWork) + res.GradientBytes,
 		ActivationPeakBytes: meter.Peak(kernel.Activations), RSSPeakBytes: sysinfo.PeakRSS(),
-		BytesSent:     wire.BytesSent + wire.ControlSent + chunksSent,
-		BytesReceived: wire.BytesReceived + wire.ControlReceived + chunksReceived,
-		ControlSent:   wire.ControlSent, ControlReceived: wire.ControlReceived,
-		PayloadRawBytes: wire.PayloadRaw, PayloadWireBytes: wire.PayloadWire,
+		BytesSent:     traffic.BytesSent + traffic.ControlSent + chunksSent,
+		BytesReceived: traffic.BytesReceived + traffic.ControlReceived + chunksReceived,
+		ControlSent:   traffic.ControlSent, ControlReceived: traffic.ControlReceived,
+		PayloadRawBytes: traffic.PayloadRaw, PayloadWireBytes: traffic.PayloadWire,
 		Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
 		FirstMS: report.InMillis(res.First), Steps: res.Steps,
 		TimeMS: report.NewTimes(res.Times), Timeline: report.NewTimeline(res.Timeline),
@@ -123,4 +116,18 @@ func (m *member) report(res *fsdp.Result) *Report {
 	r.Tainted = slices.ContainsFunc(r.Views, func(v report.View) bool { return strings.HasSuffix(v.Reason, log.Tainted) })
 	r.Plan = m.planned(r)
 	return r
+}
+
+// planned compares a run with its forecast. It returns nil unless the formulas apply: the run had a single view from
+// its first step on, and no peer stood by.
+func (m *member) planned(r *Report) *report.Plan {
+	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
+	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {
+		return nil
+	}
+	v := m.view.Load()
+	f := m.task.forecast(viewsOf(len(v.Members), v.Place))
+	rest, received := r.Measured()
+	return &report.Plan{Rest: report.Compared{Planned: float64(f.rest), Measured: rest},
+		Received: report.Compared{Planned: math.Round(f.run / float64(r.Steps)), Measured: math.Round(received)}}
 }

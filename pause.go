@@ -8,8 +8,6 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
-	"shoal/internal/durable"
-	"shoal/model"
 	"shoal/status"
 )
 
@@ -55,22 +53,6 @@ func (l *Live) CheckPause(dir string) error {
 		return nil
 	}
 	return checkPause(dir, m.task.model)
-}
-
-// CheckPause is like Live.CheckPause, for a caller that isn't in the run.
-func CheckPause(run RunFile, dir string) error {
-	m, err := buildModel(run.Model)
-	if err != nil {
-		return err
-	}
-	return checkPause(dir, m)
-}
-
-func checkPause(dir string, m model.Model) error {
-	if _, err := durable.MakeFolder(dir); err != nil {
-		return err
-	}
-	return checkRoom(dir, "a checkpoint", 3*modelBytes(m)) // the parameters and AdamW's two moments
 }
 
 // Last reports whether this peer is the only daemon in the run.

@@ -134,21 +134,6 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	return p, nil
 }
 
-// alone measures the samples per second of one peer that trains alone. It returns 0 if the model doesn't fit, or if
-// only one peer is planned anyway.
-func (t *task) alone(ctx context.Context, cfg PlanConfig) (float64, error) {
-	views := t.equals(1)
-	if cfg.Peers == 1 || t.forecast(views).need > min(cfg.Memory, spareMemory(1)) {
-		return 0, nil
-	}
-	cfg.Peers, cfg.Here, cfg.about = 1, 1, cfg.about/2
-	r, err := t.rehearse(ctx, &cfg, views)
-	if err != nil { // a part of the model has just worked, so the whole must be too large
-		return 0, context.Cause(ctx)
-	}
-	return float64(len(t.order(0))) / r.step, nil
-}
-
 // fill validates c and fills in the defaults.
 func (c *PlanConfig) fill() error {
 	if c.RunFile == nil {
@@ -193,12 +178,6 @@ func (t *task) plan(cfg *PlanConfig, f forecast) *Plan {
 		StepTraffic: int64(math.Round(f.received)), RunTraffic: int64(math.Round(f.run)),
 		LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds(),
 	}
-}
-
-// microbatches returns the number of microbatches in a step. The last step of an epoch may have fewer.
-func (t *task) microbatches() int {
-	size := t.run.Train.Microbatch
-	return (len(t.order(0)) + size - 1) / size
 }
 
 // runHash identifies the run file that a plan was made for.

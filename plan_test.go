@@ -1,7 +1,6 @@
 package shoal
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -146,50 +145,6 @@ func TestPlanOfSlowLink(t *testing.T) {
 	// Add headers, the first unit's latency, and four messages at the end.
 	if want := 1.05*bytes + 0.05; !near(p.StepSeconds, want, 0.01) || p.StepSeconds < want {
 		t.Errorf("a step takes %v s, want a little more than %v", p.StepSeconds, want)
-	}
-}
-
-func TestStepTime(t *testing.T) {
-	r := rehearsed{step: 1, update: 0.25}
-	for _, c := range []struct {
-		name string
-		n    travel
-		want float64
-	}{
-		{"no network", travel{}, 1},
-		{"hidden behind computing", travel{bytes: 0.5, start: 0.0625, first: 0.0625, last: 0.0625}, 1.125},
-		{"hides computing", travel{bytes: 2, start: 0.5, first: 0.5, last: 0.5}, 2.75},
-		{"with the commit", travel{bytes: 2, end: 0.5}, 2.75},
-		{"gradients wait for the forward pass", travel{bytes: 2, back: 2 - 1.0/3, first: 0.5}, 2.75},
-		{"with a pause", travel{bytes: 2, pause: 0.125}, 2.375},
-	} {
-		if got := c.n.step(r); got != c.want {
-			t.Errorf("%s: %v s, want %v", c.name, got, c.want)
-		}
-	}
-	for _, c := range []struct{ peers, want int }{{1, 0}, {2, 4}, {4, 6}} {
-		if got := messages(c.peers); got != c.want {
-			t.Errorf("%d peers: %d messages, want %d", c.peers, got, c.want)
-		}
-	}
-}
-
-// Peers that rehearse together don't wait for one that has failed.
-func TestRehearsalFails(t *testing.T) {
-	run := runfile.Default()
-	task, err := newTask(t.Context(), run, Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer task.close()
-	cfg := PlanConfig{RunFile: &run, Peers: 2, Here: 2, Cores: 1, about: time.Millisecond}
-	if err := cfg.fill(); err != nil {
-		t.Fatal(err)
-	}
-	views := task.equals(2)
-	views[1].Owner = views[1].Owner[1:]
-	if _, err := task.rehearse(t.Context(), &cfg, views); err == nil || errors.Is(err, context.Canceled) {
-		t.Errorf("the rehearsal ends with %v", err)
 	}
 }
 

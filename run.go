@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/fsdp"
 	"shoal/internal/checkpoint"
 	"shoal/internal/device"
 	"shoal/internal/durable"
@@ -163,33 +162,6 @@ func (m *member) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// cores returns the number of cores that this peer computes with.
-func (m *member) cores() int {
-	if d, ok := m.device.(interface{ Workers() int }); ok { // a browser may start fewer than requested
-		return d.Workers()
-	}
-	if m.cfg.Cores > 0 {
-		return m.cfg.Cores
-	}
-	return allCores()
-}
-
-// cause returns the best explanation of why training ended. The log's reason is better than a broken stream's error.
-func (m *member) cause(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	if errors.Is(err, fsdp.ErrLeft) {
-		m.node.Status() // waits for the log, which reports the removal first and its reason a moment later
-	}
-	if stopped := m.node.Err(); stopped != nil {
-		err = stopped
-	} else if errors.Is(err, fsdp.ErrLeft) {
-		err = &swarm.StoppedError{Rank: -1, Local: true, Gone: true, Reason: "the others went on without this peer"}
-	}
-	return err
-}
-
 // close releases everything that the session has opened.
 func (m *member) close() {
 	if m.chunks.server != nil {
@@ -201,11 +173,4 @@ func (m *member) close() {
 	m.closeCheckpoint()
 	m.opened.Close()
 	m.task.close()
-}
-
-func (m *member) closeCheckpoint() {
-	if m.checkpoint != nil {
-		m.checkpoint.Close()
-	}
-	m.lock.Close()
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"shoal/internal/data"
-	"shoal/internal/dataserve"
 	"shoal/report"
 	"shoal/runfile"
 )
@@ -98,29 +97,6 @@ func (t *task) paths(cfg Config) (paths []string, err error) {
 	return paths, nil
 }
 
-// CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
-// an error if the run can't train on them.
-func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
-	t, err := newTask(ctx, run, Config{})
-	if err != nil {
-		return nil, configError(ctx, err)
-	}
-	defer t.close()
-	if t.manifest == nil { // the data is generated
-		return nil, nil
-	}
-	return t.wasRead(), nil
-}
-
-// tellData tells the user what was read from local files.
-func (m *member) tellData() {
-	if m.hasFiles() {
-		for _, text := range m.task.wasRead() {
-			m.notice("%s", text)
-		}
-	}
-}
-
 // wasRead returns lines for the user that describe the files read.
 func (t *task) wasRead() []string {
 	held := "too little to hold anything out"
@@ -165,17 +141,4 @@ func (t *task) identity() *data.Identity {
 		return nil
 	}
 	return &t.manifest.Identity
-}
-
-// close closes the data. No samples may be read afterwards. t may be nil.
-func (t *task) close() {
-	if t == nil {
-		return
-	}
-	switch c := t.chunks.(type) {
-	case *data.Local:
-		c.Close()
-	case *dataserve.Fetcher:
-		c.Close()
-	}
 }

@@ -2,68 +2,15 @@ package shoal
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"shoal/internal/data"
-	"shoal/runfile"
 )
-
-// ofFiles returns the small run, adapted to files of the given data.source.
-func ofFiles(source string) *RunFile {
-	r := small()
-	r.SetSource(source)
-	r.Train.Steps, r.Data.Eval = 6, 20
-	if source == "mnist" {
-		r.Model.Image, r.Model.Patch = 4, 2
-		return r
-	}
-	r.Model = runfile.Model{Type: "gpt", Vocab: 256, Context: 16, Dim: 16, Depth: 2, Heads: 2}
-	return r
-}
-
-// someFiles writes a tiny data set of the given source, and returns its value for Config.Files.
-func someFiles(t testing.TB, source string) string {
-	t.Helper()
-	dir := t.TempDir()
-	put := func(name string, b []byte) {
-		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := os.ReadFile("examples/harbour.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	switch source {
-	case "mnist":
-		for name, n := range map[string]int{"train": 100, "t10k": 20} {
-			images, labels := []byte{0, 0, 8, 3, 0, 0, 0, byte(n), 0, 0, 0, 4, 0, 0, 0, 4}, []byte{0, 0, 8, 1, 0, 0, 0, byte(n)}
-			for i := range n {
-				images, labels = append(images, text[16*i:16*i+16]...), append(labels, byte(i%10))
-			}
-			put(name+"-images-idx3-ubyte", images)
-			put(name+"-labels-idx1-ubyte", labels)
-		}
-		return "mnist:" + dir
-	case "tokens":
-		var b []byte
-		for _, c := range text[:2000] {
-			b = binary.LittleEndian.AppendUint16(b, uint16(c))
-		}
-		put("file", b)
-	default:
-		put("file", text[:2000])
-	}
-	return source + ":" + filepath.Join(dir, "file")
-}
 
 // A run on files also has one hash for any number of peers. Each peer has its own copy of the files.
 func TestFilesOneRunOneHash(t *testing.T) {
@@ -116,45 +63,6 @@ func TestFilesRefused(t *testing.T) {
 				t.Errorf("error is %v, want %q", err, c.want)
 			}
 		})
-	}
-}
-
-// A description identifies the files' contents but not their paths. A path in a received description is ignored.
-func TestDescriptionHasNoPath(t *testing.T) {
-	run := ofFiles("text")
-	_, run.Data.Path, _ = strings.Cut(someFiles(t, "text"), ":")
-	first, err := newTask(t.Context(), *run, Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer first.close()
-	b, err := first.describe(nil)
-	if err != nil || strings.Contains(string(b), run.Data.Path) ||
-		!strings.Contains(string(b), first.manifest.Files[0].Root.String()) {
-		t.Errorf("description is %s, %v", b, err)
-	}
-	second, err := parseDescription(t.Context(), b, Config{Files: someFiles(t, "text")}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer second.close()
-	if first.fingerprint != second.fingerprint {
-		t.Errorf("fingerprints %s and %s", first.fingerprint, second.fingerprint)
-	}
-	with := strings.Replace(string(b), "source: text", `source: text\n  path: `+filepath.ToSlash(run.Data.Path), 1)
-	_, err = parseDescription(t.Context(), []byte(with), Config{}, nil)
-	if err == nil || !strings.Contains(err.Error(), "say where they are") {
-		t.Errorf("a path in the description: %v, from %s", err, with)
-	}
-	other := someFiles(t, "text")
-	_, path, _ := strings.Cut(other, ":")
-	if err := os.WriteFile(path, []byte("another text, and a shorter one"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	const want = "text has 31 bytes, not 2000 (file): leave --data out and they are fetched"
-	_, err = parseDescription(t.Context(), b, Config{Files: other}, nil)
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("other data: %v", err)
 	}
 }
 

@@ -1,6 +1,8 @@
 package shoal
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -52,4 +54,43 @@ func FuzzParseDescription(f *testing.F) {
 			t.Fatalf("%s was read as %+v, which reads back as %+v, %v", b, task.run, again, err)
 		}
 	})
+}
+
+// A description identifies the files' contents but not their paths. A path in a received description is ignored.
+func TestDescriptionHasNoPath(t *testing.T) {
+	run := ofFiles("text")
+	_, run.Data.Path, _ = strings.Cut(someFiles(t, "text"), ":")
+	first, err := newTask(t.Context(), *run, Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.close()
+	b, err := first.describe(nil)
+	if err != nil || strings.Contains(string(b), run.Data.Path) ||
+		!strings.Contains(string(b), first.manifest.Files[0].Root.String()) {
+		t.Errorf("description is %s, %v", b, err)
+	}
+	second, err := parseDescription(t.Context(), b, Config{Files: someFiles(t, "text")}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer second.close()
+	if first.fingerprint != second.fingerprint {
+		t.Errorf("fingerprints %s and %s", first.fingerprint, second.fingerprint)
+	}
+	with := strings.Replace(string(b), "source: text", `source: text\n  path: `+filepath.ToSlash(run.Data.Path), 1)
+	_, err = parseDescription(t.Context(), []byte(with), Config{}, nil)
+	if err == nil || !strings.Contains(err.Error(), "say where they are") {
+		t.Errorf("a path in the description: %v, from %s", err, with)
+	}
+	other := someFiles(t, "text")
+	_, path, _ := strings.Cut(other, ":")
+	if err := os.WriteFile(path, []byte("another text, and a shorter one"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const want = "text has 31 bytes, not 2000 (file): leave --data out and they are fetched"
+	_, err = parseDescription(t.Context(), b, Config{Files: other}, nil)
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("other data: %v", err)
+	}
 }

@@ -2,8 +2,6 @@ package shoal
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math"
 	"os"
 	"sync"
@@ -14,12 +12,6 @@ import (
 	"shoal/status"
 	"shoal/swarm"
 )
-
-// Status is a snapshot of a run as one peer sees it. See package [status] and docs/status.md for its fields.
-type Status = status.Status
-
-// bytesPerParameter is the state stored for each parameter: its value and AdamW's two moments, all float32.
-const bytesPerParameter = 12
 
 // rateWindow is how far back a rate looks: long enough to be steady, short enough to follow a change.
 const rateWindow = 10 * time.Second
@@ -175,34 +167,4 @@ func addMesh(s *Status, m swarm.Status) {
 		s.Faults = append(s.Faults, status.Fault{Peer: text.Line(f.Peer), Reason: text.Line(f.Reason), Fence: f.Fence,
 			Seconds: (time.Duration(f.Ago) * swarm.Tick).Seconds()})
 	}
-}
-
-// Recover continues a stuck run without its lost members.
-func (l *Live) Recover(ctx context.Context) error {
-	l.mu.Lock()
-	node := l.node
-	l.mu.Unlock()
-	if node == nil {
-		return errors.New("this peer is not in the run yet")
-	}
-	return node.Recover(ctx)
-}
-
-// readmitTime is how long the log may take to lift a ban.
-const readmitTime = 10 * time.Second
-
-// Readmit lifts the ban on the peer with the given id or id suffix.
-func (l *Live) Readmit(ctx context.Context, peer string) error {
-	s := l.Status()
-	ban, err := s.FindBan(peer)
-	if err != nil {
-		return err
-	}
-	l.mu.Lock()
-	node := l.node
-	l.mu.Unlock()
-	late := fmt.Errorf("the run's log has not answered in %v: see whether the run is stuck", readmitTime)
-	ctx, cancel := context.WithTimeoutCause(ctx, readmitTime, late)
-	defer cancel()
-	return node.Readmit(ctx, ban.Peer)
 }

@@ -1,0 +1,151 @@
+package shoal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"shoal/internal/device"
+	"shoal/kernel/cpu/gemm"
+	"shoal/peer"
+	"shoal/runfile"
+	log "shoal/swarm/member"
+)
+
+const (
+	// MaxPeers is the maximum number of members in a run. More would need a two-dimensional mesh instead of direct
+	// exchange.
+	MaxPeers = log.MaxMembers
+
+	minMemory = 1 << 20 // bytes
+	maxCores  = 4096
+)
+
+// Check validates c as far as possible without opening anything. It returns a *ConfigError or nil.
+func (c *Config) Check() error {
+	for _, f := range []struct {
+		name  string
+		check func() error
+	}{
+		{"peers", func() error { return within(c.Peers, 1, MaxPeers) }},
+		{"cores", func() error { return within(c.Cores, 1, maxCores) }},
+		{"memory", func() error {
+			if c.Memory != 0 && c.Memory < minMemory {
+				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, minMemory>>20)
+			}
+			return nil
+		}},
+		{"kernel", func() error { return CheckKernel(c.Kernel) }},
+		{"device", func() error { return device.Check(c.Device) }},
+		{"listen", func() error { return each(c.Listen, peer.CheckListen) }},
+		{"announce", func() error { return each(c.Announce, peer.CheckAnnounce) }},
+		{"resume", func() error {
+			switch {
+			case c.Resume && c.Checkpoint == "":
+				return errors.New("give the folder of the checkpoints too, as --checkpoint DIR")
+			case c.Resume && c.joins():
+				return errors.New("a peer that joins follows the run: only the peer that starts it can resume")
+			}
+			return nil
+		}},
+		{"lan", func() error {
+			if c.LAN == "" {
+				return nil
+			}
+			return peer.CheckLANName(c.LAN)
+		}},
+		{"identity", func() error { return hasFolder(c.Identity) }},
+	} {
+		if err := f.check(); err != nil {
+			return &ConfigError{f.name, err}
+		}
+	}
+	return nil
+}
+
+// CheckKernel returns an error unless this machine supports the given value of Config.Kernel.
+func CheckKernel(path string) error {
+	if paths := gemm.Paths(); path != "" && !slices.Contains(paths, path) {
+		return fmt.Errorf("this machine has no %.100q, use %s", path, strings.Join(paths, ", "))
+	}
+	return nil
+}
+
+// CheckModel validates a run file's model without reading any data. It returns a *ConfigError or nil.
+func CheckModel(run RunFile) error {
+	if run.Model.Type == runfile.Custom {
+		return nil
+	}
+	m, err := buildModel(run.Model)
+	if err == nil {
+		_, _, err = prepareModel(m, run)
+	}
+	if err != nil {
+		return &ConfigError{Err: err}
+	}
+	return nil
+}
+
+// CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
+// an error if the run can't train on them.
+func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
+	t, err := newTask(ctx, run, Config{})
+	if err != nil {
+		return nil, configError(ctx, err)
+	}
+	defer t.close()
+	if t.manifest == nil { // the data is generated
+		return nil, nil
+	}
+	return t.wasRead(), nil
+}
+
+// CheckOut checks before training that the run's model can be written to dir, which must exist.
+func CheckOut(run RunFile, dir string) error {
+	m, err := buildModel(run.Model)
+	if err != nil {
+		return err
+	}
+	return checkOut(dir, m)
+}
+
+// CheckPause is like Live.CheckPause, for a caller that isn't in the run.
+func CheckPause(run RunFile, dir string) error {
+	m, err := buildModel(run.Model)
+	if err != nil {
+		return err
+	}
+	return checkPause(dir, m)
+}
+
+func each(list []string, check func(string) error) error {
+	for _, s := range list {
+		if err := check(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasFolder checks that a file's folder exists, so that a mistyped path doesn't create folders.
+func hasFolder(file string) error {
+	if file == "" {
+		return nil
+	}
+	dir := filepath.Dir(file)
+	info, err := os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("there is no folder %s, make it first", dir)
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is not a folder", dir)
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+package shoal
+
+import "shoal/fsdp"
+
+// travel holds the network times of a step, in seconds.
+type travel struct {
+	bytes float64 // to send all bytes back to back
+	back  float64 // the part of that for gradients and sums, which must wait for the backward pass
+	start float64 // until the first byte of the first unit arrives; later units are prefetched
+	first float64 // until the whole first unit has arrived and computing can start
+	last  float64 // to send the last gradient, after computing has ended
+	end   float64 // for the messages that commit the step
+	// pause is the fraction of the compute time during which the link is idle. If gathered units are kept, nothing
+	// travels between the arrival of the last unit and its gradient.
+	pause float64
+}
+
+const (
+	bitsPerByte = 8
+	framing     = 1.05 // link bytes per stream byte, due to Ethernet, IP, TCP and TLS headers
+)
+
+func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed float64) travel {
+	c := t.seen(&views[0])
+	first, last, gathers := fsdp.Edges(&c)
+	byteTime, way := framing*packed*bitsPerByte/cfg.Link, cfg.Latency.Seconds()
+	pause := 0.0
+	if c.KeepGathered {
+		pause = 1 / float64(len(c.Model.Units()))
+	}
+	return travel{
+		pause: pause,
+		bytes: byteTime * f.received,
+		back:  byteTime * float64(fsdp.Reduced(&c)),
+		start: way * float64(min(1, gathers)),
+		first: byteTime*float64(first) + way*float64(min(1, gathers)),
+		last:  byteTime * float64(last),
+		end:   way * float64(messages(cfg.Peers)),
+	}
+}
+
+// messages returns the number of sequential messages between the last gradient and the step's commit on all peers.
+func messages(peers int) int {
+	if peers == 1 {
+		return 0
+	}
+	n := 4 // the gradient, its sum for the backups or its acknowledgement, Ready, the commit
+	if peers > 2 {
+		n += 2 // the other voters receive and acknowledge the log entry
+	}
+	return n
+}
+
+// step returns the duration of a step. Transfer and computation overlap, so the slower one counts, plus whatever can't
+// overlap with it: the first and last transfer, or the update. No gradients travel during the forward pass, which is a
+// third of the computation.
+func (n travel) step(r rehearsed) float64 {
+	travelling := max(n.start+n.bytes, n.first+r.step/3+n.back) + n.pause*r.step + r.update
+	return max(n.first+r.step+n.last, travelling) + n.end
+}

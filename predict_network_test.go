@@ -1,0 +1,28 @@
+package shoal
+
+import "testing"
+
+func TestStepTime(t *testing.T) {
+	r := rehearsed{step: 1, update: 0.25}
+	for _, c := range []struct {
+		name string
+		n    travel
+		want float64
+	}{
+		{"no network", travel{}, 1},
+		{"hidden behind computing", travel{bytes: 0.5, start: 0.0625, first: 0.0625, last: 0.0625}, 1.125},
+		{"hides computing", travel{bytes: 2, start: 0.5, first: 0.5, last: 0.5}, 2.75},
+		{"with the commit", travel{bytes: 2, end: 0.5}, 2.75},
+		{"gradients wait for the forward pass", travel{bytes: 2, back: 2 - 1.0/3, first: 0.5}, 2.75},
+		{"with a pause", travel{bytes: 2, pause: 0.125}, 2.375},
+	} {
+		if got := c.n.step(r); got != c.want {
+			t.Errorf("%s: %v s, want %v", c.name, got, c.want)
+		}
+	}
+	for _, c := range []struct{ peers, want int }{{1, 0}, {2, 4}, {4, 6}} {
+		if got := messages(c.peers); got != c.want {
+			t.Errorf("%d peers: %d messages, want %d", c.peers, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package shoal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/durable"
+)
+
+// checkCheckpoint requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because
+// the peers that back up its shards save them.
+func (m *member) checkCheckpoint() error {
+	every, point := m.task.run.Checkpoint.Every, m.task.resume
+	switch {
+	case kind != "daemon" && m.cfg.Checkpoint == "":
+		return nil
+	case m.cfg.Checkpoint != "" && every == 0 && !m.cfg.Resume && point == nil:
+		m.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every of the run file is 0")
+	case m.cfg.Checkpoint == "" && every > 0:
+		return &ConfigError{"checkpoint", fmt.Errorf(
+			"the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every)}
+	case m.cfg.Checkpoint == "" && point != nil:
+		return &ConfigError{"checkpoint", fmt.Errorf(
+			"the run resumes from the checkpoint of step %d: give the folder that contains it", point.Position.Step)}
+	}
+	return nil
+}
+
+// openCheckpoints claims Config.Checkpoint for the peer that starts the run. With Config.Resume, it also chooses the
+// checkpoint to resume from. The other peers learn that choice from the run's description.
+func (m *member) openCheckpoints(ctx context.Context) error {
+	if err := m.checkCheckpoint(); err != nil {
+		return err
+	}
+	dir := m.cfg.Checkpoint
+	if dir == "" {
+		return nil
+	}
+	if err := m.claimCheckpoints(m.cfg.Checkpoint); err != nil {
+		return err
+	}
+	swept, err := checkpoint.Sweep(dir)
+	if err != nil {
+		return &ConfigError{"checkpoint", err}
+	}
+	for _, step := range swept {
+		m.notice("the checkpoint of step %d in %s was not finished and is removed", step, dir)
+	}
+	entries, err := checkpoint.List(dir)
+	if err != nil {
+		return &ConfigError{"checkpoint", err}
+	}
+	switch {
+	case len(entries) == 0 && m.cfg.Resume:
+		m.notice("there is no checkpoint in %s: the run begins afresh", dir)
+		return nil
+	case len(entries) == 0:
+		return nil
+	case !m.cfg.Resume:
+		return &ConfigError{"checkpoint", fmt.Errorf("%s has checkpoints of this run up to step %d: go on with --resume, or give another folder",
+			dir, entries[len(entries)-1].Step)}
+	}
+	return m.choose(ctx, entries)
+}
+
+var errNoFolder = errors.New("this peer has no folder for checkpoints")
+
+// joinCheckpoints is the counterpart of openCheckpoints for a peer that joins.
+func (m *member) joinCheckpoints() error {
+	if err := m.checkCheckpoint(); err != nil {
+		return err
+	}
+	if m.cfg.Checkpoint == "" {
+		if m.task.resume != nil {
+			m.missing = errNoFolder
+		}
+		return nil
+	}
+	if err := m.claimCheckpoints(m.cfg.Checkpoint); err != nil {
+		return err
+	}
+	entries, err := checkpoint.List(m.cfg.Checkpoint)
+	if err != nil {
+		return &ConfigError{"checkpoint", err}
+	}
+	point := m.task.resume
+	for _, e := range entries {
+		switch {
+		case errors.Is(e.Err, checkpoint.ErrPartial) || e.Manifest != nil && e.Manifest.ID == m.runID:
+		// It belongs to this run, which may still be writing it.
+		case point == nil && e.Err == nil:
+			return &ConfigError{"checkpoint", fmt.Errorf(
+				"%s has checkpoints, the newest of step %d, and the run begins afresh: give another folder",
+				m.cfg.Checkpoint, entries[len(entries)-1].Step)}
+		case point != nil && e.Step > point.Position.Step: // the run will save that step again
+			if err := checkpoint.SetAside(e); err != nil {
+				return &ConfigError{"checkpoint", err}
+			}
+		}
+	}
+	if point != nil {
+		m.findCheckpoint(entries, point)
+	}
+	return nil
+}
+
+// claimCheckpoints reserves dir for this run. No other run can use it while a process of this run is alive.
+func (m *member) claimCheckpoints(dir string) error {
+	_, err := durable.MakeFolder(dir)
+	if err == nil {
+		m.lock, err = checkpoint.TryLock(dir, m.runID)
+	}
+	if err != nil {
+		return &ConfigError{"checkpoint", err}
+	}
+	err = checkpoint.Claim(dir, m.task.saved(m.runID))
+	var other *checkpoint.OtherRunError
+	if errors.As(err, &other) {
+		key, files := m.task.differs(other.RunFile), m.task.changed(checkpoint.DataOf(dir))
+		if err = fmt.Errorf("%w%s", err, key); key == "" && files != "" {
+			err = fmt.Errorf("%s has this run's checkpoints from before %s: "+
+				"restore the old data to resume from them, or give another folder for a new run", dir, files)
+		}
+	}
+	if err != nil {
+		return &ConfigError{"checkpoint", err}
+	}
+	return nil
+}
+
+func (m *member) closeCheckpoint() {
+	if m.checkpoint != nil {
+		m.checkpoint.Close()
+	}
+	m.lock.Close()
+}

@@ -1,0 +1,85 @@
+package shoal
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/dataserve"
+	"shoal/runfile"
+)
+
+// description is what a joining peer fetches before it is admitted. Its JSON fields are part of the protocol.
+type description struct {
+	RunFile string         `json:"run_file"`       // without data.path
+	Model   string         `json:"model"`          // fingerprint of the task
+	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
+	Resume  *resumePoint   `json:"resume,omitempty"`
+	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
+}
+
+// describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
+// nil.
+func (t *task) describe(from *resumePoint) ([]byte, error) {
+	run := t.run
+	run.Data.Path = ""
+	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.fingerprint, Data: t.identity(),
+		Resume: from, Kept: t.kept})
+}
+
+// parseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
+// fingerprint. fetch, if it isn't nil, gets the files that aren't on this machine.
+func parseDescription(ctx context.Context, b []byte, cfg Config, fetch fetchData) (*task, error) {
+	var d description
+	if err := json.Unmarshal(b, &d); err != nil {
+		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
+	}
+	run, err := runfile.Parse([]byte(d.RunFile))
+	if err != nil {
+		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
+	}
+	run.Data.Path = "" // another peer must not choose which local files are opened
+	var others openFetcher
+	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
+		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }
+	}
+	cfg.began = d.Data
+	t, err := newTaskFrom(ctx, run, cfg, others)
+	if err != nil {
+		return nil, err
+	}
+	if id := t.identity(); id != nil && d.Data != nil {
+		if differs := d.Data.Compare(*id); differs != "" {
+			where := t.files
+			t.close()
+			return nil, fmt.Errorf("the data here are not those of the run: %s (%s): leave --data out and they are fetched", differs, where)
+		}
+	}
+	if t.fingerprint != d.Model {
+		t.close()
+		return nil, errors.New("this program builds another model or data set than the peer that started the run: " +
+			"use the same program and version")
+	}
+	t.resume, t.kept = d.Resume, d.Kept
+	return t, nil
+}
+
+// resumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.
+type resumePoint struct {
+	Manifest string        `json:"manifest"` // hash
+	Position fsdp.Position `json:"position"`
+}
+
+// resumeOf returns the resume point in a run's description, or nil if the run starts from scratch.
+func resumeOf(run []byte) (*resumePoint, error) {
+	var d struct {
+		Resume *resumePoint `json:"resume"`
+	}
+	if err := json.Unmarshal(run, &d); err != nil {
+		return nil, fmt.Errorf("the run's description is not readable: %w", err)
+	}
+	return d.Resume, nil
+}

@@ -1,0 +1,42 @@
+package shoal
+
+import (
+	"fmt"
+
+	"shoal/fsdp"
+	"shoal/internal/place"
+	"shoal/model"
+	"shoal/model/gpt"
+	"shoal/model/vit"
+	"shoal/runfile"
+)
+
+// buildModel builds the network that a run file describes.
+func buildModel(m runfile.Model) (model.Model, error) {
+	if m.Type == "gpt" {
+		return gpt.New(gpt.Config{Vocab: m.Vocab, Context: m.Context, Dim: m.Dim, Depth: m.Depth, Heads: m.Heads})
+	}
+	return vit.New(vit.Config{Image: m.Image, Patch: m.Patch, Channels: m.Channels, Dim: m.Dim, Depth: m.Depth,
+		Heads: m.Heads, Classes: m.Classes})
+}
+
+// modelInWords returns a short description of a run's model.
+func modelInWords(r RunFile) string {
+	m := r.Model
+	switch m.Type {
+	case "gpt":
+		return fmt.Sprintf("GPT, %d blocks of width %d, context %d", m.Depth, m.Dim, m.Context)
+	case "vit":
+		return fmt.Sprintf("vision transformer, %d blocks of width %d, images of %d x %d", m.Depth, m.Dim, m.Image, m.Image)
+	}
+	return "a program's own model"
+}
+
+// ranges returns the pieces of the model that the log assigns to members.
+func (t *task) ranges() []place.Range {
+	var list []place.Range
+	for _, r := range fsdp.NewLayout(t.model, t.frozen).Ranges {
+		list = append(list, place.Range{Group: r.Unit, Size: int64(r.N)})
+	}
+	return list
+}
