@@ -5,8 +5,8 @@ import (
 	"shoal/report"
 )
 
-// mostLosses is the maximum number of points in About.Losses.
-const mostLosses = 500
+// maxLosses is the maximum number of points in About.Losses.
+const maxLosses = 500
 
 // About describes a run to someone who is considering joining it. docs/browser.md explains its JSON.
 type About struct {
@@ -43,15 +43,15 @@ type AboutJoining struct {
 func (l *Live) About() About {
 	a := About{Status: l.Status()}
 	l.mu.Lock()
-	inside := l.inside
+	s := l.session
 	l.mu.Unlock()
 	a.SamplesPerSecond = a.Status.SamplesPerSecond
 	a.Losses = [][2]report.Number{}
-	if inside == nil {
+	if s == nil {
 		return a
 	}
-	past := inside.history.copy()
-	every := len(past.Losses)/mostLosses + 1
+	past := s.history.copy()
+	every := len(past.Losses)/maxLosses + 1
 	for i := (len(past.Losses) - 1) % every; i >= 0 && i < len(past.Losses); i += every { // ends on the last step
 		a.Losses = append(a.Losses, [2]report.Number{report.Number(i + 1), report.Number(past.Losses[i])})
 	}
@@ -62,22 +62,22 @@ func (l *Live) About() About {
 		}
 	}
 	a.PeersSeen = len(seen)
-	a.Run, a.Joining = inside.task.about(inside.runID, a.Status.InView())
-	a.Link = inside.ownLink().String()
+	a.Run, a.Joining = s.task.about(s.runID, a.Status.InView())
+	a.Link = s.ownLink().String()
 	return a
 }
 
 // about describes the task to a peer that would join the given number of members.
 func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
-	r := t.run
+	r := t.Run
 	run := AboutRun{ID: runID, Name: r.Name, Model: modelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,
 		Strategy: r.Mesh.Strategy, Precision: r.Precision.Params + "/" + r.Precision.Reduce}
-	for _, u := range fsdp.NewLayout(t.model, t.frozen).Units {
+	for _, u := range fsdp.NewLayout(t.Model, t.Frozen).Units {
 		run.Parameters += int64(u.Len)
 	}
 	all := int64(members + 1)
-	copies := int64(t.copies(members + 1))
-	cfg := t.seen(&fsdp.View{Rank: members, Size: members + 1})
+	copies := int64(t.Copies(members + 1))
+	cfg := t.EngineConfigFor(&fsdp.View{Rank: members, Size: members + 1})
 	_, peak := fsdp.Need(&cfg)
 	return run, AboutJoining{ParameterBytes: 4 * run.Parameters / all, MemoryBytes: peak,
 		DownloadBytes: bytesPerParameter * run.Parameters * (1 + copies) / all}

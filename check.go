@@ -14,13 +14,13 @@ import (
 	"shoal/kernel/cpu/gemm"
 	"shoal/peer"
 	"shoal/runfile"
-	log "shoal/swarm/member"
+	"shoal/swarm/member"
 )
 
 const (
 	// MaxPeers is the maximum number of members in a run. More would need a two-dimensional mesh instead of direct
 	// exchange.
-	MaxPeers = log.MaxMembers
+	MaxPeers = member.MaxMembers
 
 	minMemory = 1 << 20 // bytes
 	maxCores  = 4096
@@ -98,11 +98,11 @@ func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 	if err != nil {
 		return nil, configError(ctx, err)
 	}
-	defer t.close()
-	if t.manifest == nil { // the data is generated
+	defer t.Close()
+	if t.Manifest == nil { // the data is generated
 		return nil, nil
 	}
-	return t.wasRead(), nil
+	return t.DataSummary(), nil
 }
 
 // CheckOut checks before training that the run's model can be written to dir, which must exist.

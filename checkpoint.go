@@ -91,7 +91,7 @@ func (c *Checkpoint) Export(ctx context.Context, out string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer o.abort()
+	defer o.Abort()
 	values := make([]float32, 1<<16)
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
@@ -106,5 +106,5 @@ func (c *Checkpoint) Export(ctx context.Context, out string) (err error) {
 			}
 		}
 	}
-	return o.finish(run, f.Manifest.Data, f.Manifest.ID, f.Manifest.StateHash)
+	return o.Finish(run, f.Manifest.Data, f.Manifest.ID, f.Manifest.StateHash)
 }

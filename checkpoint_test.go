@@ -16,8 +16,8 @@ import (
 	"shoal/runfile"
 )
 
-// keeping returns n peers of the small run that save a checkpoint in dir every 10 steps.
-func keeping(n int, dir string, change func(i int, c *Config)) []Config {
+// savingPeers returns n peers of the small run that save a checkpoint in dir every 10 steps.
+func savingPeers(n int, dir string, change func(i int, c *Config)) []Config {
 	return peers(n, func(i int, c *Config) {
 		c.Checkpoint = dir
 		if i == 0 {
@@ -105,10 +105,10 @@ func foldersIn(t *testing.T, dir string) []string {
 // another strategy. Four peers also resume the run of a single peer. All must match the losses and hash of an
 // uninterrupted run.
 func TestResumeAtAnySize(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	four, one := t.TempDir(), t.TempDir()
-	interrupted(t, 17, keeping(4, four, nil))
-	interrupted(t, 27, keeping(1, one, nil))
+	interrupted(t, 17, savingPeers(4, four, nil))
+	interrupted(t, 27, savingPeers(1, one, nil))
 	for _, c := range []struct {
 		dir    string
 		n      int
@@ -128,7 +128,7 @@ func TestResumeAtAnySize(t *testing.T) {
 		t.Run(fmt.Sprintf("%d peers from step %d", c.n, c.step), func(t *testing.T) {
 			dir := copyFolder(t, c.dir)
 			var said notices
-			reports := together(t, keeping(c.n, dir, func(i int, cfg *Config) {
+			reports := runTogether(t, savingPeers(c.n, dir, func(i int, cfg *Config) {
 				if c.change != nil {
 					c.change(i, cfg)
 				}
@@ -154,8 +154,8 @@ func TestResumeAtAnySize(t *testing.T) {
 
 	// Resuming from the last step leaves only the evaluation.
 	done := copyFolder(t, one)
-	together(t, keeping(1, done, func(_ int, c *Config) { c.Resume = true })...)
-	got := together(t, keeping(2, done, func(i int, c *Config) { c.Resume = i == 0 })...)[0]
+	runTogether(t, savingPeers(1, done, func(_ int, c *Config) { c.Resume = true })...)
+	got := runTogether(t, savingPeers(2, done, func(i int, c *Config) { c.Resume = i == 0 })...)[0]
 	if sameRun(t, want, got); got.ResumedStep != 30 {
 		t.Errorf("resumed at step %d, want 30", got.ResumedStep)
 	}
@@ -163,8 +163,8 @@ func TestResumeAtAnySize(t *testing.T) {
 
 func TestResumeWithoutACheckpoint(t *testing.T) {
 	var said notices
-	want := together(t, peers(1, nil)...)[0]
-	got := together(t, keeping(2, filepath.Join(t.TempDir(), "new"), func(i int, c *Config) {
+	want := runTogether(t, peers(1, nil)...)[0]
+	got := runTogether(t, savingPeers(2, filepath.Join(t.TempDir(), "new"), func(i int, c *Config) {
 		if i == 0 {
 			c.Resume, c.OnNotice = true, said.add
 		}
@@ -178,13 +178,13 @@ func TestResumeWithoutACheckpoint(t *testing.T) {
 // A run never resumes from another run's checkpoints, and never overwrites existing ones, even its own.
 func TestWhoseCheckpoints(t *testing.T) {
 	dir := t.TempDir()
-	interrupted(t, 12, keeping(1, dir, nil))
+	interrupted(t, 12, savingPeers(1, dir, nil))
 	before, err := Checkpoints(dir)
 	if err != nil || len(before) != 1 || before[0].Step != 10 || before[0].Name != "digits" {
 		t.Fatalf("%+v, %v", before, err)
 	}
 	config := func(change func(c *Config)) Config {
-		return keeping(1, dir, func(_ int, c *Config) { change(c) })[0]
+		return savingPeers(1, dir, func(_ int, c *Config) { change(c) })[0]
 	}
 	fails(t, config(func(c *Config) {}), dir, "up to step 10", "--resume")
 	for _, resume := range []bool{false, true} {
@@ -206,7 +206,7 @@ func TestWhoseCheckpoints(t *testing.T) {
 		t.Errorf("%+v is left, %v", after, err)
 	}
 	// A run can also resume without saving further checkpoints.
-	got := together(t, keeping(1, dir, func(_ int, c *Config) { c.RunFile.Checkpoint.Every, c.Resume = 0, true })...)[0]
+	got := runTogether(t, savingPeers(1, dir, func(_ int, c *Config) { c.RunFile.Checkpoint.Every, c.Resume = 0, true })...)[0]
 	if got.ResumedStep != 10 {
 		t.Errorf("resumed at step %d", got.ResumedStep)
 	}
@@ -239,7 +239,7 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := together(t, config())[0]; got.ResumedStep != 10 {
+	if got := runTogether(t, config())[0]; got.ResumedStep != 10 {
 		t.Errorf("resumed at step %d", got.ResumedStep)
 	}
 }
@@ -247,9 +247,9 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 // A peer that joins a run with checkpoints must name a folder, which must not hold another run's checkpoints.
 func TestJoinerOfCheckpoints(t *testing.T) {
 	dir := t.TempDir()
-	interrupted(t, 12, keeping(2, dir, nil))
+	interrupted(t, 12, savingPeers(2, dir, nil))
 	ctx, cancel := context.WithCancel(t.Context())
-	first := keeping(1, dir, nil)[0]
+	first := savingPeers(1, dir, nil)[0]
 	link := make(chan string, 1)
 	first.Resume, first.Peers, first.OnLink = true, 2, func(l string) { link <- l }
 	first.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
@@ -265,9 +265,9 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	fails(t, second, "resume: a peer that joins")
 
 	// While a run is using a folder, no other run may resume from it or save to it.
-	fails(t, keeping(1, dir, func(_ int, c *Config) { c.Resume = true })[0],
+	fails(t, savingPeers(1, dir, func(_ int, c *Config) { c.Resume = true })[0],
 		"checkpoint: "+dir+" is in use by run ", "has not ended")
-	other := keeping(1, t.TempDir(), nil)[0]
+	other := savingPeers(1, t.TempDir(), nil)[0]
 	otherLink := make(chan string, 1)
 	other.Peers, other.OnLink, other.Listen = 2, func(l string) { otherLink <- l }, []string{"/ip4/127.0.0.1/tcp/0"}
 	begun := make(chan struct{})
@@ -285,9 +285,9 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 // Peers that lack some or all of the checkpoint's files get their shards from the others after the first step. They
 // then save their shards in their own folders, where stale newer checkpoints have been set aside.
 func TestResumeWithoutTheFiles(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
-	interrupted(t, 22, keeping(2, dir, nil))
+	interrupted(t, 22, savingPeers(2, dir, nil))
 	if err := os.Truncate(savedFile(t, dir, 20, "manifest"), 100); err != nil { // so that the one before is used
 		t.Fatal(err)
 	}
@@ -295,9 +295,9 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 	if err := os.Remove(savedFile(t, short, 10, "unit-0002.rank-01")); err != nil {
 		t.Fatal(err)
 	}
-	interrupted(t, 22, keeping(1, stale, nil))
+	interrupted(t, 22, savingPeers(1, stale, nil))
 	folders := []string{dir, short, stale, filepath.Join(t.TempDir(), "new")}
-	reports := together(t, keeping(4, "", func(i int, c *Config) {
+	reports := runTogether(t, savingPeers(4, "", func(i int, c *Config) {
 		c.Checkpoint, c.Resume = folders[i], i == 0
 	})...)
 	for _, got := range reports {
@@ -329,11 +329,11 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 			}
 		}
 	}
-	whole(t, all, 30)
+	checkComplete(t, all, 30)
 }
 
-// whole checks that dir holds undamaged checkpoints of exactly these steps, with no stray files.
-func whole(t *testing.T, dir string, steps ...int) {
+// checkComplete checks that dir holds undamaged checkpoints of exactly these steps, with no stray files.
+func checkComplete(t *testing.T, dir string, steps ...int) {
 	t.Helper()
 	list, err := Checkpoints(dir)
 	if err != nil {
@@ -373,9 +373,9 @@ func savedFile(t *testing.T, dir string, step int, name string) string {
 // If a file of the newest checkpoint is truncated, changed or missing, the run names it and uses the previous
 // checkpoint. If no checkpoint is usable, the run doesn't start.
 func TestDamagedCheckpoint(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
-	interrupted(t, 22, keeping(3, dir, nil))
+	interrupted(t, 22, savingPeers(3, dir, nil))
 	for _, c := range []struct {
 		what, name string
 		damage     func(path string) error
@@ -408,7 +408,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 				t.Errorf("the previous checkpoint: %v", err)
 			}
 			var said notices
-			got := together(t, keeping(2, dir, func(i int, c *Config) {
+			got := runTogether(t, savingPeers(2, dir, func(i int, c *Config) {
 				if i == 0 {
 					c.Resume, c.OnNotice = true, said.add
 				}
@@ -429,7 +429,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fails(t, keeping(1, alone, func(_ int, c *Config) { c.Resume = true })[0],
+	fails(t, savingPeers(1, alone, func(_ int, c *Config) { c.Resume = true })[0],
 		"no checkpoint in", "unit-0000.rank-00.", "safetensors is damaged")
 	if got := foldersIn(t, alone); len(got) != 2 {
 		t.Errorf("only %v are left", got)
@@ -449,7 +449,7 @@ func flip(path string, at int) error {
 // An exported checkpoint is the model that a run ending at that step would have written.
 func TestExportCheckpoint(t *testing.T) {
 	dir, out, all := t.TempDir(), t.TempDir(), t.TempDir()
-	got := together(t, keeping(3, dir, func(i int, c *Config) {
+	got := runTogether(t, savingPeers(3, dir, func(i int, c *Config) {
 		if i == 0 {
 			c.Out = all
 		}
@@ -498,7 +498,7 @@ func TestCheckpointsChangeNothing(t *testing.T) {
 	golden := golden(t)
 	for _, c := range []runfile.Checkpoint{{Every: 1, Keep: 1}, {Every: 7, Keep: 3}} {
 		dir := t.TempDir()
-		got := together(t, keeping(3, dir, func(i int, cfg *Config) {
+		got := runTogether(t, savingPeers(3, dir, func(i int, cfg *Config) {
 			if i == 0 {
 				cfg.RunFile.Checkpoint = c
 			}

@@ -18,27 +18,27 @@ import (
 // noCache is the value of Config.Cache that keeps chunks off the disk.
 const noCache = "none"
 
-// exchange is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
+// chunkService is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
 // every member serves the chunks it has (see internal/dataserve).
-type exchange struct {
-	known  atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
+type chunkService struct {
+	node   atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
 	server *dataserve.Server          // nil if there are no files
 }
 
 // fetcher returns a function that fetches chunks from the peer in link and, after admission, from all members.
-func (m *member) fetcher(link peer.Link) fetchData {
+func (s *session) fetcher(link peer.Link) fetchData {
 	return func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error) {
-		folder, err := cacheFolder(m.cfg.Cache, m.cfg.Log)
+		folder, err := cacheFolder(s.cfg.Cache, s.cfg.Log)
 		if err != nil {
 			return nil, err
 		}
-		return dataserve.Open(ctx, dataserve.Config{Transport: m.host, Run: link.Run, Secret: link.Secret,
-			Folder: folder, Log: m.cfg.Log,
+		return dataserve.Open(ctx, dataserve.Config{Transport: s.host, Run: link.Run, Secret: link.Secret,
+			Folder: folder, Log: s.cfg.Log,
 			Peers: func() []dataserve.Peer {
 				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
-				if node := m.chunks.known.Load(); node != nil {
+				if node := s.chunks.node.Load(); node != nil {
 					for _, p := range node.Members() {
-						if p.Peer != m.host.Self() && p.Peer != link.Peer {
+						if p.Peer != s.host.Self() && p.Peer != link.Peer {
 							list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
 						}
 					}
@@ -73,68 +73,68 @@ func cacheFolder(setting string, log *slog.Logger) (string, error) {
 	return folder, nil
 }
 
-// lacks tells the user that this peer is waiting for data that no member has. A nil error means that the wait is over.
-func (m *member) lacks(why error) {
+// onDataMissing tells the user that this peer is waiting for data that no member has. A nil error means that the wait is over.
+func (s *session) onDataMissing(why error) {
 	if why == nil {
-		m.live.lacking("")
-		m.notice("the data are there, the run goes on")
+		s.live.setDataWait("")
+		s.notice("the data are there, the run goes on")
 		return
 	}
-	m.cfg.Log.Warn("no member serves the next chunk", "err", why)
+	s.cfg.Log.Warn("no member serves the next chunk", "err", why)
 	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that joins with the files, shoal join LINK --data %s:PATH, lets it go on",
-		m.task.run.Data.Source)
-	m.live.lacking(text)
-	m.notice("%s", text)
+		s.task.Run.Data.Source)
+	s.live.setDataWait(text)
+	s.notice("%s", text)
 }
 
-// giveChunks starts serving this peer's chunks, if the run trains on files.
-func (m *member) giveChunks(link peer.Link) {
-	if m.task.chunks == nil {
+// serveChunks starts serving this peer's chunks, if the run trains on files.
+func (s *session) serveChunks(link peer.Link) {
+	if s.task.Chunks == nil {
 		return
 	}
-	store := dataserve.Whole(m.task.chunks)
-	if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
+	store := dataserve.Whole(s.task.Chunks)
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
 		store = f.Held()
-		f.Follow(m.task.ahead(0, 0, make([]int64, 1))) // this peer's share is not known yet
+		f.Follow(s.task.UpcomingChunks(0, 0, make([]int64, 1))) // this peer's share is not known yet
 	}
-	m.chunks.server = dataserve.Serve(dataserve.ServerConfig{Transport: m.host, Run: link.Run, Secret: link.Secret,
-		Manifest: m.task.manifest, Store: store, Log: m.cfg.Log})
+	s.chunks.server = dataserve.Serve(dataserve.ServerConfig{Transport: s.host, Run: link.Run, Secret: link.Secret,
+		Manifest: s.task.Manifest, Store: store, Log: s.cfg.Log})
 }
 
 // hasFiles reports whether all of the run's files are on this machine.
-func (m *member) hasFiles() bool { return m.task.chunks != nil && m.task.fetched == nil }
+func (s *session) hasFiles() bool { return s.task.Chunks != nil && s.task.Fetched == nil }
 
 // fetchAhead prefetches the chunks that this peer will need from the given step on.
-func (m *member) fetchAhead(step int) {
-	if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
-		v := m.view.Load()
-		f.Follow(m.task.ahead(step, max(0, v.Rank), make([]int64, len(v.Members))))
+func (s *session) fetchAhead(step int) {
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+		v := s.view.Load()
+		f.Follow(s.task.UpcomingChunks(step, max(0, v.Rank), make([]int64, len(v.Members))))
 	}
 }
 
 // fetchWhile stops all fetching when ctx ends, so that nothing waits for the chunks of a finished run. Calling stop
 // cancels this arrangement.
-func (m *member) fetchWhile(ctx context.Context) (stop func() bool) {
+func (s *session) fetchWhile(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		var stopped *swarm.StoppedError
 		if errors.As(context.Cause(ctx), &stopped) && stopped.Gone { // this peer will rejoin and still needs them
 			return
 		}
-		if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
+		if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
 			f.Stop(context.Cause(ctx))
 		}
 	})
 }
 
 // chunkBytes returns the number of bytes sent and received on chunk streams.
-func (m *member) chunkBytes() (sent, received int64) {
-	if f, ok := m.task.chunks.(*dataserve.Fetcher); ok {
-		s := f.Stats()
-		sent, received = s.Sent, s.Received
+func (s *session) chunkBytes() (sent, received int64) {
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+		n := f.Stats()
+		sent, received = n.Sent, n.Received
 	}
-	if m.chunks.server != nil {
-		s := m.chunks.server.Stats()
-		sent, received = sent+s.Sent, received+s.Received
+	if s.chunks.server != nil {
+		n := s.chunks.server.Stats()
+		sent, received = sent+n.Sent, received+n.Received
 	}
 	return sent, received
 }

@@ -67,7 +67,7 @@ func TestOnePeerHasTheData(t *testing.T) {
 			var first map[int]time.Duration // by peer: from the call of Run to the first gradient
 			run := func(have func(i int) bool, cache func(i int) string) *Report {
 				first = map[int]time.Duration{}
-				return together(t, peers(4, func(i int, c *Config) {
+				return runTogether(t, peers(4, func(i int, c *Config) {
 					start := time.Now()
 					if i == 0 {
 						c.RunFile = manyChunksRun(source)
@@ -134,7 +134,7 @@ func BenchmarkFirstGradient(b *testing.B) {
 		run := runfile.Default()
 		run.SetSource("mnist")
 		run.Train.Steps, run.Train.Warmup, run.Data.Eval = 1, 1, 0
-		together(b, peers(4, func(i int, c *Config) {
+		runTogether(b, peers(4, func(i int, c *Config) {
 			start := time.Now()
 			if i == 0 {
 				c.RunFile, c.Files = &run, "mnist:"+filepath.Join(strings.TrimSpace(string(out)), "data")

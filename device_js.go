@@ -15,12 +15,12 @@ const (
 	// defaultMemory is the most that a tab or a Node process offers by default, in bytes.
 	defaultMemory = 2 << 30
 
-	mostWorkers = 24 // the limit in kernel/wasm
+	maxWorkers = 24 // the limit in kernel/wasm
 )
 
 // openDevice starts the compute workers, and allocates all of the offered memory at once.
 func openDevice(cfg *Config, use device.Config) (*device.Device, error) {
-	d, err := wasm.New(wasm.Options{Workers: min(cmp.Or(cfg.Cores, allCores()), mostWorkers),
+	d, err := wasm.New(wasm.Options{Workers: min(cmp.Or(cfg.Cores, allCores()), maxWorkers),
 		Bytes: cmp.Or(cfg.Memory, spareMemory(1))})
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	findPatience = 20 * time.Second // for finding a run
-	viaPatience  = 10 * time.Second // for reaching the peers in Config.Via
+	findTimeout = 20 * time.Second // for finding a run
+	viaTimeout  = 10 * time.Second // for reaching the peers in Config.Via
 )
 
 // joins reports whether this peer joins a run rather than starting one.
@@ -42,46 +42,46 @@ func (c *Config) checkFind() error {
 }
 
 // find returns the link of the run to join.
-func (m *member) find(ctx context.Context) (peer.Link, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, findPatience, peer.ErrRunNotFound)
+func (s *session) find(ctx context.Context) (peer.Link, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, findTimeout, peer.ErrRunNotFound)
 	defer cancel()
 	switch {
-	case m.cfg.Link == "":
-		m.notice("looking for the run %s on the local network ...", m.cfg.LAN)
-		return m.host.FindLAN(ctx, m.cfg.LAN, func(names []string) {
-			m.notice("nobody here has a run %s, but there is %s; still looking ...", m.cfg.LAN, strings.Join(names, ", "))
+	case s.cfg.Link == "":
+		s.notice("looking for the run %s on the local network ...", s.cfg.LAN)
+		return s.host.FindLAN(ctx, s.cfg.LAN, func(names []string) {
+			s.notice("nobody here has a run %s, but there is %s; still looking ...", s.cfg.LAN, strings.Join(names, ", "))
 		})
-	case len(m.cfg.Via) > 0:
-		run, secret, err := peer.ParseInvitation(m.cfg.Link)
+	case len(s.cfg.Via) > 0:
+		run, secret, err := peer.ParseInvitation(s.cfg.Link)
 		if err != nil {
 			return peer.Link{}, err
 		}
-		m.notice("looking for the run through %s ...", strings.Join(m.cfg.Via, ", "))
-		return m.host.FindRun(ctx, run, secret, m.cfg.Via)
+		s.notice("looking for the run through %s ...", strings.Join(s.cfg.Via, ", "))
+		return s.host.FindRun(ctx, run, secret, s.cfg.Via)
 	}
-	return peer.ParseLink(m.cfg.Link)
+	return peer.ParseLink(s.cfg.Link)
 }
 
-// beFound makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also
+// advertise makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also
 // advertises it on the local network if Config.LAN is set.
-func (m *member) beFound(ctx context.Context, link peer.Link) error {
-	link.Peer, link.Addrs = m.host.Self(), m.host.Addrs()
+func (s *session) advertise(ctx context.Context, link peer.Link) error {
+	link.Peer, link.Addrs = s.host.Self(), s.host.Addrs()
 	// A browser can look runs up, but can't publish them.
-	if err := m.host.ProvideRun(link); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err := s.host.ProvideRun(link); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	if m.cfg.joins() {
+	if s.cfg.joins() {
 		return nil
 	}
-	if len(m.cfg.Via) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, viaPatience)
+	if len(s.cfg.Via) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, viaTimeout)
 		defer cancel()
-		if err := m.host.JoinDHT(ctx, m.cfg.Via); err != nil {
+		if err := s.host.JoinDHT(ctx, s.cfg.Via); err != nil {
 			return fmt.Errorf("via: %w", err)
 		}
 	}
-	if m.cfg.LAN != "" {
-		return m.host.AdvertiseLAN(m.cfg.LAN, link)
+	if s.cfg.LAN != "" {
+		return s.host.AdvertiseLAN(s.cfg.LAN, link)
 	}
 	return nil
 }

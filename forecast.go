@@ -13,15 +13,15 @@ const forecastSteps = 128
 // forecast is the memory and traffic that the formulas in docs/costs.md predict, assuming that one view lasts for the
 // whole run.
 type forecast struct {
-	rest     int64   // bytes held between steps; maximum over the members
-	need     int64   // peak bytes without activations; maximum over the members
-	received float64 // tensor bytes received per step; mean over the members
-	run      float64 // the same for the whole run, including the first step's retry and the evaluation
+	Rest     int64   // bytes held between steps; maximum over the members
+	Need     int64   // peak bytes without activations; maximum over the members
+	Received float64 // tensor bytes received per step; mean over the members
+	Run      float64 // the same for the whole run, including the first step's retry and the evaluation
 }
 
-// equals returns each member's view of a run that starts with n identical peers.
-func (t *task) equals(n int) []fsdp.View {
-	at := place.Start(t.ranges(), slices.Repeat([]place.Peer{{Weight: 1, Keep: true}}, n), t.backups())
+// EqualViews returns each member's view of a run that starts with n identical peers.
+func (t *task) EqualViews(n int) []fsdp.View {
+	at := place.Start(t.Ranges(), slices.Repeat([]place.Peer{{Weight: 1, Keep: true}}, n), t.Backups())
 	return viewsOf(n, at)
 }
 
@@ -33,22 +33,22 @@ func viewsOf(n int, at place.Map) (views []fsdp.View) {
 	return views
 }
 
-func (t *task) forecast(views []fsdp.View) (f forecast) {
+func (t *task) Forecast(views []fsdp.View) (f forecast) {
 	var retried []int
-	if fsdp.Format(t.run.Precision.Reduce).Exact() {
+	if fsdp.Format(t.Run.Precision.Reduce).Exact() {
 		retried = []int{0}
 	}
-	members, steps := float64(len(views)), t.run.Train.Steps
+	members, steps := float64(len(views)), t.Run.Train.Steps
 	for i := range views {
-		c := t.seen(&views[i])
+		c := t.EngineConfigFor(&views[i])
 		rest, need := fsdp.Need(&c)
-		f.rest, f.need = max(f.rest, rest), max(f.need, need)
+		f.Rest, f.Need = max(f.Rest, rest), max(f.Need, need)
 		c.Hyper.Steps = min(steps, forecastSteps)
 		whole := float64(fsdp.Received(&c, retried))
 		c.Eval = nil
 		step := float64(fsdp.Received(&c, nil)) / float64(c.Hyper.Steps)
-		f.received += step / members
-		f.run += (whole + step*float64(steps-c.Hyper.Steps)) / members
+		f.Received += step / members
+		f.Run += (whole + step*float64(steps-c.Hyper.Steps)) / members
 	}
 	return f
 }

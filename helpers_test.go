@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// together runs cfgs in this process, over real streams on loopback: the first starts the run, the others join it.
-func together(t testing.TB, cfgs ...Config) []*Report {
+// runTogether runs cfgs in this process, over real streams on loopback: the first starts the run, the others join it.
+func runTogether(t testing.TB, cfgs ...Config) []*Report {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

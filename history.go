@@ -21,9 +21,9 @@ import (
 type history struct {
 	mu sync.Mutex
 	past
-	undone bool            // the run has rolled back, and this peer has not fetched the new history yet
-	ids    []string        // current block of storage for member lists
-	texts  strings.Builder // current block of storage for peer ids and reasons
+	stale bool            // the run has rolled back, and this peer has not fetched the new history yet
+	ids   []string        // current block of storage for member lists
+	texts strings.Builder // current block of storage for peer ids and reasons
 }
 
 // past is a whole history, or one part of it as sent in JSON. Losses has one element per committed step.
@@ -34,17 +34,17 @@ type past struct {
 	Samples    int64           `json:"samples"` // in all committed steps, including those after this part
 }
 
-// known is a position in a history: a number of steps and a view number.
-type known struct {
+// position is a position in a history: a number of steps and a view number.
+type position struct {
 	Steps int    `json:"steps"`
 	View  uint64 `json:"view"`
 }
 
-// question requests the part of a history that follows a position. Until bounds the answer: the run doesn't wait for a
+// partRequest requests the part of a history that follows a position. Until bounds the answer: the run doesn't wait for a
 // peer that stands by, so the history may have grown past what that peer wants.
-type question struct {
-	known
-	Until *known `json:"until,omitempty"`
+type partRequest struct {
+	position
+	Until *position `json:"until,omitempty"`
 }
 
 // These limits on the size of a part keep the memory for serving a history independent of the run's length.
@@ -53,8 +53,8 @@ const (
 	partViews = 256
 )
 
-// committed adds a step. losses and hashes cover all steps so far, and are shared with the engine.
-func (h *history) committed(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
+// addStep adds a step. losses and hashes cover all steps so far, and are shared with the engine.
+func (h *history) addStep(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o.Step != len(h.Losses) || len(losses) != o.Step+1 {
@@ -64,8 +64,8 @@ func (h *history) committed(o *fsdp.Outcome, losses []float64, hashes []fsdp.Ste
 	h.Samples += o.Samples
 }
 
-// viewed adds a view whose first step is step.
-func (h *history) viewed(v *swarm.View, step int) {
+// addView adds a view whose first step is step.
+func (h *history) addView(v *swarm.View, step int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if n := len(h.Views); n > 0 && h.Views[n-1].Number >= v.Number {
@@ -76,12 +76,12 @@ func (h *history) viewed(v *swarm.View, step int) {
 		row.Members[i] = p.Peer
 	}
 	h.Views = append(h.Views, row)
-	h.share(len(h.Views) - 1)
+	h.intern(len(h.Views) - 1)
 }
 
-// share makes view i reuse the strings of recent views, and stores new strings in blocks. A long run has many views of
+// intern makes view i reuse the strings of recent views, and stores new strings in blocks. A long run has many views of
 // the same few peers, and each small, long-lived allocation would pin a whole page of the heap.
-func (h *history) share(i int) {
+func (h *history) intern(i int) {
 	const near, block = 8, 256
 	v := &h.Views[i]
 	var texts []string
@@ -126,21 +126,21 @@ func (h *history) text(s string) string {
 func (h *history) set(p past) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.past, h.ids, h.texts, h.undone = p, nil, strings.Builder{}, false
+	h.past, h.ids, h.texts, h.stale = p, nil, strings.Builder{}, false
 	for i := range h.Views {
-		h.share(i)
+		h.intern(i)
 	}
 }
 
-// undo marks the history as stale after a rollback. It isn't served to other peers until set is called.
-func (h *history) undo() {
+// markStale marks the history as stale after a rollback. It isn't served to other peers until set is called.
+func (h *history) markStale() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.undone = true
+	h.stale = true
 }
 
-// unknown replaces the history with the given number of steps whose losses are unknown.
-func (h *history) unknown(steps int) {
+// setUnknown replaces the history with the given number of steps whose losses are unknown.
+func (h *history) setUnknown(steps int) {
 	p := past{Losses: make([]float64, steps)}
 	for i := range p.Losses {
 		p.Losses[i] = math.NaN()
@@ -158,7 +158,7 @@ func (h *history) copy() past {
 
 // encode answers an encoded request for a part of the history. It returns nil if this peer can't answer.
 func (h *history) encode(ask []byte) []byte {
-	var k question
+	var k partRequest
 	if json.Unmarshal(ask, &k) != nil {
 		return nil
 	}
@@ -173,13 +173,13 @@ func (h *history) encode(ask []byte) []byte {
 	return b
 }
 
-func (h *history) part(k question) (p past, ok bool) {
+func (h *history) part(k partRequest) (p past, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.undone || k.Steps < 0 || k.Steps > len(h.Losses) {
+	if h.stale || k.Steps < 0 || k.Steps > len(h.Losses) {
 		return past{}, false
 	}
-	until := cmp.Or(k.Until, &known{math.MaxInt, math.MaxUint64})
+	until := cmp.Or(k.Until, &position{math.MaxInt, math.MaxUint64})
 	end := min(len(h.Losses), k.Steps+partSteps, max(k.Steps, until.Steps))
 	p.Losses, p.Samples = h.Losses[k.Steps:end:end], h.Samples
 	for _, s := range h.StepHashes {
@@ -202,18 +202,18 @@ const (
 
 // fetchHistory fetches and stores the history up to this peer's first step and view. last is the outcome of the
 // preceding step, which the answering member may not have applied yet.
-func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outcome) error {
+func (s *session) fetchHistory(ctx context.Context, first position, last *fsdp.Outcome) error {
 	var err error
 	for range historyTries {
 		var p past
-		tell := func(ask []byte) ([]byte, error) { return m.node.History(ctx, ask) }
+		tell := func(ask []byte) ([]byte, error) { return s.node.History(ctx, ask) }
 		p, err = collect(tell, first)
 		if err == nil && len(p.Losses) == first.Steps-1 && last.Kind == fsdp.EntryCommit && last.Step == first.Steps-1 {
 			p.Losses = append(p.Losses, last.Loss)
 		}
 		if err == nil && len(p.Losses) == first.Steps {
 			p.Samples = last.Total
-			m.history.set(p)
+			s.history.set(p)
 			return nil
 		}
 		if err == nil {
@@ -231,9 +231,9 @@ func (m *member) fetchHistory(ctx context.Context, first known, last *fsdp.Outco
 }
 
 // collect assembles a history part by part, up to the position most.
-func collect(tell func(ask []byte) ([]byte, error), most known) (p past, err error) {
+func collect(tell func(ask []byte) ([]byte, error), most position) (p past, err error) {
 	for {
-		ask, err := json.Marshal(question{p.known(), &most})
+		ask, err := json.Marshal(partRequest{p.end(), &most})
 		if err != nil {
 			return past{}, err
 		}
@@ -251,8 +251,8 @@ func collect(tell func(ask []byte) ([]byte, error), most known) (p past, err err
 	}
 }
 
-func (p *past) known() known {
-	k := known{Steps: len(p.Losses)}
+func (p *past) end() position {
+	k := position{Steps: len(p.Losses)}
 	if n := len(p.Views); n > 0 {
 		k.View = p.Views[n-1].Number
 	}
@@ -260,8 +260,8 @@ func (p *past) known() known {
 }
 
 // add appends a part to p. An empty part marks the end, and makes more false.
-func (p *past) add(next *past, most known) (more bool, err error) {
-	view := p.known().View
+func (p *past) add(next *past, most position) (more bool, err error) {
+	view := p.end().View
 	for _, v := range next.Views {
 		if v.Number <= view || v.Number > most.View {
 			return false, fmt.Errorf("got view %d after view %d, want ascending views up to %d", v.Number, view, most.View)

@@ -33,9 +33,9 @@ func TestHistoryKeepsOneCopy(t *testing.T) {
 	}
 	var h history
 	h.set(p)
-	h.viewed(&swarm.View{Number: 4, Reason: strings.Clone("rebalance"), Members: []swarm.Member{
+	h.addView(&swarm.View{Number: 4, Reason: strings.Clone("rebalance"), Members: []swarm.Member{
 		{Peer: strings.Clone("alice")}, {Peer: strings.Clone("dave")}, {Peer: strings.Clone("carol")}}}, 9)
-	h.viewed(&swarm.View{Number: 5, Reason: "voters",
+	h.addView(&swarm.View{Number: 5, Reason: "voters",
 		Members: []swarm.Member{{Peer: "alice"}, {Peer: "dave"}, {Peer: "carol"}}}, 9)
 
 	want := [][]string{{"alice", "bob"}, {"bob", "carol", "alice"}, {"carol", "alice"},
@@ -91,7 +91,7 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 		parts, most = parts+1, max(most, len(b))
 		return b, nil
 	}
-	got, err := collect(tell, known{steps, views})
+	got, err := collect(tell, position{steps, views})
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %d steps, %d hashes and %d views, want %d, %d and %d: %v",
 			len(got.Losses), len(got.StepHashes), len(got.Views), steps, len(want.StepHashes), views, err)
@@ -99,9 +99,9 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 	if parts != 5 || most > 1<<18 {
 		t.Errorf("it took %d parts, the longest of %d bytes", parts, most)
 	}
-	for _, few := range []known{{steps - 1, views}, {steps, views - 1}} {
-		if got, err := collect(tell, few); err != nil || got.known() != few {
-			t.Errorf("asked for %+v, got %+v: %v", few, got.known(), err)
+	for _, few := range []position{{steps - 1, views}, {steps, views - 1}} {
+		if got, err := collect(tell, few); err != nil || got.end() != few {
+			t.Errorf("asked for %+v, got %+v: %v", few, got.end(), err)
 		}
 		all := func(ask []byte) ([]byte, error) { return tell(bytes.Replace(ask, []byte("until"), []byte("never"), 1)) }
 		if _, err := collect(all, few); err == nil {
@@ -109,10 +109,10 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 		}
 	}
 	twice := func([]byte) ([]byte, error) { return h.encode([]byte("{}")), nil }
-	if _, err := collect(twice, known{10 * steps, views}); err == nil {
+	if _, err := collect(twice, position{10 * steps, views}); err == nil {
 		t.Error("a repeated part was accepted")
 	}
-	h.undo()
+	h.markStale()
 	if h.encode([]byte("{}")) != nil {
 		t.Error("a stale history was served")
 	}

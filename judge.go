@@ -10,12 +10,12 @@ import (
 )
 
 // judge returns the function that the log's leader calls to decide the outcome of an attempt.
-func (m *member) judge() func(swarm.Attempt) swarm.Decision {
-	t := m.task
-	d := &fsdp.Decider{Layout: fsdp.NewLayout(t.model, t.frozen), Hyper: t.hyper(),
-		BatchSize: func(step int) int { return len(t.order(step)) }}
-	saved := t.saved(m.runID)
-	d.Manifest = func(s *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, s) }
+func (s *session) judge() func(swarm.Attempt) swarm.Decision {
+	t := s.task
+	d := &fsdp.Decider{Layout: fsdp.NewLayout(t.Model, t.Frozen), Hyper: t.Hyper(),
+		BatchSize: func(step int) int { return len(t.Order(step)) }}
+	saved := t.CheckpointRun(s.runID)
+	d.Manifest = func(parts *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, parts) }
 	return func(a swarm.Attempt) swarm.Decision {
 		to, err := t.decide(d, a)
 		var blame *fsdp.Blame
@@ -44,8 +44,8 @@ func (t *task) decide(d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err 
 			Lag: time.Duration(a.Lag[r]) * swarm.Tick})
 	}
 	v, err := d.Judge(tried)
-	if err == nil && t.run.Checkpoint.Every > 0 {
-		to.Saved, err = t.keeps(v.Payload)
+	if err == nil && t.Run.Checkpoint.Every > 0 {
+		to.Saved, err = t.completedCheckpoint(v.Payload)
 	}
 	to.Kind, to.Payload, to.Work, to.Slow = decisions[v.Kind], v.Payload, v.Work, v.Slow
 	return to, err
@@ -63,17 +63,17 @@ func startOf(run []byte) (*fsdp.Position, error) {
 	return &r.Position, nil
 }
 
-// keeps returns the checkpoint that an encoded outcome completes, or nil if it completes none.
-func (t *task) keeps(payload []byte) (*swarm.Saved, error) {
+// completedCheckpoint returns the checkpoint that an encoded outcome completes, or nil if it completes none.
+func (t *task) completedCheckpoint(payload []byte) (*swarm.Saved, error) {
 	o, err := fsdp.DecodeOutcome(payload)
 	if err != nil || o.Saved == nil || o.Saved.Failed != "" {
 		return nil, err
 	}
-	return t.known(&resumePoint{o.Saved.Manifest, o.Saved.Position})
+	return t.logRecord(&resumePoint{o.Saved.Manifest, o.Saved.Position})
 }
 
-// known returns the log's record of a checkpoint.
-func (t *task) known(p *resumePoint) (*swarm.Saved, error) {
-	run, err := t.describe(p)
+// logRecord returns the log's record of a checkpoint.
+func (t *task) logRecord(p *resumePoint) (*swarm.Saved, error) {
+	run, err := t.Describe(p)
 	return &swarm.Saved{Name: p.Manifest, Step: p.Position.Step, Run: run}, err
 }

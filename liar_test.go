@@ -46,14 +46,14 @@ type liar struct {
 
 func (l *liar) tell() { l.once.Do(func() { l.told(time.Now()) }) }
 
-func (l *liar) possess(c *Config) {
+func (l *liar) install(c *Config) {
 	c.wrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
 	if l.control != nil {
 		c.wrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
 	}
 }
 
-func sure[T any](v T, err error) T {
+func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
 	}
@@ -68,7 +68,7 @@ type lyingComm struct {
 func (c lyingComm) Ready(payload []byte) error {
 	var fields []any
 	if c.on.Load() && c.ready != nil && cbor.Unmarshal(payload, &fields) == nil && c.ready(fields) {
-		payload = sure(cbor.Marshal(fields))
+		payload = must(cbor.Marshal(fields))
 		c.tell()
 	}
 	return c.TimedComm.Ready(payload)
@@ -112,10 +112,10 @@ type lyingConn struct {
 
 func (c lyingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	m := sure(wire.ReadControl(bytes.NewReader(b), wire.MaxControl))
+	m := must(wire.ReadControl(bytes.NewReader(b), wire.MaxControl))
 	if err == nil && c.on.Load() && m.Kind >= wire.ControlRaft {
 		c.tell()
-		_, err = c.Conn.Write(sure(wire.AppendControl(nil, c.control(m))))
+		_, err = c.Conn.Write(must(wire.AppendControl(nil, c.control(m))))
 	}
 	return n, err
 }
@@ -143,7 +143,7 @@ var (
 	}}
 	laterTerm = lie{control: func(m *wire.Control) *wire.Control {
 		beat := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &m.From, To: &m.To, Term: new(uint64(1000))}
-		return &wire.Control{Kind: wire.ControlRaft, Body: sure(proto.Marshal(beat))}
+		return &wire.Control{Kind: wire.ControlRaft, Body: must(proto.Marshal(beat))}
 	}}
 )
 

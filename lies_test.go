@@ -38,7 +38,7 @@ func lyingRun() *RunFile {
 // One peer starts lying at some step. It is named and banned, no other peer is removed, and the run ends with the
 // correct hash.
 func TestLies(t *testing.T) {
-	want := together(t, Config{RunFile: lyingRun(), Cores: 1})[0]
+	want := runTogether(t, Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
 	if *lieSeeds == 0 {
 		sizes = sizes[:1]
@@ -109,7 +109,7 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 			}
 		}
 		liars[i].lie, liars[i].told = c.lie, func(at time.Time) { p.told = at }
-		liars[i].possess(cfg)
+		liars[i].install(cfg)
 		var live *Live
 		cfg.OnLive = func(l *Live) { live = l }
 		cfg.Progress = func(at Progress) {
@@ -193,7 +193,7 @@ func TestOutMeansOut(t *testing.T) {
 	third.Link, third.Listen, third.Identity = <-links, []string{"127.0.0.1:0"}, filepath.Join(t.TempDir(), "key")
 	broken, l := third, &liar{lie: whenComputing(notANumber), told: func(time.Time) {}}
 	l.on.Store(true)
-	l.possess(&broken)
+	l.install(&broken)
 	for _, cfg := range []Config{broken, third} {
 		if _, err := Run(ctx, cfg); err == nil || !strings.Contains(err.Error(), "is banned: it got NaN") {
 			t.Fatalf("the banned peer ended with %v", err)
@@ -231,9 +231,9 @@ func TestDivergesHonestly(t *testing.T) {
 func TestBrokenRow(t *testing.T) {
 	l := &liar{lie: lie{ready: func(f []any) bool { f[readyRow] = []byte("{"); return true }}, told: func(time.Time) {}}
 	cfgs := peers(2, nil)
-	l.possess(&cfgs[1])
+	l.install(&cfgs[1])
 	cfgs[1].At = func(p fsdp.Point) { l.on.Store(p.Step == 30) }
-	if r := together(t, cfgs...)[0]; r.StateHash != golden(t) || r.Peers[1].PeerID == "" || r.Peers[1].Steps != 0 {
+	if r := runTogether(t, cfgs...)[0]; r.StateHash != golden(t) || r.Peers[1].PeerID == "" || r.Peers[1].Steps != 0 {
 		t.Errorf("state %s, peers %+v", r.StateHash, r.Peers)
 	}
 }

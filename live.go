@@ -13,28 +13,28 @@ import (
 	"shoal/swarm"
 )
 
-// tellLive creates this peer's Live and passes it to Config.OnLive.
-func (m *member) tellLive() {
-	base := Status{RunID: m.runID, Name: text.Line(m.task.run.Name), Strategy: m.task.run.Mesh.Strategy,
-		Peer: m.host.Self(), Steps: m.task.run.Train.Steps, Files: m.task.chunks != nil}
-	m.live = newLive(base, m.host.Counts, m.traffic, m.relaying)
-	m.live.belongs(m)
-	m.live.entered(m.node)
-	if m.cfg.OnLive != nil {
-		m.cfg.OnLive(m.live)
+// startLive creates this peer's Live and passes it to Config.OnLive.
+func (s *session) startLive() {
+	base := Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
+		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
+	s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
+	s.live.attach(s)
+	s.live.entered(s.node)
+	if s.cfg.OnLive != nil {
+		s.cfg.OnLive(s.live)
 	}
 }
 
 // relaying returns the traffic that this peer relays for others.
-func (m *member) relaying() status.Relaying {
-	r := m.host.Relaying()
+func (s *session) relaying() status.Relaying {
+	r := s.host.Relaying()
 	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes,
 		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
 }
 
 // traffic returns the bytes that this peer has sent and received, by class.
-func (m *member) traffic() []status.Traffic {
-	node := m.chunks.known.Load()
+func (s *session) traffic() []status.Traffic {
+	node := s.chunks.node.Load()
 	if node == nil {
 		return nil
 	}
@@ -42,25 +42,25 @@ func (m *member) traffic() []status.Traffic {
 	for _, c := range node.Stats().Classes {
 		list = append(list, status.Traffic{Class: c.Class, Codec: c.Codec, Sent: c.Sent, Received: c.Received})
 	}
-	sent, received := m.chunkBytes()
+	sent, received := s.chunkBytes()
 	return append(list, status.Traffic{Class: "data", Sent: sent, Received: received})
 }
 
 // membership is the part of a Live that is replaced when the peer rejoins.
 type membership struct {
-	inside  *member // nil in tests that have no run
+	session *session // nil in tests that have no run
 	device  kernel.Device
 	members func() []swarm.Member
 }
 
-// belongs points l at the peer's new membership.
-func (l *Live) belongs(m *member) {
+// attach points l at the peer's new membership.
+func (l *Live) attach(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.membership = membership{m, m.device, m.node.Members}
+	l.membership = membership{s, s.device, s.node.Members}
 }
 
-func (l *Live) computesWith() kernel.Device {
+func (l *Live) currentDevice() kernel.Device {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.device
@@ -68,7 +68,7 @@ func (l *Live) computesWith() kernel.Device {
 
 // Backend returns the name of this peer's device, or "" before it has joined.
 func (l *Live) Backend() string {
-	if d := l.computesWith(); d != nil {
+	if d := l.currentDevice(); d != nil {
 		return d.Name()
 	}
 	return ""
@@ -76,7 +76,7 @@ func (l *Live) Backend() string {
 
 // Workers returns the number of compute workers in a browser, and 0 elsewhere.
 func (l *Live) Workers() int {
-	if d, ok := l.computesWith().(interface{ Workers() int }); ok {
+	if d, ok := l.currentDevice().(interface{ Workers() int }); ok {
 		return d.Workers()
 	}
 	return 0
@@ -84,7 +84,7 @@ func (l *Live) Workers() int {
 
 // Memory returns the number of bytes that this peer's tensors use now.
 func (l *Live) Memory() (used int64) {
-	if d := l.computesWith(); d != nil {
+	if d := l.currentDevice(); d != nil {
 		for c := range kernel.NumClasses {
 			used += d.Meter().Live(c)
 		}
@@ -95,27 +95,27 @@ func (l *Live) Memory() (used int64) {
 // Transports lists the transports of this peer's open connections.
 func (l *Live) Transports() []string {
 	l.mu.Lock()
-	inside := l.inside
+	s := l.session
 	l.mu.Unlock()
-	if inside == nil {
+	if s == nil {
 		return nil
 	}
-	return inside.host.Transports()
+	return s.host.Transports()
 }
 
 // Links returns a link through each other known member that can be dialled.
 func (l *Live) Links() (links []string) {
 	l.mu.Lock()
-	inside, members := l.inside, l.members
+	s, members := l.session, l.members
 	l.mu.Unlock()
-	if inside == nil || members == nil {
+	if s == nil || members == nil {
 		return nil
 	}
 	for _, p := range members() {
-		if p.Peer == inside.host.Self() || p.Offer.Kind == "browser" {
+		if p.Peer == s.host.Self() || p.Offer.Kind == "browser" {
 			continue
 		}
-		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: inside.link.Run, Secret: inside.link.Secret}.String()
+		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: s.link.Run, Secret: s.link.Secret}.String()
 		if link != "" {
 			links = append(links, link)
 		}

@@ -59,7 +59,7 @@ func newLoopback(ctx context.Context, rank, size int) (_ *loopback, err error) {
 	if l.far, err = peer.New(l.life, cfg); err != nil {
 		return nil, err
 	}
-	l.far.Handle(laneProtocol, takeAll)
+	l.far.Handle(laneProtocol, receive)
 	for i := range min(size, loopbackLanes) {
 		for _, parameters := range []bool{true, false} {
 			if i == rank && size <= loopbackLanes {
@@ -173,8 +173,8 @@ func (x *lane) await(ctx context.Context) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// takeAll is the far side of a lane: it checks each chunk, and acknowledges the last one of each parcel.
-func takeAll(_ string, conn net.Conn) {
+// receive is the far side of a lane: it checks each chunk, and acknowledges the last one of each parcel.
+func receive(_ string, conn net.Conn) {
 	defer conn.Close()
 	in, header, data := bufio.NewReaderSize(conn, laneHeader), make([]byte, laneHeader), make([]byte, laneChunk)
 	for {

@@ -30,22 +30,22 @@ func OpenTrained(dir string) (*Trained, error) {
 	if t.config.RunFile == "" {
 		return nil, fmt.Errorf("%s has no shoal_run_file: it was not written by shoal", filepath.Join(dir, configFile))
 	}
-	if t.task.run, err = runfile.Parse([]byte(t.config.RunFile)); err != nil {
+	if t.task.Run, err = runfile.Parse([]byte(t.config.RunFile)); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, configFile), err)
 	}
-	if t.task.run.Model.Type == runfile.Custom {
+	if t.task.Run.Model.Type == runfile.Custom {
 		return nil, fmt.Errorf("%s is a Go program's own model: only that program can run it", dir)
 	}
-	if err := t.config.agrees(t.task.run.Model); err != nil {
+	if err := t.config.agrees(t.task.Run.Model); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, configFile), err)
 	}
-	if t.task.model, err = buildModel(t.task.run.Model); err != nil {
+	if t.task.Model, err = buildModel(t.task.Run.Model); err != nil {
 		return nil, err
 	}
-	if t.task.frozen, err = fsdp.FrozenBy(t.task.run.Train.Frozen); err != nil {
+	if t.task.Frozen, err = fsdp.FrozenBy(t.task.Run.Train.Frozen); err != nil {
 		return nil, err
 	}
-	t.task.data = noSamples{t.task.model}
+	t.task.Data = noSamples{t.task.Model}
 	if t.file, err = safetensors.Open(filepath.Join(dir, modelFile)); err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func OpenTrained(dir string) (*Trained, error) {
 }
 
 func (t *Trained) check() error {
-	for _, u := range t.task.model.Units() {
+	for _, u := range t.task.Model.Units() {
 		for _, p := range u.Params {
 			got, ok := t.file.Tensor(p.Name)
 			if !ok || got.DType != safetensors.F32 || !slices.Equal(got.Shape, p.Shape) {
@@ -91,10 +91,10 @@ func (t *Trained) end(ctx context.Context, dev kernel.Device, full *task) (*fsdp
 // withParameters runs zero steps on one peer, with parameters from read. That yields the evaluation and state hash.
 func (t *task) withParameters(ctx context.Context, dev kernel.Device,
 	read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
-	c := t.training()
+	c := t.EngineConfig()
 	c.Hyper.Steps, c.Device, c.Initial = 0, dev, read
 	d := &fsdp.Decider{Layout: fsdp.NewLayout(c.Model, c.Frozen), Hyper: c.Hyper,
-		BatchSize: func(step int) int { return len(t.order(step)) }}
+		BatchSize: func(step int) int { return len(t.Order(step)) }}
 	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)
 	var err error
 	if c.Start, err = mesh.Enter(ctx, 0); err != nil {

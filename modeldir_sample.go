@@ -16,14 +16,14 @@ import (
 
 // Continues reports whether this is a byte-level language model, which Sample requires.
 func (t *Trained) Continues() bool {
-	g, ok := t.task.model.(*gpt.Model)
-	return ok && (g.Config().Vocab == 256 || t.task.run.Data.Bytes())
+	g, ok := t.task.Model.(*gpt.Model)
+	return ok && (g.Config().Vocab == 256 || t.task.Run.Data.Bytes())
 }
 
 // Sample continues a text with a byte-level language model. It writes the prompt to w, then each byte as it is
 // generated. It writes nothing if the parameters have changed since the run ended.
 func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
-	g, ok := t.task.model.(*gpt.Model)
+	g, ok := t.task.Model.(*gpt.Model)
 	if !ok || !t.Continues() {
 		return fmt.Errorf("this model is no language model of bytes: only those can continue a text")
 	}
@@ -79,13 +79,13 @@ func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
 // load uploads all parameters to the device, rounded as they were during training.
 func (t *Trained) load(dev kernel.Device) (map[string]kernel.Buffer, error) {
 	params := map[string]kernel.Buffer{}
-	for _, u := range t.task.model.Units() {
+	for _, u := range t.task.Model.Units() {
 		for _, p := range u.Params {
 			v := make([]float32, p.Len())
 			if err := t.read(p.Name, 0, v); err != nil {
 				return nil, err
 			}
-			if t.task.paramType() == kernel.BF16 {
+			if t.task.ParamType() == kernel.BF16 {
 				for i := range v {
 					v[i] = ref.FromBF16(ref.ToBF16(v[i]))
 				}

@@ -16,7 +16,7 @@ func TestSampleOfNaN(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	full := &task{run: *run, model: m, data: noSamples{m}}
+	full := &task{Run: *run, Model: m, Data: noSamples{m}}
 	dev, err := cpu.New(cpu.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -40,12 +40,12 @@ func TestSampleOfNaN(t *testing.T) {
 		for _, p := range u.Params {
 			v := make([]float32, p.Len())
 			values(p.Name, 0, v)
-			if err := out.add(p, v); err != nil {
+			if err := out.Add(p, v); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if err := out.finish(full.run, full.identity(), "00", res.StateHash); err != nil {
+	if err := out.Finish(full.Run, full.Identity(), "00", res.StateHash); err != nil {
 		t.Fatal(err)
 	}
 	trained, err := OpenTrained(dir)

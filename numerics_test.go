@@ -57,7 +57,7 @@ func TestNumerics(t *testing.T) {
 		got[f] = &finals{}
 		for _, seed := range []uint64{1, 2, 3} {
 			run := textRun(f, seed)
-			r := together(t, peers(2, func(i int, c *Config) {
+			r := runTogether(t, peers(2, func(i int, c *Config) {
 				if i == 0 {
 					c.RunFile = run
 				} else {

@@ -18,13 +18,13 @@ import (
 
 // output writes the final model to a folder as it arrives, unit by unit. Existing files stay untouched until Finish.
 type output struct {
-	dir     string
+	Dir     string
 	model   model.Model
-	classes []string                                // class names by label; may be nil
+	Classes []string                                // class names by label; may be nil
 	file    *safetensors.Writer                     // nil until there is a folder
-	began   func()                                  // called before the first tensor, if set
-	spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
-	moved   error                                   // why the model went to a spare folder, or nil
+	OnStart func()                                  // called before the first tensor, if set
+	Spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
+	Moved   error                                   // why the model went to a spare folder, or nil
 	err     error                                   // the first failure; the run continues without this copy
 }
 
@@ -34,7 +34,7 @@ func newOutput(dir string, m model.Model) (*output, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &output{dir: dir, model: m, file: f}, nil
+	return &output{Dir: dir, model: m, file: f}, nil
 }
 
 func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
@@ -49,11 +49,11 @@ func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 
 // move switches to a spare folder. why is the failure in the previous folder, or nil if there was no folder.
 func (o *output) move(why error) error {
-	if o.spare == nil {
+	if o.Spare == nil {
 		return why
 	}
 	for last := why; ; {
-		dir, err := o.spare(last)
+		dir, err := o.Spare(last)
 		if err != nil {
 			return cmp.Or(why, err)
 		}
@@ -63,7 +63,7 @@ func (o *output) move(why error) error {
 			err = o.file.Move(filepath.Join(dir, modelFile))
 		}
 		if err == nil {
-			o.dir, o.moved = dir, cmp.Or(o.moved, why)
+			o.Dir, o.Moved = dir, cmp.Or(o.Moved, why)
 			return nil
 		}
 		os.Remove(dir)
@@ -71,11 +71,11 @@ func (o *output) move(why error) error {
 	}
 }
 
-// add writes a tensor. It leaves failures for Finish to report, because the others need this peer until the run ends.
-func (o *output) add(p model.Param, values []float32) error {
-	if o.began != nil {
-		o.began()
-		o.began = nil
+// Add writes a tensor. It leaves failures for Finish to report, because the others need this peer until the run ends.
+func (o *output) Add(p model.Param, values []float32) error {
+	if o.OnStart != nil {
+		o.OnStart()
+		o.OnStart = nil
 	}
 	if o.err == nil && o.file == nil {
 		o.err = o.move(nil)
@@ -97,10 +97,10 @@ func (o *output) addAt(p model.Param, first int, values []float32) error {
 	return o.file.WriteAt(p.Name, first, kernel.Bytes(values))
 }
 
-// finish gives both files their final names once both are on disk. A crash between the two renames leaves a state hash
+// Finish gives both files their final names once both are on disk. A crash between the two renames leaves a state hash
 // in config.json that doesn't match the model, which readers detect. If the model can't be put in its folder, it is
 // kept elsewhere and the error says where.
-func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash string) error {
+func (o *output) Finish(run RunFile, learned *data.Identity, runID, stateHash string) error {
 	lost := func(err error) error { return fmt.Errorf("the trained model was not written: %w", err) }
 	if o.err != nil {
 		return lost(o.err)
@@ -108,7 +108,7 @@ func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash st
 	run.Data.Path = "" // a local path is private
 	c := describeModel(run.Model)
 	c.RunFile, c.RunID, c.StateHash, c.Data = string(runfile.Marshal(run)), runID, stateHash, learned
-	for i, name := range o.classes {
+	for i, name := range o.Classes {
 		if c.Classes == nil {
 			c.Classes = map[string]string{}
 		}
@@ -126,11 +126,11 @@ func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash st
 		config, err = o.write(text)
 	}
 	defer os.Remove(config) // already renamed if all went well
-	if err = o.place(config, o.dir); err == nil {
+	if err = o.place(config, o.Dir); err == nil {
 		return nil
 	}
 	// Windows refuses to replace the old model while another program has it open.
-	other, failed := durable.NewFolder(filepath.Join(o.dir, "new"))
+	other, failed := durable.NewFolder(filepath.Join(o.Dir, "new"))
 	if failed == nil {
 		failed = o.place(config, other)
 	}
@@ -138,7 +138,7 @@ func (o *output) finish(run RunFile, learned *data.Identity, runID, stateHash st
 		return fmt.Errorf("the trained model is in %s, move it away before the next run: it can't be renamed: %w",
 			o.file.Keep(), err)
 	}
-	return fmt.Errorf("the trained model is in %s, since it can't be put into %s: %w", other, o.dir, err)
+	return fmt.Errorf("the trained model is in %s, since it can't be put into %s: %w", other, o.Dir, err)
 }
 
 // write puts both files on disk under temporary names.
@@ -146,7 +146,7 @@ func (o *output) write(text []byte) (config string, err error) {
 	if err := o.file.Finish(); err != nil {
 		return "", err
 	}
-	return durable.WriteBeside(filepath.Join(o.dir, configFile), append(text, '\n'), 0o666)
+	return durable.WriteBeside(filepath.Join(o.Dir, configFile), append(text, '\n'), 0o666)
 }
 
 // place puts both files into a folder.
@@ -157,8 +157,8 @@ func (o *output) place(config, dir string) error {
 	return durable.Place(config, filepath.Join(dir, configFile))
 }
 
-// abort removes an unfinished model.
-func (o *output) abort() {
+// Abort removes an unfinished model.
+func (o *output) Abort() {
 	if o.file != nil {
 		o.file.Abort()
 	}

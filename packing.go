@@ -31,15 +31,15 @@ func newPackingTrial(cfg *PlanConfig) (*packingTrial, error) {
 	}
 	link := new(codec.Link)
 	if others := float64(cfg.Peers - 1); cfg.Link > 0 && others > 0 { // the receivers share the link
-		link.Wrote(triedBytes, time.Duration(others*bitsPerByte*triedBytes/cfg.Link*float64(time.Second)))
+		link.Wrote(sampleBytes, time.Duration(others*bitsPerByte*sampleBytes/cfg.Link*float64(time.Second)))
 	}
 	t := new(packingTrial)
 	t.parameters.choose, t.gradients.choose = codec.NewChooser(mode, link), codec.NewChooser(mode, link)
 	return t, nil
 }
 
-// triedBytes is the maximum size of the sample taken from each part.
-const triedBytes = 1 << 20
+// sampleBytes is the maximum size of the sample taken from each part.
+const sampleBytes = 1 << 20
 
 // given packs a sample from the start of a part that is being sent.
 func (t *packingTrial) given(g fsdp.Given) {
@@ -49,7 +49,7 @@ func (t *packingTrial) given(g fsdp.Given) {
 	if g.Parameters {
 		c = &t.parameters
 	}
-	raw, width := g.Data[:min(len(g.Data), triedBytes)], g.Width
+	raw, width := g.Data[:min(len(g.Data), sampleBytes)], g.Width
 	if width == 4 {
 		if half, form := codec.Narrow(nil, raw); form != codec.Whole {
 			raw, width = half, 2

@@ -35,24 +35,24 @@ func (e *PausedError) Unwrap() error { return e.Err }
 // Pause asks all members to stop. This peer saves its part of a checkpoint in the first of dirs that works.
 func (l *Live) Pause(dirs ...string) {
 	l.mu.Lock()
-	m := l.inside
+	s := l.session
 	l.mu.Unlock()
-	if m != nil {
+	if s != nil {
 		dirs = slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool { return dir == "" })
-		m.pauseDirs.Store(&dirs)
-		m.pauseNow()
+		s.pauseDirs.Store(&dirs)
+		s.pauseNow()
 	}
 }
 
 // CheckPause checks in advance that a checkpoint of this run fits in dir.
 func (l *Live) CheckPause(dir string) error {
 	l.mu.Lock()
-	m := l.inside
+	s := l.session
 	l.mu.Unlock()
-	if m == nil {
+	if s == nil {
 		return nil
 	}
-	return checkPause(dir, m.task.model)
+	return checkPause(dir, s.task.Model)
 }
 
 // Last reports whether this peer is the only daemon in the run.
@@ -64,32 +64,32 @@ func (l *Live) Last() bool {
 }
 
 // paused returns the partial report and the PausedError of a paused run.
-func (m *member) paused(res *fsdp.Result) (*Report, error) {
-	e := &PausedError{Steps: m.task.run.Train.Steps}
-	s := res.Saved
-	if s == nil {
+func (s *session) paused(res *fsdp.Result) (*Report, error) {
+	e := &PausedError{Steps: s.task.Run.Train.Steps}
+	saved := res.Saved
+	if saved == nil {
 		return nil, e
 	}
-	e.Step = s.Position.Step
-	entries, err := checkpoint.List(m.cfg.Checkpoint)
+	e.Step = saved.Position.Step
+	entries, err := checkpoint.List(s.cfg.Checkpoint)
 	switch {
-	case s.Failed != "":
-		e.Err = errors.New(s.Failed)
-	case m.cfg.Checkpoint == "": // others have it
+	case saved.Failed != "":
+		e.Err = errors.New(saved.Failed)
+	case s.cfg.Checkpoint == "": // others have it
 	case err != nil:
 		e.Err = err
-	case !slices.ContainsFunc(entries, func(c checkpoint.Entry) bool { return c.Hash == s.Manifest }):
+	case !slices.ContainsFunc(entries, func(c checkpoint.Entry) bool { return c.Hash == saved.Manifest }):
 		e.Err = errors.New("its manifest was not written")
 	default:
-		e.Dir = m.cfg.Checkpoint
+		e.Dir = s.cfg.Checkpoint
 	}
-	return m.report(res), e
+	return s.report(res), e
 }
 
-// saves reports progress at most once a second while a pause is being saved, which takes a while for a large model.
-func (m *member) saves() {
-	if m.pause.Err() != nil && m.tellPausing != nil && time.Since(m.toldPausing) >= time.Second {
-		m.toldPausing = time.Now()
-		m.tellPausing()
+// onSaveProgress reports progress at most once a second while a pause is being saved, which takes a while for a large model.
+func (s *session) onSaveProgress() {
+	if s.pause.Err() != nil && s.tellPausing != nil && time.Since(s.toldPausing) >= time.Second {
+		s.toldPausing = time.Now()
+		s.tellPausing()
 	}
 }

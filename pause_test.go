@@ -12,7 +12,7 @@ import (
 // A paused run is saved at its current step, even if checkpoint.every is 0, and resumes to the same hash. A lone peer
 // knows that it is the last one.
 func TestPause(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n, " peers"), func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "kept")
@@ -39,7 +39,7 @@ func TestPause(t *testing.T) {
 					t.Errorf("peer %d's report so far: %+v", i, r)
 				}
 			}
-			got := together(t, peers(1, func(_ int, c *Config) { c.Checkpoint, c.Resume = dir, true })...)[0]
+			got := runTogether(t, peers(1, func(_ int, c *Config) { c.Checkpoint, c.Resume = dir, true })...)[0]
 			if sameRun(t, want, got); got.ResumedStep < 12 {
 				t.Errorf("resumed at step %d", got.ResumedStep)
 			}

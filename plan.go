@@ -38,7 +38,7 @@ type PlanConfig struct {
 	// Latency is the one-way delay of a message.
 	Latency time.Duration
 
-	about time.Duration // how long to measure steps; tests shorten it
+	measureFor time.Duration // how long to measure steps; tests shorten it
 }
 
 // Plan predicts what a run will need and how fast it will be. docs/plan.md explains its JSON.
@@ -98,13 +98,13 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if err != nil {
 		return nil, configError(ctx, err)
 	}
-	defer t.close()
-	views := t.equals(cfg.Peers)
-	f := t.forecast(views)
-	if has := spareMemory(cfg.Here); f.need > has {
+	defer t.Close()
+	views := t.EqualViews(cfg.Peers)
+	f := t.Forecast(views)
+	if has := spareMemory(cfg.Here); f.Need > has {
 		return nil, &ConfigError{"peers", fmt.Errorf("a peer's part of the model needs about %s, "+
 			"and this machine has %s for each of %s: plan more peers, or on another machine",
-			report.Bytes(f.need), report.Bytes(has), count(cfg.Here, "peer"))}
+			report.Bytes(f.Need), report.Bytes(has), count(cfg.Here, "peer"))}
 	}
 	r, err := t.rehearse(ctx, &cfg, views)
 	if errors.Is(err, kernel.ErrMemory) {
@@ -113,21 +113,21 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if card := r.card / int64(cfg.Here); r.card > 0 && !r.offload && (!offered || cfg.Memory > card) {
+	if card := r.Card / int64(cfg.Here); r.Card > 0 && !r.Offload && (!offered || cfg.Memory > card) {
 		cfg.Memory = card
 	}
 	p := t.plan(&cfg, f)
-	p.Backend, p.Share, p.Packed = r.backend, r.share, r.packed
-	p.PeakBytes = f.rest + r.peak
+	p.Backend, p.Share, p.Packed = r.Backend, r.Share, r.Packed
+	p.PeakBytes = f.Rest + r.Peak
 	p.Fits = max(p.NeedBytes, p.PeakBytes) <= cfg.Memory
-	r.step += r.packing * f.received / float64(cfg.Cores)
-	p.ComputeSeconds = r.step
-	p.StepSeconds = r.step
+	r.Step += r.Packing * f.Received / float64(cfg.Cores)
+	p.ComputeSeconds = r.Step
+	p.StepSeconds = r.Step
 	if cfg.Link > 0 {
-		n := t.travel(&cfg, views, f, r.packed)
+		n := t.travel(&cfg, views, f, r.Packed)
 		p.NetworkSeconds, p.StepSeconds = new(n.bytes/framing), n.step(r)
 	}
-	p.SamplesPerSecond = float64(len(t.order(0))) / p.StepSeconds
+	p.SamplesPerSecond = float64(len(t.Order(0))) / p.StepSeconds
 	if p.AloneSamplesPerSecond, err = t.alone(ctx, cfg); err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (c *PlanConfig) fill() error {
 	if c.Here > 1 {
 		c.Device = cmp.Or(c.Device, device.CPU)
 	}
-	c.about = cmp.Or(c.about, 3*time.Second)
+	c.measureFor = cmp.Or(c.measureFor, 3*time.Second)
 	c.Memory, c.Cores = cmp.Or(c.Memory, spareMemory(c.Here)), cmp.Or(c.Cores, allCores())
 	switch {
 	case c.Cores > allCores():
@@ -170,12 +170,12 @@ func (c *PlanConfig) fill() error {
 // plan returns the parts of a plan that need no measurement.
 func (t *task) plan(cfg *PlanConfig, f forecast) *Plan {
 	return &Plan{
-		Version: planVersion, Run: runHash(&t.run), Name: t.run.Name, Model: modelInWords(t.run),
-		ModelParameters: int64(fsdp.NewLayout(t.model, t.frozen).Parameters()), Microbatches: t.microbatches(),
-		Strategy: t.run.Mesh.Strategy, Packing: t.run.Wire.Packing, Backups: t.copies(cfg.Peers),
+		Version: planVersion, Run: runHash(&t.Run), Name: t.Run.Name, Model: modelInWords(t.Run),
+		ModelParameters: int64(fsdp.NewLayout(t.Model, t.Frozen).Parameters()), Microbatches: t.Microbatches(),
+		Strategy: t.Run.Mesh.Strategy, Packing: t.Run.Wire.Packing, Backups: t.Copies(cfg.Peers),
 		Peers: cfg.Peers, Here: cfg.Here, Cores: cfg.Cores,
-		RestBytes: f.rest, NeedBytes: f.need, LimitBytes: cfg.Memory,
-		StepTraffic: int64(math.Round(f.received)), RunTraffic: int64(math.Round(f.run)),
+		RestBytes: f.Rest, NeedBytes: f.Need, LimitBytes: cfg.Memory,
+		StepTraffic: int64(math.Round(f.Received)), RunTraffic: int64(math.Round(f.Run)),
 		LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds(),
 	}
 }

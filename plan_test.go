@@ -33,26 +33,26 @@ func TestPlanOfBytes(t *testing.T) {
 			run := runfile.Default()
 			run.Model.Depth, run.Train.Steps, run.Train.Microbatch, run.Train.Warmup, run.Data.Eval = 6, 4, 4, 1, 64
 			run.Mesh.Strategy, run.Wire.Packing, run.Precision.Reduce = c.strategy, c.packing, c.reduce
-			task, err := newTask(t.Context(), run, Config{})
+			tk, err := newTask(t.Context(), run, Config{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			planned := task.forecast(task.equals(c.peers))
-			r := together(t, peers(c.peers, func(i int, cfg *Config) {
+			planned := tk.Forecast(tk.EqualViews(c.peers))
+			r := runTogether(t, peers(c.peers, func(i int, cfg *Config) {
 				if i == 0 {
 					cfg.RunFile = &run
 				}
 			})...)[0]
 			rest, received := r.Measured()
-			if !near(rest, float64(planned.rest), 0.05) {
-				t.Errorf("a peer held %.0f bytes at rest, planned %d", rest, planned.rest)
+			if !near(rest, float64(planned.Rest), 0.05) {
+				t.Errorf("a peer held %.0f bytes at rest, planned %d", rest, planned.Rest)
 			}
-			if want := planned.run / float64(r.Steps); !near(received, want, 0.05) {
+			if want := planned.Run / float64(r.Steps); !near(received, want, 0.05) {
 				t.Errorf("a peer received %.0f bytes a step before packing, planned %.0f: %+.1f%%",
 					received, want, 100*(received/want-1))
 			}
-			if r.Plan == nil || r.Plan.Step != nil || int64(r.Plan.Rest.Planned) != planned.rest ||
-				!near(r.Plan.Received.Planned, planned.run/float64(r.Steps), 0.001) {
+			if r.Plan == nil || r.Plan.Step != nil || int64(r.Plan.Rest.Planned) != planned.Rest ||
+				!near(r.Plan.Received.Planned, planned.Run/float64(r.Steps), 0.001) {
 				t.Errorf("the report compares with %+v, want %+v", r.Plan, planned)
 			}
 		})
@@ -61,7 +61,7 @@ func TestPlanOfBytes(t *testing.T) {
 
 // smallPlan returns the settings for a quick plan of the small run.
 func smallPlan(change func(*PlanConfig)) PlanConfig {
-	c := PlanConfig{RunFile: small(), Peers: 2, Cores: 1, Memory: 1 << 30, about: 50 * time.Millisecond}
+	c := PlanConfig{RunFile: small(), Peers: 2, Cores: 1, Memory: 1 << 30, measureFor: 50 * time.Millisecond}
 	if change != nil {
 		change(&c)
 	}
@@ -71,7 +71,7 @@ func smallPlan(change func(*PlanConfig)) PlanConfig {
 func TestMakePlan(t *testing.T) {
 	even := small()
 	even.Precision.Reduce = "fp32" // so that work is dealt evenly
-	run := together(t, peers(2, func(i int, c *Config) {
+	run := runTogether(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
 			c.RunFile = even
 		}
@@ -211,7 +211,7 @@ func TestPlanOfPacking(t *testing.T) {
 	run := small()
 	run.Wire.Packing = "on"
 	sent, packed := int64(0), int64(0)
-	for _, p := range together(t, peers(2, func(i int, c *Config) {
+	for _, p := range runTogether(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
 			c.RunFile = run
 		}

@@ -2,8 +2,8 @@ package shoal
 
 import "shoal/fsdp"
 
-// travel holds the network times of a step, in seconds.
-type travel struct {
+// networkTimes holds the network times of a step, in seconds.
+type networkTimes struct {
 	bytes float64 // to send all bytes back to back
 	back  float64 // the part of that for gradients and sums, which must wait for the backward pass
 	start float64 // until the first byte of the first unit arrives; later units are prefetched
@@ -20,17 +20,17 @@ const (
 	framing     = 1.05 // link bytes per stream byte, due to Ethernet, IP, TCP and TLS headers
 )
 
-func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed float64) travel {
-	c := t.seen(&views[0])
+func (t *task) travel(cfg *PlanConfig, views []fsdp.View, f forecast, packed float64) networkTimes {
+	c := t.EngineConfigFor(&views[0])
 	first, last, gathers := fsdp.Edges(&c)
 	byteTime, way := framing*packed*bitsPerByte/cfg.Link, cfg.Latency.Seconds()
 	pause := 0.0
 	if c.KeepGathered {
 		pause = 1 / float64(len(c.Model.Units()))
 	}
-	return travel{
+	return networkTimes{
 		pause: pause,
-		bytes: byteTime * f.received,
+		bytes: byteTime * f.Received,
 		back:  byteTime * float64(fsdp.Reduced(&c)),
 		start: way * float64(min(1, gathers)),
 		first: byteTime*float64(first) + way*float64(min(1, gathers)),
@@ -54,7 +54,7 @@ func messages(peers int) int {
 // step returns the duration of a step. Transfer and computation overlap, so the slower one counts, plus whatever can't
 // overlap with it: the first and last transfer, or the update. No gradients travel during the forward pass, which is a
 // third of the computation.
-func (n travel) step(r rehearsed) float64 {
-	travelling := max(n.start+n.bytes, n.first+r.step/3+n.back) + n.pause*r.step + r.update
-	return max(n.first+r.step+n.last, travelling) + n.end
+func (n networkTimes) step(r rehearsed) float64 {
+	travelling := max(n.start+n.bytes, n.first+r.Step/3+n.back) + n.pause*r.Step + r.Update
+	return max(n.first+r.Step+n.last, travelling) + n.end
 }

@@ -3,18 +3,18 @@ package shoal
 import "testing"
 
 func TestStepTime(t *testing.T) {
-	r := rehearsed{step: 1, update: 0.25}
+	r := rehearsed{Step: 1, Update: 0.25}
 	for _, c := range []struct {
 		name string
-		n    travel
+		n    networkTimes
 		want float64
 	}{
-		{"no network", travel{}, 1},
-		{"hidden behind computing", travel{bytes: 0.5, start: 0.0625, first: 0.0625, last: 0.0625}, 1.125},
-		{"hides computing", travel{bytes: 2, start: 0.5, first: 0.5, last: 0.5}, 2.75},
-		{"with the commit", travel{bytes: 2, end: 0.5}, 2.75},
-		{"gradients wait for the forward pass", travel{bytes: 2, back: 2 - 1.0/3, first: 0.5}, 2.75},
-		{"with a pause", travel{bytes: 2, pause: 0.125}, 2.375},
+		{"no network", networkTimes{}, 1},
+		{"hidden behind computing", networkTimes{bytes: 0.5, start: 0.0625, first: 0.0625, last: 0.0625}, 1.125},
+		{"hides computing", networkTimes{bytes: 2, start: 0.5, first: 0.5, last: 0.5}, 2.75},
+		{"with the commit", networkTimes{bytes: 2, end: 0.5}, 2.75},
+		{"gradients wait for the forward pass", networkTimes{bytes: 2, back: 2 - 1.0/3, first: 0.5}, 2.75},
+		{"with a pause", networkTimes{bytes: 2, pause: 0.125}, 2.375},
 	} {
 		if got := c.n.step(r); got != c.want {
 			t.Errorf("%s: %v s, want %v", c.name, got, c.want)

@@ -14,11 +14,11 @@ import (
 // Without backups, one of three peers dies after step 15. The others roll back to the checkpoint of step 10 on their
 // own, repeat the later steps, and finish as if nothing had happened.
 func TestGoesBack(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	dir, out := t.TempDir(), t.TempDir()
 	var said notices
 	var steps []int
-	reports := together(t, keeping(3, dir, func(i int, c *Config) {
+	reports := runTogether(t, savingPeers(3, dir, func(i int, c *Config) {
 		switch i {
 		case 0:
 			c.RunFile.Mesh.Backups, c.RunFile.Mesh.LostAfter = 0, 1
@@ -78,7 +78,7 @@ func TestGoesBack(t *testing.T) {
 func TestGoesBackWithoutAllFiles(t *testing.T) {
 	run := small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
-	want := together(t, peers(1, func(_ int, c *Config) { c.RunFile = run })...)[0]
+	want := runTogether(t, peers(1, func(_ int, c *Config) { c.RunFile = run })...)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	kept, whole := *run, make(chan struct{}) // closed when there is a checkpoint
@@ -86,7 +86,7 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 	kept.Checkpoint.Every = 150
 	var link string
 	var said notices
-	cfgs := keeping(3, t.TempDir(), func(i int, c *Config) {
+	cfgs := savingPeers(3, t.TempDir(), func(i int, c *Config) {
 		switch i {
 		case 0:
 			c.RunFile = &kept

@@ -16,8 +16,8 @@ import (
 	"shoal/swarm"
 )
 
-// member is one peer's part in a run.
-type member struct {
+// session is one peer's part in a run.
+type session struct {
 	cfg        Config
 	task       *task
 	device     kernel.Device
@@ -27,7 +27,7 @@ type member struct {
 	link       peer.Link // the run's link
 	runID      string
 	undo       func() // removes the folders created for Config.Out if they are empty; may be nil
-	chunks     exchange
+	chunks     chunkService
 	checkpoint *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
 	lock       *checkpoint.Lock       // on Config.Checkpoint; nil if that is empty
 	missing    error                  // why this peer lacks that checkpoint; it then joins after the start
@@ -54,25 +54,25 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 	if cfg.Cores == 0 || cfg.Cores >= allCores() {
 		defer sysinfo.SpareProcs(1)()
 	}
-	m := &member{cfg: cfg}
-	m.pause, m.pauseNow = context.WithCancel(context.Background())
-	defer m.pauseNow()
+	s := &session{cfg: cfg}
+	s.pause, s.pauseNow = context.WithCancel(context.Background())
+	defer s.pauseNow()
 	defer func() {
 		var paused *PausedError
-		if m.undo != nil && (rep == nil || errors.As(err, &paused)) {
-			m.undo()
+		if s.undo != nil && (rep == nil || errors.As(err, &paused)) {
+			s.undo()
 		}
 	}()
 	// The network and the data must outlive ctx, because a peer that leaves first hands over its shards.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
-	if err := m.prepare(life); err != nil {
-		m.closeCheckpoint()
+	if err := s.prepare(life); err != nil {
+		s.closeCheckpoint()
 		return nil, configError(ctx, err)
 	}
-	defer m.close()
-	start, err := m.open(life)
+	defer s.close()
+	start, err := s.open(life)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 		return nil, context.Cause(ctx)
 	}
 	for {
-		rep, err := m.session(ctx, start)
+		rep, err := s.participate(ctx, start)
 		var stopped *swarm.StoppedError
 		if !errors.As(err, &stopped) || !stopped.Gone || ctx.Err() != nil {
 			return rep, err
@@ -88,13 +88,13 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 		if stopped.Banned {
 			return nil, &swarm.RefusedError{Reason: stopped.Reason}
 		}
-		m.notice("%s: joining again as a newcomer", stopped.Reason)
-		if m.cfg.OnLost != nil {
-			m.cfg.OnLost(stopped.Reason)
+		s.notice("%s: joining again as a newcomer", stopped.Reason)
+		if s.cfg.OnLost != nil {
+			s.cfg.OnLost(stopped.Reason)
 		}
-		start.Run, start.Contacts = nil, m.contacts()
-		used := m.opened
-		if err := m.openDevice(); err != nil {
+		start.Run, start.Contacts = nil, s.contacts()
+		used := s.opened
+		if err := s.openDevice(); err != nil {
 			return nil, err
 		}
 		used.Close()
@@ -103,8 +103,8 @@ func run(ctx context.Context, cfg Config) (rep *Report, err error) {
 
 // prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
 // doesn't use the network.
-func (m *member) prepare(ctx context.Context) (err error) {
-	cfg := &m.cfg
+func (s *session) prepare(ctx context.Context) (err error) {
+	cfg := &s.cfg
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -118,18 +118,18 @@ func (m *member) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if cfg.Out != "" {
-		if m.undo, err = durable.MakeFolder(cfg.Out); err != nil {
+		if s.undo, err = durable.MakeFolder(cfg.Out); err != nil {
 			return &ConfigError{"out", err}
 		}
 	}
 	defer func() {
 		if err != nil {
-			m.opened.Close()
-			m.task.close()
+			s.opened.Close()
+			s.task.Close()
 		}
 	}()
 	if cfg.joins() { // the task comes later, from the run's description
-		return m.openDevice()
+		return s.openDevice()
 	}
 	if cfg.RunFile == nil {
 		return errors.New("Config.RunFile is needed to start a run, Config.Link or Config.LAN to join one")
@@ -137,40 +137,40 @@ func (m *member) prepare(ctx context.Context) (err error) {
 	if cfg.Resume {
 		cfg.began = checkpoint.DataOf(cfg.Checkpoint)
 	}
-	if m.task, err = newTask(ctx, *cfg.RunFile, *cfg); err != nil {
+	if s.task, err = newTask(ctx, *cfg.RunFile, *cfg); err != nil {
 		return err
 	}
-	m.task.kept = cfg.Out != "" || cfg.SpareOut != nil
-	m.tellData()
-	m.runID = m.task.newRunID()
-	if err := m.openCheckpoints(ctx); err != nil {
+	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
+	s.tellData()
+	s.runID = s.task.NewRunID()
+	if err := s.openCheckpoints(ctx); err != nil {
 		return err
 	}
 	if cfg.Out != "" {
-		if err := checkOut(cfg.Out, m.task.model); err != nil {
+		if err := checkOut(cfg.Out, s.task.Model); err != nil {
 			return err
 		}
 	}
-	if err := m.openDevice(); err != nil {
+	if err := s.openDevice(); err != nil {
 		return err
 	}
-	m.tellDevice()
+	s.tellDevice()
 	if cfg.Peers == 1 {
-		alone := m.task.training()
-		return m.enough(&alone)
+		alone := s.task.EngineConfig()
+		return s.checkMemory(&alone)
 	}
 	return nil
 }
 
 // close releases everything that the session has opened.
-func (m *member) close() {
-	if m.chunks.server != nil {
-		m.chunks.server.Close()
+func (s *session) close() {
+	if s.chunks.server != nil {
+		s.chunks.server.Close()
 	}
-	if m.host != nil {
-		m.host.Close()
+	if s.host != nil {
+		s.host.Close()
 	}
-	m.closeCheckpoint()
-	m.opened.Close()
-	m.task.close()
+	s.closeCheckpoint()
+	s.opened.Close()
+	s.task.Close()
 }

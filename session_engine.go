@@ -7,38 +7,38 @@ import (
 	"shoal/swarm"
 )
 
-// engine creates this peer's training engine, starting at the given entry.
-func (m *member) engine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
-	cfg := m.task.training()
-	cfg.Device, cfg.Start = m.device, engineEntry(first)
-	m.comm = &comm{node: m.node, enter: m.entered, begun: m.task.attempted, restored: first.Restored}
-	cfg.Comm = m.comm
-	if m.cfg.wrapComm != nil {
-		cfg.Comm = m.cfg.wrapComm(m.comm)
+// newEngine creates this peer's training engine, starting at the given entry.
+func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
+	cfg := s.task.EngineConfig()
+	cfg.Device, cfg.Start = s.device, engineEntry(first)
+	s.comm = &comm{node: s.node, enter: s.onView, begun: s.task.BeginAttempt, restored: first.Restored}
+	cfg.Comm = s.comm
+	if s.cfg.wrapComm != nil {
+		cfg.Comm = s.cfg.wrapComm(s.comm)
 	}
-	cfg.Offload = m.opened.Offload
-	if m.out != nil {
-		cfg.Export = m.out.add
+	cfg.Offload = s.opened.Offload
+	if s.out != nil {
+		cfg.Export = s.out.Add
 	}
-	cfg.Backups = m.task.backups()
-	cfg.Trace, cfg.Stats, cfg.At = m.cfg.Trace, m.stats, m.cfg.At
-	if err := m.saving(&cfg, first.Payload != nil); err != nil {
+	cfg.Backups = s.task.Backups()
+	cfg.Trace, cfg.Stats, cfg.At = s.cfg.Trace, s.reportRow, s.cfg.At
+	if err := s.configureSaving(&cfg, first.Payload != nil); err != nil {
 		return nil, err
 	}
-	if err := m.recall(ctx, &cfg, first); err != nil {
+	if err := s.loadHistory(ctx, &cfg, first); err != nil {
 		return nil, err
 	}
-	if err := m.enough(&cfg); err != nil {
+	if err := s.checkMemory(&cfg); err != nil {
 		return nil, err
 	}
-	cfg.ActivationBudget = m.activations(&cfg)
-	cfg.Progress = m.progress()
-	cfg.Computed = m.live.computed
+	cfg.ActivationBudget = s.activationLimit(&cfg)
+	cfg.Progress = s.progress()
+	cfg.Computed = s.live.computed
 	return fsdp.NewEngine(cfg)
 }
 
-// recall loads the history that precedes this peer's first step, from other members or from the checkpoint.
-func (m *member) recall(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
+// loadHistory loads the history that precedes this peer's first step, from other members or from the checkpoint.
+func (s *session) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
 	if first.Payload != nil {
 		last, err := fsdp.DecodeOutcome(first.Payload)
 		if err != nil {
@@ -48,18 +48,18 @@ func (m *member) recall(ctx context.Context, cfg *fsdp.Config, first swarm.Entry
 		if last.Kind == fsdp.EntryCommit {
 			step++
 		}
-		if err := m.fetchHistory(ctx, known{step, first.View.Number}, last); err != nil {
+		if err := s.fetchHistory(ctx, position{step, first.View.Number}, last); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			m.cfg.Log.Warn("the report will lack what happened before this peer joined", "err", err)
-			m.history.unknown(step)
+			s.cfg.Log.Warn("the report will lack what happened before this peer joined", "err", err)
+			s.history.setUnknown(step)
 		}
-		m.history.viewed(first.View, step)
+		s.history.addView(first.View, step)
 	} else if r := cfg.Resume; r != nil {
-		m.history.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Views: m.history.copy().Views})
+		s.history.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Views: s.history.copy().Views})
 	}
-	p := m.history.copy()
+	p := s.history.copy()
 	cfg.Losses, cfg.StepHashes = p.Losses, p.StepHashes
 	return nil
 }

@@ -22,125 +22,125 @@ type entry struct {
 }
 
 // open connects to the network. A joining peer also fetches the run's description, but doesn't become a member yet.
-func (m *member) open(ctx context.Context) (start entry, err error) {
-	m.host, err = peer.New(ctx, peer.Config{Identity: m.cfg.Identity, Listen: m.cfg.Listen, Announce: m.cfg.Announce,
-		Version: version.Version, Log: m.cfg.Log})
+func (s *session) open(ctx context.Context) (start entry, err error) {
+	s.host, err = peer.New(ctx, peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
+		Version: version.Version, Log: s.cfg.Log})
 	if err != nil {
 		return start, err
 	}
-	m.host.RelayFor(m.knows)
-	if m.cfg.OnSelf != nil {
-		m.cfg.OnSelf(m.host.Self())
+	s.host.RelayFor(s.isMember)
+	if s.cfg.OnSelf != nil {
+		s.cfg.OnSelf(s.host.Self())
 	}
-	if !m.cfg.joins() {
-		m.link = peer.Link{Peer: m.host.Self(), Addrs: m.host.Addrs(), Run: m.runID, Secret: peer.NewSecret()}
-		start.Run, err = m.task.describe(m.task.resume)
+	if !s.cfg.joins() {
+		s.link = peer.Link{Peer: s.host.Self(), Addrs: s.host.Addrs(), Run: s.runID, Secret: peer.NewSecret()}
+		start.Run, err = s.task.Describe(s.task.Resume)
 		return start, err
 	}
-	if m.link, err = m.find(ctx); err != nil {
+	if s.link, err = s.find(ctx); err != nil {
 		return start, err
 	}
-	contact := swarm.Contact{Peer: m.link.Peer, Addrs: m.link.Addrs}
+	contact := swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
 	start.Contacts = []swarm.Contact{contact}
-	b, err := swarm.Describe(ctx, m.transport(), contact, m.link.Run, m.link.Secret)
+	b, err := swarm.Describe(ctx, s.transport(), contact, s.link.Run, s.link.Secret)
 	if errors.Is(err, peer.ErrUnreachable) {
 		why := "is the run over, or a firewall in between?"
 		if errors.Is(err, peer.ErrHere) {
 			why = "it has ended, or it is on another machine, which has to name an address that leads there (shoal up --announce HOST:PORT)."
 		}
-		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or shoal join %s --via HOST:PORT", err, why, m.link.Invitation())
+		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or shoal join %s --via HOST:PORT", err, why, s.link.Invitation())
 	}
 	if err != nil {
 		return start, err
 	}
-	if m.task, err = parseDescription(ctx, b, m.cfg, m.fetcher(m.link)); err != nil {
+	if s.task, err = parseDescription(ctx, b, s.cfg, s.fetcher(s.link)); err != nil {
 		return start, err
 	}
-	m.tellData()
-	if err := m.suitDevice(); err != nil {
+	s.tellData()
+	if err := s.adaptDevice(); err != nil {
 		return start, err
 	}
-	m.runID = m.link.Run
-	if m.cfg.Out != "" {
-		if err := checkOut(m.cfg.Out, m.task.model); err != nil {
+	s.runID = s.link.Run
+	if s.cfg.Out != "" {
+		if err := checkOut(s.cfg.Out, s.task.Model); err != nil {
 			return start, err
 		}
 	}
-	return start, m.joinCheckpoints()
+	return start, s.joinCheckpoints()
 }
 
 // enter starts the run, or asks its members to admit this peer.
-func (m *member) enter(ctx context.Context, start entry) (err error) {
-	cfg := m.swarmConfig()
+func (s *session) enter(ctx context.Context, start entry) (err error) {
+	cfg := s.swarmConfig()
 	if cfg.Run = start.Run; cfg.Run != nil {
-		if m.task.resume != nil {
-			cfg.Saved = &swarm.Saved{Name: m.task.resume.Manifest, Step: m.task.resume.Position.Step, Run: start.Run}
+		if s.task.Resume != nil {
+			cfg.Saved = &swarm.Saved{Name: s.task.Resume.Manifest, Step: s.task.Resume.Position.Step, Run: start.Run}
 		}
-		m.node, err = swarm.Start(ctx, cfg)
+		s.node, err = swarm.Start(ctx, cfg)
 	} else {
-		m.node, err = m.enterBy(ctx, cfg, start.Contacts)
+		s.node, err = s.enterBy(ctx, cfg, start.Contacts)
 	}
 	if err != nil {
 		return err
 	}
-	again := m.chunks.known.Swap(m.node) != nil
+	again := s.chunks.node.Swap(s.node) != nil
 	if again {
-		m.live.belongs(m)
-		m.live.entered(m.node)
+		s.live.attach(s)
+		s.live.entered(s.node)
 		return nil
 	}
-	m.giveChunks(m.link)
-	m.tellLive()
-	if f := m.task.fetched; f != nil {
-		f.Persist(m.lacks)
+	s.serveChunks(s.link)
+	s.startLive()
+	if f := s.task.Fetched; f != nil {
+		f.Persist(s.onDataMissing)
 	}
-	if err := m.beFound(ctx, m.link); err != nil {
+	if err := s.advertise(ctx, s.link); err != nil {
 		return err
 	}
-	own := m.ownLink()
-	if m.cfg.OnLink != nil && !m.cfg.joins() {
-		m.cfg.OnLink(own.String())
+	own := s.ownLink()
+	if s.cfg.OnLink != nil && !s.cfg.joins() {
+		s.cfg.OnLink(own.String())
 	}
-	if m.cfg.OnOwnLink != nil {
-		m.cfg.OnOwnLink(own.String())
+	if s.cfg.OnOwnLink != nil {
+		s.cfg.OnOwnLink(own.String())
 	}
 	return nil
 }
 
-func (m *member) swarmConfig() swarm.Config {
-	mesh := m.task.run.Mesh
+func (s *session) swarmConfig() swarm.Config {
+	mesh := s.task.Run.Mesh
 	cfg := swarm.Config{
-		Transport: m.transport(), Log: m.cfg.Log, RunID: m.link.Run, Secret: m.link.Secret,
-		Peers: m.cfg.Peers, OnWait: m.waits, OnStuck: m.stuck, OnStalled: m.stalled, Exact: true,
-		Judge: m.judge(), Standby: m.task.standby(), Room: m.task.room(),
-		Packing: m.task.run.Wire.Packing, Timing: timing(mesh.Timing),
-		Backups: m.task.backups(), Ranges: m.task.ranges(), History: m.history.encode,
-		Offer: swarm.Offer{Kind: kind, Weight: m.memory >> 20, Cores: m.cores(), Backend: m.device.Name(),
-			Fingerprint: m.opened.Fingerprint, ModelHash: m.task.fingerprint, Version: version.Version,
-			Out: m.cfg.Out != "", Heir: m.heir(),
-			Late: m.missing != nil, Data: m.hasFiles(), Rate: peer.CipherRate()},
+		Transport: s.transport(), Log: s.cfg.Log, RunID: s.link.Run, Secret: s.link.Secret,
+		Peers: s.cfg.Peers, OnWait: s.onWait, OnStuck: s.onStuck, OnStalled: s.onStalled, Exact: true,
+		Judge: s.judge(), Standby: s.task.standby(), Room: s.task.room(),
+		Packing: s.task.Run.Wire.Packing, Timing: timing(mesh.Timing),
+		Backups: s.task.Backups(), Ranges: s.task.Ranges(), History: s.history.encode,
+		Offer: swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
+			Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
+			Out: s.cfg.Out != "", Heir: s.heir(),
+			Late: s.missing != nil, Data: s.hasFiles(), Rate: peer.CipherRate()},
 	}
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
-	if m.task.run.Checkpoint.Every > 0 {
+	if s.task.Run.Checkpoint.Every > 0 {
 		cfg.LastResort = "go on from the last checkpoint with shoal up --resume"
 	}
 	cfg.Timing.LostAfter = int(time.Duration(mesh.LostAfter) * time.Second / swarm.Tick)
-	if warning := report.Warning(m.task.run.Precision.Reduce, m.task.run.Precision.Exact); warning != "" {
-		m.cfg.Log.Warn(warning)
-		m.notice("%s", warning)
+	if warning := report.Warning(s.task.Run.Precision.Reduce, s.task.Run.Precision.Exact); warning != "" {
+		s.cfg.Log.Warn(warning)
+		s.notice("%s", warning)
 	}
 	return cfg
 }
 
 // ownLink returns the link for joining through this peer.
-func (m *member) ownLink() peer.Link {
-	own := m.link
-	own.Peer, own.Addrs = m.host.Self(), m.host.Addrs()
+func (s *session) ownLink() peer.Link {
+	own := s.link
+	own.Peer, own.Addrs = s.host.Self(), s.host.Addrs()
 	return own
 }
 
 // enterBy joins through the first contact that answers. Some contacts may be suspended or no longer in the run.
-func (m *member) enterBy(ctx context.Context, cfg swarm.Config,
+func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
 	contacts []swarm.Contact) (node *swarm.Node, err error) {
 	for range enterTries {
 		if cfg.Contact, err = firstToAnswer(ctx, cfg, contacts); err == nil {
@@ -190,30 +190,30 @@ func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Conta
 }
 
 // contacts returns the other members, as last known.
-func (m *member) contacts() (list []swarm.Contact) {
-	for _, p := range m.node.Members() {
-		if p.Peer != m.host.Self() {
+func (s *session) contacts() (list []swarm.Contact) {
+	for _, p := range s.node.Members() {
+		if p.Peer != s.host.Self() {
 			list = append(list, swarm.Contact{Peer: p.Peer, Addrs: p.Addrs})
 		}
 	}
 	return list
 }
 
-// missed turns err into ErrEnded if the run ended while this peer was out of it. The message says how far the peer got.
-func (m *member) missed(err error) error {
-	been := m.view.Load() != nil
+// explainEnded turns err into ErrEnded if the run ended while this peer was out of it. The message says how far the peer got.
+func (s *session) explainEnded(err error) error {
+	been := s.view.Load() != nil
 	if !errors.Is(err, swarm.ErrDone) && !(been && deserted(err)) {
 		return err
 	}
 	if !been {
 		return fmt.Errorf("%w: this peer came too late to take part", ErrEnded)
 	}
-	steps := len(m.history.copy().Losses)
-	text := fmt.Sprintf("took part up to step %d of %d and has no result", steps, m.task.run.Train.Steps)
-	if list, err := checkpoint.List(m.cfg.Checkpoint); m.cfg.Checkpoint != "" && err == nil {
+	steps := len(s.history.copy().Losses)
+	text := fmt.Sprintf("took part up to step %d of %d and has no result", steps, s.task.Run.Train.Steps)
+	if list, err := checkpoint.List(s.cfg.Checkpoint); s.cfg.Checkpoint != "" && err == nil {
 		for _, e := range slices.Backward(list) {
 			if e.Err == nil {
-				text += fmt.Sprintf("; the checkpoint of step %d is in %s", e.Step, m.cfg.Checkpoint)
+				text += fmt.Sprintf("; the checkpoint of step %d is in %s", e.Step, s.cfg.Checkpoint)
 				break
 			}
 		}

@@ -7,32 +7,32 @@ import (
 )
 
 // notice sends the user one line of text.
-func (m *member) notice(format string, args ...any) {
-	if m.cfg.OnNotice != nil {
-		m.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
+func (s *session) notice(format string, args ...any) {
+	if s.cfg.OnNotice != nil {
+		s.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
 	}
 }
 
-// waits reports the number of peers to Config.OnWait until the run starts.
-func (m *member) waits(have, want int) {
-	if m.cfg.OnWait != nil && m.view.Load() == nil {
-		m.cfg.OnWait(have, want)
+// onWait reports the number of peers to Config.OnWait until the run starts.
+func (s *session) onWait(have, want int) {
+	if s.cfg.OnWait != nil && s.view.Load() == nil {
+		s.cfg.OnWait(have, want)
 	}
 }
 
-// stuck tells the user why the run is stuck. An empty reason means that it continues.
-func (m *member) stuck(reason string) {
+// onStuck tells the user why the run is stuck. An empty reason means that it continues.
+func (s *session) onStuck(reason string) {
 	if reason == "" {
-		m.notice("the run goes on")
+		s.notice("the run goes on")
 		return
 	}
-	m.notice("%s", reason)
+	s.notice("%s", reason)
 }
 
-// stalled tells the user what is holding up a run that isn't stuck.
-func (m *member) stalled(reason string) {
-	if m.pause.Err() == nil { // a pause reports its own progress
-		m.notice("%s", reason)
+// onStalled tells the user what is holding up a run that isn't stuck.
+func (s *session) onStalled(reason string) {
+	if s.pause.Err() == nil { // a pause reports its own progress
+		s.notice("%s", reason)
 	}
 }
 
@@ -44,10 +44,10 @@ func peersInWords(n int) string {
 }
 
 // tellData tells the user what was read from local files.
-func (m *member) tellData() {
-	if m.hasFiles() {
-		for _, text := range m.task.wasRead() {
-			m.notice("%s", text)
+func (s *session) tellData() {
+	if s.hasFiles() {
+		for _, text := range s.task.DataSummary() {
+			s.notice("%s", text)
 		}
 	}
 }

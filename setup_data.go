@@ -12,7 +12,7 @@ import (
 
 // openData opens the samples that the run file names. They are generated, read from local files, or fetched.
 func (t *task) openData(ctx context.Context, cfg Config, fetch openFetcher) (err error) {
-	m, d := t.run.Model, t.run.Data
+	m, d := t.Run.Model, t.Run.Data
 	if !d.Files() {
 		if cfg.Files != "" {
 			return fmt.Errorf("this run's data.source is %s: it needs no files, but %.100q was given", d.Source, cfg.Files)
@@ -28,23 +28,23 @@ func (t *task) openData(ctx context.Context, cfg Config, fetch openFetcher) (err
 	if err != nil {
 		return err
 	}
-	from := t.chunks
+	from := t.Chunks
 	if fetched {
-		from = t.fetched
+		from = t.Fetched
 	}
 	shape := data.Shape{Image: m.Image, Channels: m.Channels, Classes: m.Classes,
 		Context: m.Context, Vocab: m.Vocab, Width: d.Width, Eval: d.Eval}
-	shape.All = cfg.judges && cfg.began != nil && cfg.began.Compare(t.manifest.Identity) != ""
-	train, held, err := data.Open(ctx, t.manifest, from, shape)
+	shape.All = cfg.judges && cfg.began != nil && cfg.began.Compare(t.Manifest.Identity) != ""
+	train, held, err := data.Open(ctx, t.Manifest, from, shape)
 	if err != nil {
 		return err
 	}
-	if t.classes, err = data.Classes(ctx, t.manifest, from); err != nil {
+	if t.Classes, err = data.Classes(ctx, t.Manifest, from); err != nil {
 		return err
 	}
-	t.data = train
+	t.Data = train
 	if held != nil {
-		t.eval = held
+		t.Eval = held
 	}
 	if fetched { // the peer with the files has checked them, and each sample is checked when it is read
 		return nil
@@ -65,19 +65,19 @@ func (t *task) openFiles(ctx context.Context, cfg Config) error {
 }
 
 func (t *task) drawDigits() (err error) {
-	d, image := t.run.Data, t.run.Model.Image
-	if t.data, err = data.NewDigits(data.DigitsConfig{Seed: d.Seed, Image: image, Count: d.Samples}); err != nil {
+	d, image := t.Run.Data, t.Run.Model.Image
+	if t.Data, err = data.NewDigits(data.DigitsConfig{Seed: d.Seed, Image: image, Count: d.Samples}); err != nil {
 		return err
 	}
 	if d.Eval > 0 {
-		t.eval, err = data.NewDigits(data.DigitsConfig{Seed: d.Seed, Image: image, Count: d.Eval, First: data.HeldOut})
+		t.Eval, err = data.NewDigits(data.DigitsConfig{Seed: d.Seed, Image: image, Count: d.Eval, First: data.HeldOut})
 	}
 	return err
 }
 
 // paths returns the locations of the run's files on this machine.
 func (t *task) paths(cfg Config) (paths []string, err error) {
-	d := t.run.Data
+	d := t.Run.Data
 	if cfg.Files == "" {
 		if d.Path == "" {
 			return nil, fmt.Errorf("this run learns from files: say where they are on this machine, --data %s", d.Place())
@@ -97,35 +97,35 @@ func (t *task) paths(cfg Config) (paths []string, err error) {
 	return paths, nil
 }
 
-// wasRead returns lines for the user that describe the files read.
-func (t *task) wasRead() []string {
+// DataSummary returns lines for the user that describe the files read.
+func (t *task) DataSummary() []string {
 	held := "too little to hold anything out"
-	if t.run.Data.Eval == 0 {
+	if t.Run.Data.Eval == 0 {
 		held = "nothing is evaluated (data.eval: 0)"
 	}
-	bytes := t.manifest.Files[0].Size
+	bytes := t.Manifest.Files[0].Size
 	ids := fmt.Sprintf("%s bytes", grouped(bytes))
-	switch d := t.run.Data; {
+	switch d := t.Run.Data; {
 	case d.Source == "tokens":
 		ids = fmt.Sprintf("%s tokens", grouped(bytes*8/int64(d.Width)))
 	case !d.Bytes():
-		if t.eval != nil {
-			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.eval.Len())))
+		if t.Eval != nil {
+			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.Eval.Len())))
 		}
 		line := fmt.Sprintf("%s: %s images of %d x %[3]d, %s",
-			t.files, grouped(int64(t.data.Len())), t.run.Model.Image, held)
+			t.files, grouped(int64(t.Data.Len())), t.Run.Model.Image, held)
 		return append([]string{line}, t.notes...)
 	}
-	if t.eval != nil {
+	if t.Eval != nil {
 		held = "the last tenth held out"
-		if len(t.manifest.Files) > 1 {
-			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.eval.Len())))
+		if len(t.Manifest.Files) > 1 {
+			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.Eval.Len())))
 		}
 	}
 	line := fmt.Sprintf("%s: %s, %s samples of %d tokens, %s",
-		t.files, ids, grouped(int64(t.data.Len())), t.run.Model.Context, held)
+		t.files, ids, grouped(int64(t.Data.Len())), t.Run.Model.Context, held)
 	notes := append([]string{line}, t.notes...)
-	if v := t.run.Model.Vocab; t.run.Data.Bytes() && v > 256 {
+	if v := t.Run.Model.Vocab; t.Run.Data.Bytes() && v > 256 {
 		notes = append(notes, fmt.Sprintf(
 			"model.vocab is %d, and a text has 256 different bytes: with model.vocab: 256 the model is smaller", v))
 	}
@@ -135,10 +135,10 @@ func (t *task) wasRead() []string {
 // grouped formats n with commas between thousands.
 func grouped(n int64) string { return report.Grouped(n, ",") }
 
-// identity identifies the files that the run trains on. It returns nil if there are none.
-func (t *task) identity() *data.Identity {
-	if t.manifest == nil {
+// Identity identifies the files that the run trains on. It returns nil if there are none.
+func (t *task) Identity() *data.Identity {
+	if t.Manifest == nil {
 		return nil
 	}
-	return &t.manifest.Identity
+	return &t.Manifest.Identity
 }

@@ -18,7 +18,7 @@ func TestFilesOneRunOneHash(t *testing.T) {
 	for _, source := range []string{"mnist", "text", "tokens"} {
 		t.Run(source, func(t *testing.T) {
 			of := func(n int) *Report {
-				return together(t, peers(n, func(i int, c *Config) {
+				return runTogether(t, peers(n, func(i int, c *Config) {
 					if i == 0 {
 						c.RunFile = ofFiles(source)
 					}

@@ -10,12 +10,12 @@ import (
 
 // openPaths opens the run's files on this machine.
 func (t *task) openPaths(ctx context.Context, paths []string, cfg *Config) error {
-	m, d := t.run.Model, t.run.Data
+	m, d := t.Run.Model, t.Run.Data
 	set, err := source.Open(ctx, source.Files{Kind: d.Source, Paths: paths, Width: d.Width, Vocab: m.Vocab,
 		Image: m.Image, Channels: m.Channels, Classes: m.Classes, Began: cfg.began, Notice: cfg.OnNotice})
 	if err != nil {
 		return err
 	}
-	t.chunks, t.manifest, t.files, t.notes = set.Local, set.Manifest(), set.Name, set.Notes
+	t.Chunks, t.Manifest, t.files, t.notes = set.Local, set.Manifest(), set.Name, set.Notes
 	return nil
 }

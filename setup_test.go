@@ -11,11 +11,11 @@ import (
 
 func describeSmall(t testing.TB) []byte {
 	t.Helper()
-	task, err := newTask(t.Context(), *small(), Config{})
+	tk, err := newTask(t.Context(), *small(), Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := task.describe(nil)
+	b, err := tk.Describe(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,16 +42,16 @@ func FuzzParseDescription(f *testing.F) {
 	f.Add(describeSmall(f))
 	f.Add([]byte(`{"run_file":"model: {depth: 1024, dim: 16384}","model":""}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		task, err := parseDescription(t.Context(), b, Config{}, nil)
+		tk, err := parseDescription(t.Context(), b, Config{}, nil)
 		if err != nil {
 			if strings.Contains(err.Error(), "\n") {
 				t.Fatalf("an error of two lines: %q", err)
 			}
 			return
 		}
-		again, err := runfile.Parse(runfile.Marshal(task.run))
-		if err != nil || string(again.Canonical()) != string(task.run.Canonical()) {
-			t.Fatalf("%s was read as %+v, which reads back as %+v, %v", b, task.run, again, err)
+		again, err := runfile.Parse(runfile.Marshal(tk.Run))
+		if err != nil || string(again.Canonical()) != string(tk.Run.Canonical()) {
+			t.Fatalf("%s was read as %+v, which reads back as %+v, %v", b, tk.Run, again, err)
 		}
 	})
 }
@@ -64,19 +64,19 @@ func TestDescriptionHasNoPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer first.close()
-	b, err := first.describe(nil)
+	defer first.Close()
+	b, err := first.Describe(nil)
 	if err != nil || strings.Contains(string(b), run.Data.Path) ||
-		!strings.Contains(string(b), first.manifest.Files[0].Root.String()) {
+		!strings.Contains(string(b), first.Manifest.Files[0].Root.String()) {
 		t.Errorf("description is %s, %v", b, err)
 	}
 	second, err := parseDescription(t.Context(), b, Config{Files: someFiles(t, "text")}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer second.close()
-	if first.fingerprint != second.fingerprint {
-		t.Errorf("fingerprints %s and %s", first.fingerprint, second.fingerprint)
+	defer second.Close()
+	if first.Fingerprint != second.Fingerprint {
+		t.Errorf("fingerprints %s and %s", first.Fingerprint, second.Fingerprint)
 	}
 	with := strings.Replace(string(b), "source: text", `source: text\n  path: `+filepath.ToSlash(run.Data.Path), 1)
 	_, err = parseDescription(t.Context(), []byte(with), Config{}, nil)

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite the golden hash")
 // TestOneRunOneHash changes one factor at a time. The hash is also committed, so that other architectures, other
 // instruction sets and the noasm build must match it.
 func TestOneRunOneHash(t *testing.T) {
-	want := together(t, peers(1, nil)...)[0]
+	want := runTogether(t, peers(1, nil)...)[0]
 	if *update {
 		if err := os.WriteFile("testdata/small.hash", []byte(want.StateHash+"\n"), 0o644); err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func TestOneRunOneHash(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var samples int64
 			lives := make([]*Live, c.n)
-			reports := together(t, peers(c.n, func(i int, cfg *Config) {
+			reports := runTogether(t, peers(c.n, func(i int, cfg *Config) {
 				if c.change != nil {
 					c.change(i, cfg)
 				}
@@ -111,7 +111,7 @@ func TestOneRunOneHash(t *testing.T) {
 // fixed16 gives one hash for any number of peers. fp32 warns that it doesn't.
 func TestReduceOverStreams(t *testing.T) {
 	run := func(n int, reduce string, log *bytes.Buffer) *Report {
-		return together(t, peers(n, func(i int, c *Config) {
+		return runTogether(t, peers(n, func(i int, c *Config) {
 			if i == 0 {
 				c.RunFile.Precision.Reduce = reduce
 				c.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -19,7 +19,7 @@ func withSlowPeer() []Config {
 	slow.told = func(time.Time) {}
 	slow.on.Store(true)
 	cfgs := peers(3, nil)
-	slow.possess(&cfgs[2])
+	slow.install(&cfgs[2])
 	return cfgs
 }
 
@@ -47,7 +47,7 @@ func TestStandsBy(t *testing.T) {
 			close(ahead)
 		}
 	}
-	reports := together(t, cfgs...)
+	reports := runTogether(t, cfgs...)
 	sameRun(t, reports[0], reports[2])
 	if r := reports[0]; r.StateHash != golden(t) || standingBy(r) != 1 || said.count("this peer is standing by") != 1 {
 		t.Errorf("state %s, views %+v; it said %q", r.StateHash, r.Views, said.lines)
@@ -61,7 +61,7 @@ func TestStandsBy(t *testing.T) {
 func TestNeverStandsBy(t *testing.T) {
 	cfgs := withSlowPeer()
 	cfgs[0].RunFile.Mesh.Standby = "never"
-	if r := together(t, cfgs...)[0]; len(r.Views) != 1 || standingBy(r) != 0 {
+	if r := runTogether(t, cfgs...)[0]; len(r.Views) != 1 || standingBy(r) != 0 {
 		t.Errorf("views %+v", r.Views)
 	}
 }
@@ -78,7 +78,7 @@ func TestStandbyStepsIn(t *testing.T) {
 			runtime.Goexit()
 		}
 	}
-	r := together(t, cfgs...)[2]
+	r := runTogether(t, cfgs...)[2]
 	if r.StateHash != golden(t) || len(r.Peers) != 2 || r.Peers[0].BackupBytes == 0 || r.Peers[1].BackupBytes == 0 {
 		t.Errorf("state %s, views %+v", r.StateHash, r.Views)
 	}
@@ -113,7 +113,7 @@ func TestStandbyMissesSteps(t *testing.T) {
 		engines++
 		return slowed(skipping{c.(*comm), &once})
 	}
-	reports := together(t, cfgs...)
+	reports := runTogether(t, cfgs...)
 	if sameRun(t, reports[0], reports[2]); engines != 2 || reports[2].StateHash != golden(t) {
 		t.Errorf("state %s after %d engines", reports[2].StateHash, engines)
 	}

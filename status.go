@@ -18,18 +18,18 @@ const rateWindow = 10 * time.Second
 
 // Live observes and controls a running session. Its methods may be called from any goroutine, even after the run.
 type Live struct {
-	mu     sync.Mutex
-	base   Status // the fields that never change
-	node   liveNode
-	counts func() (streams, conns int)
-	bytes  func() []status.Traffic
-	relays func() status.Relaying
-	lacks  string // why this peer is waiting for data; empty if it isn't
-	now    progressed
-	seen   []progressed // within rateWindow, oldest first
-	own    int64        // samples computed by this peer
-	added  int64        // samples committed since this peer joined; never decreases
-	retry  int          // retries since this peer joined
+	mu       sync.Mutex
+	base     Status // the fields that never change
+	node     liveNode
+	counts   func() (streams, conns int)
+	bytes    func() []status.Traffic
+	relays   func() status.Relaying
+	dataWait string // why this peer is waiting for data; empty if it isn't
+	now      progressPoint
+	seen     []progressPoint // within rateWindow, oldest first
+	own      int64           // samples computed by this peer
+	added    int64           // samples committed since this peer joined; never decreases
+	retry    int             // retries since this peer joined
 	membership
 }
 
@@ -40,8 +40,8 @@ type liveNode interface {
 	Readmit(ctx context.Context, peer string) error
 }
 
-// progressed is the run's progress at one point in time.
-type progressed struct {
+// progressPoint is the run's progress at one point in time.
+type progressPoint struct {
 	at      time.Time
 	step    int
 	samples int64
@@ -53,7 +53,7 @@ type progressed struct {
 func newLive(base Status, counts func() (streams, conns int), bytes func() []status.Traffic,
 	relays func() status.Relaying) *Live {
 	base.Version, base.PID = status.Version, os.Getpid()
-	return &Live{base: base, counts: counts, bytes: bytes, relays: relays, now: progressed{loss: math.NaN()}}
+	return &Live{base: base, counts: counts, bytes: bytes, relays: relays, now: progressPoint{loss: math.NaN()}}
 }
 
 // entered starts a membership. It is called again each time the peer rejoins.
@@ -63,11 +63,11 @@ func (l *Live) entered(node liveNode) {
 	l.node = node
 }
 
-// lacking records why this peer is waiting for data, or "" once it no longer is.
-func (l *Live) lacking(what string) {
+// setDataWait records why this peer is waiting for data, or "" once it no longer is.
+func (l *Live) setDataWait(what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lacks = what
+	l.dataWait = what
 }
 
 // retried counts a retry.
@@ -85,7 +85,7 @@ func (l *Live) committed(step int, samples, added int64, loss float64) {
 		l.seen = nil
 	}
 	l.added += added
-	l.now = progressed{time.Now(), step, samples, loss}
+	l.now = progressPoint{time.Now(), step, samples, loss}
 	l.seen = append(l.seen, l.now)
 	drop := 0
 	for drop < len(l.seen)-2 && l.now.at.Sub(l.seen[drop].at) > rateWindow {
@@ -123,7 +123,7 @@ func (l *Live) rate() float64 {
 // Status returns a snapshot of the run.
 func (l *Live) Status() Status {
 	l.mu.Lock()
-	s, node, lacks := l.base, l.node, l.lacks
+	s, node, lacks := l.base, l.node, l.dataWait
 	s.Step, s.Samples, s.Loss, s.Retries = l.now.step, l.now.samples, report.Number(l.now.loss), l.retry
 	s.SamplesAdded = l.added
 	s.SamplesPerSecond = l.rate()

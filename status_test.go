@@ -70,7 +70,7 @@ func TestLive(t *testing.T) {
 func TestLiveRate(t *testing.T) {
 	l := newLive(Status{}, nil, nil, nil)
 	now := time.Now()
-	l.seen = []progressed{{at: now.Add(-time.Hour)}, {at: now.Add(-8 * time.Second), samples: 1000},
+	l.seen = []progressPoint{{at: now.Add(-time.Hour)}, {at: now.Add(-8 * time.Second), samples: 1000},
 		{at: now.Add(-4 * time.Second), samples: 1100}}
 	l.committed(9, 1200, 100, 0)
 	if r := l.rate(); math.Abs(r-25) > 1 {

@@ -11,20 +11,20 @@ import (
 	"shoal/runfile"
 )
 
-// saved returns the identity that marks checkpoints as belonging to this run.
-func (t *task) saved(runID string) checkpoint.Run {
-	run := t.run
+// CheckpointRun returns the identity that marks checkpoints as belonging to this run.
+func (t *task) CheckpointRun(runID string) checkpoint.Run {
+	run := t.Run
 	run.Data.Path = ""
-	return checkpoint.Run{Task: t.trained, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.identity()}
+	return checkpoint.Run{Task: t.resultHash, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.Identity()}
 }
 
-// differs returns a remark that names the first key in which another run file differs, or "" if it finds none.
-func (t *task) differs(text string) string {
+// RunFileDiff returns a remark that names the first key in which another run file differs, or "" if it finds none.
+func (t *task) RunFileDiff(text string) string {
 	run, err := runfile.Parse([]byte(text))
 	if err != nil {
 		return ""
 	}
-	mine, theirs := t.run.Result(), run.Result()
+	mine, theirs := t.Run.Result(), run.Result()
 	for _, line := range theirs {
 		if !slices.Contains(mine, line) {
 			return fmt.Sprintf(" (theirs has %.100s)", strings.Replace(line, "=", ": ", 1))
@@ -33,9 +33,9 @@ func (t *task) differs(text string) string {
 	return ""
 }
 
-// changed describes how the files have changed since the run began. It returns "" if no change is known.
-func (t *task) changed(began *data.Identity) string {
-	now := t.identity()
+// DataDiff describes how the files have changed since the run began. It returns "" if no change is known.
+func (t *task) DataDiff(began *data.Identity) string {
+	now := t.Identity()
 	if began == nil || now == nil || began.Compare(*now) == "" {
 		return ""
 	}

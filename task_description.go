@@ -21,13 +21,13 @@ type description struct {
 	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
 }
 
-// describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
+// Describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
 // nil.
-func (t *task) describe(from *resumePoint) ([]byte, error) {
-	run := t.run
+func (t *task) Describe(from *resumePoint) ([]byte, error) {
+	run := t.Run
 	run.Data.Path = ""
-	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.fingerprint, Data: t.identity(),
-		Resume: from, Kept: t.kept})
+	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
+		Resume: from, Kept: t.Kept})
 }
 
 // parseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
@@ -51,19 +51,19 @@ func parseDescription(ctx context.Context, b []byte, cfg Config, fetch fetchData
 	if err != nil {
 		return nil, err
 	}
-	if id := t.identity(); id != nil && d.Data != nil {
+	if id := t.Identity(); id != nil && d.Data != nil {
 		if differs := d.Data.Compare(*id); differs != "" {
 			where := t.files
-			t.close()
+			t.Close()
 			return nil, fmt.Errorf("the data here are not those of the run: %s (%s): leave --data out and they are fetched", differs, where)
 		}
 	}
-	if t.fingerprint != d.Model {
-		t.close()
+	if t.Fingerprint != d.Model {
+		t.Close()
 		return nil, errors.New("this program builds another model or data set than the peer that started the run: " +
 			"use the same program and version")
 	}
-	t.resume, t.kept = d.Resume, d.Kept
+	t.Resume, t.Kept = d.Resume, d.Kept
 	return t, nil
 }
 

@@ -22,10 +22,10 @@ func (t *task) fetchFiles(ctx context.Context, fetch openFetcher) error {
 	if err != nil {
 		return err
 	}
-	t.chunks, t.manifest, t.fetched = f, f.Manifest(), &attemptChunks{Fetcher: f}
+	t.Chunks, t.Manifest, t.Fetched = f, f.Manifest(), &attemptChunks{Fetcher: f}
 	f.Follow(func(yield func(int) bool) { // the files' headers are read first
-		for i := range t.manifest.Leaves {
-			if _, offset, _ := t.manifest.Place(i); offset == 0 && !yield(i) {
+		for i := range t.Manifest.Leaves {
+			if _, offset, _ := t.Manifest.Place(i); offset == 0 && !yield(i) {
 				return
 			}
 		}
@@ -50,16 +50,16 @@ func (a *attemptChunks) Chunk(ctx context.Context, i int) ([]byte, error) {
 	return a.Fetcher.Chunk(ctx, i)
 }
 
-// attempted ties further reads of fetched data to an attempt, which ends when ctx does.
-func (t *task) attempted(ctx context.Context) {
-	if t.fetched != nil {
-		t.fetched.until.Store(&ctx)
+// BeginAttempt ties further reads of fetched data to an attempt, which ends when ctx does.
+func (t *task) BeginAttempt(ctx context.Context) {
+	if t.Fetched != nil {
+		t.Fetched.until.Store(&ctx)
 	}
 }
 
-// ahead yields the chunks that a rank is likely to need from the given step on, in order of use. Held-out chunks come
+// UpcomingChunks yields the chunks that a rank is likely to need from the given step on, in order of use. Held-out chunks come
 // last. work is the cost of a microbatch for each member (see fsdp.Deal).
-func (t *task) ahead(step, rank int, work []int64) iter.Seq[int] {
+func (t *task) UpcomingChunks(step, rank int, work []int64) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		samples := func(set Dataset, list []int) bool {
 			s, ok := set.(data.Samples)
@@ -75,19 +75,19 @@ func (t *task) ahead(step, rank int, work []int64) iter.Seq[int] {
 			}
 			return true
 		}
-		micro := t.run.Train.Microbatch
-		for ; step < t.run.Train.Steps; step++ {
-			order := t.order(step)
+		micro := t.Run.Train.Microbatch
+		for ; step < t.Run.Train.Steps; step++ {
+			order := t.Order(step)
 			share := fsdp.Deal(step, (len(order)+micro-1)/micro, work)[rank]
-			if !samples(t.data, order[min(len(order), share.First*micro):min(len(order), share.Last*micro)]) {
+			if !samples(t.Data, order[min(len(order), share.First*micro):min(len(order), share.Last*micro)]) {
 				return
 			}
 		}
-		if t.eval == nil {
+		if t.Eval == nil {
 			return
 		}
-		for i := range t.eval.Len() {
-			if !samples(t.eval, []int{i}) {
+		for i := range t.Eval.Len() {
+			if !samples(t.Eval, []int{i}) {
 				return
 			}
 		}

@@ -38,7 +38,7 @@ func tooLarge(err error) error {
 // and a quarter of the memory for activations.
 func (t *task) room() place.Room {
 	const held = bytesPerParameter + 4 // with its gradient
-	c := t.seen(&fsdp.View{Size: 2, Standby: true})
+	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
 	_, borrowed := fsdp.Need(&c)
 	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
 }

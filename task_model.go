@@ -32,10 +32,10 @@ func modelInWords(r RunFile) string {
 	return "a program's own model"
 }
 
-// ranges returns the pieces of the model that the log assigns to members.
-func (t *task) ranges() []place.Range {
+// Ranges returns the pieces of the model that the log assigns to members.
+func (t *task) Ranges() []place.Range {
 	var list []place.Range
-	for _, r := range fsdp.NewLayout(t.model, t.frozen).Ranges {
+	for _, r := range fsdp.NewLayout(t.Model, t.Frozen).Ranges {
 		list = append(list, place.Range{Group: r.Unit, Size: int64(r.N)})
 	}
 	return list

@@ -8,36 +8,36 @@ import (
 	"shoal/internal/place"
 	"shoal/kernel"
 	"shoal/model"
-	log "shoal/swarm/member"
+	"shoal/swarm/member"
 )
 
-// training returns the engine settings that all members share.
-func (t *task) training() fsdp.Config {
-	mesh := t.run.Mesh
+// EngineConfig returns the engine settings that all members share.
+func (t *task) EngineConfig() fsdp.Config {
+	mesh := t.Run.Mesh
 	return fsdp.Config{
-		Model: t.model, Hyper: t.hyper(), Frozen: t.frozen, AuditEvery: mesh.AuditEvery,
+		Model: t.Model, Hyper: t.Hyper(), Frozen: t.Frozen, AuditEvery: mesh.AuditEvery,
 		Strategy: fsdp.Strategy(mesh.Strategy), KeepGathered: t.keepsGathered(), Recompute: fsdp.Recompute(mesh.Recompute),
-		ParamType: t.paramType(), Train: t.data, Eval: t.eval, Order: t.order,
+		ParamType: t.ParamType(), Train: t.Data, Eval: t.Eval, Order: t.Order,
 	}
 }
 
-// mostKept is the largest model, in bytes, that mesh.reshard: auto keeps gathered. Every device can spare this much,
+// maxKept is the largest model, in bytes, that mesh.reshard: auto keeps gathered. Every device can spare this much,
 // and it saves one gather per unit.
-const mostKept = 64 << 20
+const maxKept = 64 << 20
 
 // keepsGathered applies mesh.reshard. It reports whether a gathered unit stays in memory from the forward pass to the
 // backward pass, which is the opposite of resharding it. fsdp/schedule.go acts on the result.
 func (t *task) keepsGathered() bool {
-	mesh := t.run.Mesh
+	mesh := t.Run.Mesh
 	if mesh.Strategy != string(fsdp.FSDP) || mesh.Reshard != "auto" {
 		return mesh.Reshard == "false"
 	}
-	return 4*fsdp.NewLayout(t.model, t.frozen).Parameters() <= mostKept
+	return 4*fsdp.NewLayout(t.Model, t.Frozen).Parameters() <= maxKept
 }
 
-// paramType returns the type in which parameters are sent and used (precision.params).
-func (t *task) paramType() kernel.DType {
-	if t.run.Precision.Params == "fp32" {
+// ParamType returns the type in which parameters are sent and used (precision.params).
+func (t *task) ParamType() kernel.DType {
+	if t.Run.Precision.Params == "fp32" {
 		return kernel.F32
 	}
 	return kernel.BF16
@@ -46,14 +46,14 @@ func (t *task) paramType() kernel.DType {
 // hashEvery is the number of steps between two state hashes in the report.
 const hashEvery = 10
 
-// hyper returns the run file's hyperparameters.
-func (t *task) hyper() fsdp.Hyper {
-	r := t.run.Train
+// Hyper returns the run file's hyperparameters.
+func (t *task) Hyper() fsdp.Hyper {
+	r := t.Run.Train
 	return fsdp.Hyper{
 		Steps: r.Steps, Microbatch: r.Microbatch, Batch: r.Batch, Seed: r.Seed,
 		LR: r.LR, MinLR: r.MinLR, Schedule: r.Schedule, Warmup: r.Warmup,
 		WeightDecay: r.WeightDecay, Clip: r.Clip, Beta1: r.Beta1, Beta2: r.Beta2, Eps: r.Eps,
-		HashEvery: hashEvery, Reduce: fsdp.Format(t.run.Precision.Reduce),
+		HashEvery: hashEvery, Reduce: fsdp.Format(t.Run.Precision.Reduce),
 	}
 }
 
@@ -72,41 +72,41 @@ func prepareModel(m model.Model, run RunFile) (wrapped model.Model, frozen func(
 	return wrapped, frozen, err
 }
 
-// seen returns the engine settings of the member that has view v.
-func (t *task) seen(v *fsdp.View) fsdp.Config {
-	c := t.training()
-	c.Backups, c.Start.View = t.backups(), v
+// EngineConfigFor returns the engine settings of the member that has view v.
+func (t *task) EngineConfigFor(v *fsdp.View) fsdp.Config {
+	c := t.EngineConfig()
+	c.Backups, c.Start.View = t.Backups(), v
 	return c
 }
 
-// computes returns what the run requires of each peer's device, given the number of peers.
-func (t *task) computes(peers int) device.Config {
-	p := t.run.Precision
-	c := device.Config{Inexact: !p.Exact, Fast: p.Compute == "bf16", Offload: t.run.Mesh.Offload == "cpu"}
-	train := t.seen(&t.equals(peers)[0])
+// DeviceConfig returns what the run requires of each peer's device, given the number of peers.
+func (t *task) DeviceConfig(peers int) device.Config {
+	p := t.Run.Precision
+	c := device.Config{Inexact: !p.Exact, Fast: p.Compute == "bf16", Offload: t.Run.Mesh.Offload == "cpu"}
+	train := t.EngineConfigFor(&t.EqualViews(peers)[0])
 	c.Need = onCard(&train, c.Offload)
 	return c
 }
 
 // timing returns the timeouts that mesh.timing selects.
-func timing(name string) log.Timing {
+func timing(name string) member.Timing {
 	if name == "wan" {
-		return log.WAN()
+		return member.WAN()
 	}
-	return log.LAN()
+	return member.LAN()
 }
 
-// backups returns how many members should hold each range besides its owner.
-func (t *task) backups() int {
-	if t.run.Mesh.Strategy == string(fsdp.DDP) {
+// Backups returns how many members should hold each range besides its owner.
+func (t *task) Backups() int {
+	if t.Run.Mesh.Strategy == string(fsdp.DDP) {
 		return place.All
 	}
-	return t.run.Mesh.Backups
+	return t.Run.Mesh.Backups
 }
 
-// copies returns how many backups each range actually gets, given the number of members.
-func (t *task) copies(members int) int {
-	if b := t.backups(); b >= 0 {
+// Copies returns how many backups each range actually gets, given the number of members.
+func (t *task) Copies(members int) int {
+	if b := t.Backups(); b >= 0 {
 		return min(b, members-1)
 	}
 	return members - 1
@@ -115,5 +115,5 @@ func (t *task) copies(members int) int {
 // standby reports whether slow peers may stand by. They may not if the result depends on who computes what, because
 // timing would then change the result.
 func (t *task) standby() bool {
-	return t.run.Mesh.Standby != "never" && fsdp.Format(t.run.Precision.Reduce).Exact()
+	return t.Run.Mesh.Standby != "never" && fsdp.Format(t.Run.Precision.Reduce).Exact()
 }

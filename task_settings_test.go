@@ -18,11 +18,11 @@ func TestReshardAuto(t *testing.T) {
 	} {
 		run := runfile.Default()
 		run.Mesh.Reshard, run.Mesh.Strategy, run.Model.Dim = c.reshard, c.strategy, c.dim
-		task, err := newTask(t.Context(), run, Config{})
+		tk, err := newTask(t.Context(), run, Config{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := task.training().KeepGathered; got != c.keep {
+		if got := tk.EngineConfig().KeepGathered; got != c.keep {
 			t.Errorf("%+v: keeps gathered units: %v", c, got)
 		}
 	}

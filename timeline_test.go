@@ -12,7 +12,7 @@ import (
 // peer has to wait for the slow one.
 func TestTimesInReport(t *testing.T) {
 	ids := make([]string, 2)
-	reports := together(t, peers(2, func(i int, c *Config) {
+	reports := runTogether(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
 			c.RunFile.Precision.Reduce, c.Slow = "fp32", 30
 		}

@@ -39,17 +39,17 @@ func TestReceivedBytes(t *testing.T) {
 			run := runfile.Default()
 			run.Train.Steps, run.Train.Warmup, run.Data.Eval = 4, 1, 64
 			run.Mesh.Strategy, run.Mesh.Reshard, run.Precision.Reduce, run.Wire.Packing = c.strategy, c.reshard, c.reduce, "off"
-			task, err := newTask(t.Context(), run, Config{})
+			tk, err := newTask(t.Context(), run, Config{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			cfg := task.training()
+			cfg := tk.EngineConfig()
 			alike := place.Peer{Weight: 1, Keep: true}
 			backups := run.Mesh.Backups
 			if c.strategy == "ddp" {
 				backups = place.All
 			}
-			at := place.Start(task.ranges(), []place.Peer{alike, alike, alike}, backups)
+			at := place.Start(tk.Ranges(), []place.Peer{alike, alike, alike}, backups)
 			var retried []int
 			if fsdp.Format(c.reduce).Exact() {
 				retried = []int{0}
@@ -60,7 +60,7 @@ func TestReceivedBytes(t *testing.T) {
 				want[r] = fsdp.Received(&cfg, retried)
 			}
 			got := allComputed(t, want, func() *Report {
-				return together(t, peers(len(want), func(i int, c *Config) {
+				return runTogether(t, peers(len(want), func(i int, c *Config) {
 					if i == 0 {
 						c.RunFile = &run
 					}
@@ -80,7 +80,7 @@ func TestReceivedBytes(t *testing.T) {
 func TestPrefetchOverStreams(t *testing.T) {
 	var mu sync.Mutex
 	var events []fsdp.Event
-	together(t, peers(2, func(i int, c *Config) {
+	runTogether(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
 			c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything and gather nothing
 			c.RunFile.Mesh.Standby = "never"

@@ -34,26 +34,26 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		return nil, err
 	}
 	cfg.began, cfg.judges = t.config.Data, true
-	full, err := newTask(ctx, t.task.run, cfg)
+	full, err := newTask(ctx, t.task.Run, cfg)
 	if err != nil {
 		return nil, configError(ctx, err)
 	}
-	defer full.close()
-	if full.eval == nil && full.run.Data.Eval > 0 {
+	defer full.Close()
+	if full.Eval == nil && full.Run.Data.Eval > 0 {
 		return nil, &ConfigError{"data", fmt.Errorf(
-			"%s is too short to hold anything out: there is nothing to evaluate on", full.run.Data.Source)}
+			"%s is too short to hold anything out: there is nothing to evaluate on", full.Run.Data.Source)}
 	}
-	if full.eval == nil {
+	if full.Eval == nil {
 		return nil, fmt.Errorf("the run file holds nothing out (data.eval: 0)")
 	}
 	other := ""
-	if got, want := full.identity(), t.config.Data; got != nil && want != nil {
+	if got, want := full.Identity(), t.config.Data; got != nil && want != nil {
 		other = want.Compare(*got)
 	}
 	if other != "" && !t.OtherData {
 		return nil, &ConfigError{"data", fmt.Errorf("these are not the data that the run learned from: %s (--other-data evaluates on them all the same)", other)}
 	}
-	dev, err := openDevice(&cfg, full.computes(1))
+	dev, err := openDevice(&cfg, full.DeviceConfig(1))
 	if err != nil {
 		return nil, err
 	}

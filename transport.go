@@ -14,11 +14,11 @@ import (
 // listening but is in no run.
 type transport struct{ *peer.Host }
 
-func (m *member) transport() swarm.Transport {
-	if m.cfg.wrapTransport != nil {
-		return m.cfg.wrapTransport(transport{m.host})
+func (s *session) transport() swarm.Transport {
+	if s.cfg.wrapTransport != nil {
+		return s.cfg.wrapTransport(transport{s.host})
 	}
-	return transport{m.host}
+	return transport{s.host}
 }
 
 func (t transport) Open(ctx context.Context, id string, addrs []string, protocol string) (net.Conn, error) {
