@@ -11,6 +11,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/sysinfo"
+	"shoal/internal/task/tasktest"
 	"shoal/peer"
 )
 
@@ -50,7 +51,7 @@ func TestAbortedAttempts(t *testing.T) {
 	hostBytes(t, 5)
 	hosts := hostBytes(t, 20)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
-	run := small()
+	run := tasktest.Small()
 	run.Train.Steps, run.Data.Eval = 1<<20, 0
 	link := make(chan string, 1)
 	views := make(chan int, 1)

@@ -2,6 +2,7 @@ package shoal
 
 import (
 	"shoal/fsdp"
+	"shoal/internal/task"
 	"shoal/report"
 )
 
@@ -42,37 +43,34 @@ type AboutJoining struct {
 // About describes the run as this peer sees it now.
 func (l *Live) About() About {
 	a := About{Status: l.Status()}
-	l.mu.Lock()
-	s := l.session
-	l.mu.Unlock()
 	a.SamplesPerSecond = a.Status.SamplesPerSecond
 	a.Losses = [][2]report.Number{}
-	if s == nil {
+	o := l.live().Overview()
+	if o == nil {
 		return a
 	}
-	past := s.history.copy()
-	every := len(past.Losses)/maxLosses + 1
-	for i := (len(past.Losses) - 1) % every; i >= 0 && i < len(past.Losses); i += every { // ends on the last step
-		a.Losses = append(a.Losses, [2]report.Number{report.Number(i + 1), report.Number(past.Losses[i])})
+	every := len(o.Losses)/maxLosses + 1
+	for i := (len(o.Losses) - 1) % every; i >= 0 && i < len(o.Losses); i += every { // ends on the last step
+		a.Losses = append(a.Losses, [2]report.Number{report.Number(i + 1), report.Number(o.Losses[i])})
 	}
 	seen := map[string]bool{}
-	for _, v := range past.Views {
+	for _, v := range o.Views {
 		for _, id := range v.Members {
 			seen[id] = true
 		}
 	}
 	a.PeersSeen = len(seen)
-	a.Run, a.Joining = s.task.about(s.runID, a.Status.InView())
-	a.Link = s.ownLink().String()
+	a.Run, a.Joining = aboutTask(o.Task, a.Status.RunID, a.Status.InView())
+	a.Link = o.Link
 	return a
 }
 
-// about describes the task to a peer that would join the given number of members.
-func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
+// aboutTask describes the task to a peer that would join the given number of members.
+func aboutTask(t *task.Task, runID string, members int) (AboutRun, AboutJoining) {
 	r := t.Run
-	run := AboutRun{ID: runID, Name: r.Name, Model: modelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,
+	run := AboutRun{ID: runID, Name: r.Name, Model: task.ModelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,
 		Strategy: r.Mesh.Strategy, Precision: r.Precision.Params + "/" + r.Precision.Reduce}
-	for _, u := range fsdp.NewLayout(t.Model, t.Frozen).Units {
+	for _, u := range t.Layout().Units {
 		run.Parameters += int64(u.Len)
 	}
 	all := int64(members + 1)
@@ -80,5 +78,5 @@ func (t *task) about(runID string, members int) (AboutRun, AboutJoining) {
 	cfg := t.EngineConfigFor(&fsdp.View{Rank: members, Size: members + 1})
 	_, peak := fsdp.Need(&cfg)
 	return run, AboutJoining{ParameterBytes: 4 * run.Parameters / all, MemoryBytes: peak,
-		DownloadBytes: bytesPerParameter * run.Parameters * (1 + copies) / all}
+		DownloadBytes: task.BytesPerParameter * run.Parameters * (1 + copies) / all}
 }

@@ -11,6 +11,9 @@ import (
 	"strings"
 
 	"shoal/internal/device"
+	"shoal/internal/modeldir"
+	"shoal/internal/setting"
+	"shoal/internal/task"
 	"shoal/kernel/cpu/gemm"
 	"shoal/peer"
 	"shoal/runfile"
@@ -26,14 +29,22 @@ const (
 	maxCores  = 4096
 )
 
+// ConfigError reports an invalid setting. Its fields:
+//
+//	Field string // the setting's name; empty if the fault is in the run file or in several settings
+//	Err   error
+//
+// Field is the Go field's name in lower case, except that Files is "data" and TopK is "top-k".
+type ConfigError = setting.ConfigError
+
 // Check validates c as far as possible without opening anything. It returns a *ConfigError or nil.
 func (c *Config) Check() error {
 	for _, f := range []struct {
 		name  string
 		check func() error
 	}{
-		{"peers", func() error { return within(c.Peers, 1, MaxPeers) }},
-		{"cores", func() error { return within(c.Cores, 1, maxCores) }},
+		{"peers", func() error { return setting.InRange(c.Peers, 1, MaxPeers) }},
+		{"cores", func() error { return setting.InRange(c.Cores, 1, maxCores) }},
 		{"memory", func() error {
 			if c.Memory != 0 && c.Memory < minMemory {
 				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, minMemory>>20)
@@ -48,7 +59,7 @@ func (c *Config) Check() error {
 			switch {
 			case c.Resume && c.Checkpoint == "":
 				return errors.New("give the folder of the checkpoints too, as --checkpoint DIR")
-			case c.Resume && c.joins():
+			case c.Resume && c.session().Joins():
 				return errors.New("a peer that joins follows the run: only the peer that starts it can resume")
 			}
 			return nil
@@ -62,7 +73,7 @@ func (c *Config) Check() error {
 		{"identity", func() error { return hasFolder(c.Identity) }},
 	} {
 		if err := f.check(); err != nil {
-			return &ConfigError{f.name, err}
+			return setting.Invalid(f.name, err)
 		}
 	}
 	return nil
@@ -81,9 +92,9 @@ func CheckModel(run RunFile) error {
 	if run.Model.Type == runfile.Custom {
 		return nil
 	}
-	m, err := buildModel(run.Model)
+	m, err := task.BuildModel(run.Model)
 	if err == nil {
-		_, _, err = prepareModel(m, run)
+		_, _, err = task.PrepareModel(m, run)
 	}
 	if err != nil {
 		return &ConfigError{Err: err}
@@ -94,9 +105,9 @@ func CheckModel(run RunFile) error {
 // CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
 // an error if the run can't train on them.
 func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
-	t, err := newTask(ctx, run, Config{})
+	t, err := task.New(ctx, run, task.Inputs{})
 	if err != nil {
-		return nil, configError(ctx, err)
+		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
 	if t.Manifest == nil { // the data is generated
@@ -107,20 +118,20 @@ func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 
 // CheckOut checks before training that the run's model can be written to dir, which must exist.
 func CheckOut(run RunFile, dir string) error {
-	m, err := buildModel(run.Model)
+	m, err := task.BuildModel(run.Model)
 	if err != nil {
 		return err
 	}
-	return checkOut(dir, m)
+	return modeldir.Check(dir, m)
 }
 
 // CheckPause is like Live.CheckPause, for a caller that isn't in the run.
 func CheckPause(run RunFile, dir string) error {
-	m, err := buildModel(run.Model)
+	m, err := task.BuildModel(run.Model)
 	if err != nil {
 		return err
 	}
-	return checkPause(dir, m)
+	return modeldir.CheckPause(dir, m)
 }
 
 func each(list []string, check func(string) error) error {

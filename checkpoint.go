@@ -4,9 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/fsdp"
 	"shoal/internal/checkpoint"
-	"shoal/internal/durable"
+	"shoal/internal/modeldir"
 	"shoal/runfile"
 )
 
@@ -55,56 +54,6 @@ func (c *Checkpoint) Verify(ctx context.Context) error {
 }
 
 // Export writes the checkpoint's model to the folder out, in the same format as Config.Out.
-func (c *Checkpoint) Export(ctx context.Context, out string) (err error) {
-	f, err := checkpoint.Open(c.entry)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := f.Verify(ctx); err != nil {
-		return err
-	}
-	run, err := runfile.Parse([]byte(f.Manifest.RunFile))
-	if err != nil {
-		return fmt.Errorf("%s: %w", f.Path, err)
-	}
-	if run.Model.Type == runfile.Custom {
-		return fmt.Errorf("%s holds a Go program's own model: only that program can export it", f.Path)
-	}
-	m, err := buildModel(run.Model)
-	if err != nil {
-		return err
-	}
-	undo, err := durable.MakeFolder(out)
-	if err != nil {
-		return &ConfigError{"out", err}
-	}
-	defer func() {
-		if err != nil {
-			undo()
-		}
-	}()
-	if err := checkOut(out, m); err != nil {
-		return err
-	}
-	o, err := newOutput(out, m)
-	if err != nil {
-		return err
-	}
-	defer o.Abort()
-	values := make([]float32, 1<<16)
-	for _, u := range m.Units() {
-		for _, p := range u.Params {
-			for at := 0; at < p.Len(); at += len(values) {
-				v := values[:min(len(values), p.Len()-at)]
-				if err := f.Read(fsdp.Params, p.Name, at, v); err != nil {
-					return err
-				}
-				if err := o.addAt(p, at, v); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return o.Finish(run, f.Manifest.Data, f.Manifest.ID, f.Manifest.StateHash)
+func (c *Checkpoint) Export(ctx context.Context, out string) error {
+	return modeldir.Export(ctx, c.entry, out)
 }

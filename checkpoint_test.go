@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/task/tasktest"
 	"shoal/runfile"
 )
 
@@ -214,14 +215,14 @@ func TestWhoseCheckpoints(t *testing.T) {
 
 // If the text was edited after the checkpoint, the error says so. The run resumes once the text is restored.
 func TestCheckpointsOfAnEditedText(t *testing.T) {
-	dir, files := t.TempDir(), someFiles(t, "text")
+	dir, files := t.TempDir(), tasktest.WriteFiles(t, "text")
 	_, path, _ := strings.Cut(files, ":")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	config := func() Config {
-		run := ofFiles("text")
+		run := tasktest.OnFiles("text")
 		run.Train.Steps, run.Checkpoint.Every = 20, 10
 		return Config{RunFile: run, Files: files, Checkpoint: dir, Resume: true, Memory: 1 << 30, Cores: 1}
 	}
@@ -461,7 +462,7 @@ func TestExportCheckpoint(t *testing.T) {
 	if err := list[1].Export(t.Context(), out); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{modelFile} {
+	for _, name := range []string{"model.safetensors"} {
 		a, errA := os.ReadFile(filepath.Join(out, name))
 		b, errB := os.ReadFile(filepath.Join(all, name))
 		if errA != nil || errB != nil || !slices.Equal(a, b) {
@@ -474,7 +475,7 @@ func TestExportCheckpoint(t *testing.T) {
 	}
 	defer trained.Close()
 	e, err := trained.Evaluate(t.Context(), Config{})
-	if err != nil || e.Accuracy != got.Eval.Accuracy || trained.config.StateHash != got.StateHash {
+	if err != nil || e.Accuracy != got.Eval.Accuracy || trained.model.Config.StateHash != got.StateHash {
 		t.Errorf("%+v, %v; want accuracy %v, hash %s", e, err, got.Eval.Accuracy, got.StateHash)
 	}
 	if err := list[0].Export(t.Context(), out); err != nil {
@@ -485,8 +486,8 @@ func TestExportCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer earlier.Close()
-	if want := got.StepHashes["20"]; earlier.config.StateHash != want {
-		t.Errorf("step 20 has hash %s, want %s", earlier.config.StateHash, want)
+	if want := got.StepHashes["20"]; earlier.model.Config.StateHash != want {
+		t.Errorf("step 20 has hash %s, want %s", earlier.model.Config.StateHash, want)
 	}
 	if _, err := earlier.Evaluate(t.Context(), Config{}); err != nil { // Evaluate checks the hash
 		t.Error(err)

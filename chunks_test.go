@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/task/tasktest"
 	"shoal/runfile"
 )
 
@@ -18,10 +19,7 @@ import (
 func manyChunks(t testing.TB, source string) string {
 	t.Helper()
 	dir := t.TempDir()
-	text, err := os.ReadFile("examples/harbour.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := tasktest.Text(t)
 	for len(text) < 3<<20 {
 		text = append(text, text...)
 	}
@@ -49,7 +47,7 @@ func manyChunks(t testing.TB, source string) string {
 }
 
 func manyChunksRun(source string) *RunFile {
-	r := ofFiles(source)
+	r := tasktest.OnFiles(source)
 	r.Train.Batch, r.Train.Microbatch = 32, 4
 	if source == "mnist" {
 		r.Model.Image, r.Model.Patch = 28, 7
@@ -85,7 +83,7 @@ func TestOnePeerHasTheData(t *testing.T) {
 					}
 				})...)[0]
 			}
-			none := func(int) string { return noCache }
+			none := func(int) string { return "none" }
 			want := run(func(int) bool { return true }, none)
 			for _, p := range want.Peers {
 				if p.BytesSent > 1<<20 {
@@ -139,7 +137,7 @@ func BenchmarkFirstGradient(b *testing.B) {
 			if i == 0 {
 				c.RunFile, c.Files = &run, "mnist:"+filepath.Join(strings.TrimSpace(string(out)), "data")
 			}
-			c.Cache = noCache
+			c.Cache = "none"
 			c.Trace = func(e fsdp.Event) {
 				mu.Lock()
 				defer mu.Unlock()

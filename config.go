@@ -4,9 +4,8 @@ import (
 	"log/slog"
 
 	"shoal/fsdp"
-	"shoal/internal/data"
+	"shoal/internal/session"
 	"shoal/model"
-	"shoal/swarm"
 )
 
 // Config configures one peer. The zero value of each field selects its default.
@@ -104,15 +103,28 @@ type Config struct {
 	At   func(fsdp.Point)
 	Slow float64
 
-	// began is the data set with which the run began, or that a model has learned from; nil if that isn't known. judges
-	// says that a model is evaluated: of other data it may use all.
-	began  *data.Identity
-	judges bool
-
-	// Tests make a peer misbehave by these.
-	wrapComm      func(fsdp.TimedComm) fsdp.Comm
-	wrapTransport func(swarm.Transport) swarm.Transport
-
 	// Log receives diagnostics for maintainers. Nil discards them.
 	Log *slog.Logger
+
+	hooks session.Hooks // set only by tests
+}
+
+// session copies c into the internal configuration.
+func (c *Config) session() *session.Config {
+	s := &session.Config{
+		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
+		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers,
+		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
+		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
+		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
+		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
+		OnLost: c.OnLost, Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
+	}
+	if c.Progress != nil {
+		s.Progress = func(p session.Progress) { c.Progress(Progress(p)) }
+	}
+	if c.OnLive != nil {
+		s.OnLive = func(l *session.Live) { c.OnLive((*Live)(l)) }
+	}
+	return s
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"shoal/internal/task/tasktest"
 )
 
 // smallDisk mounts a file system of the given size and returns its path.
@@ -26,7 +28,7 @@ func smallDisk(t *testing.T, size string) string {
 // A disk that is too small for the model is detected before training.
 func TestNoRoomForModel(t *testing.T) {
 	dir := smallDisk(t, "64k")
-	_, err := Run(t.Context(), Config{RunFile: small(), Out: filepath.Join(dir, "model"),
+	_, err := Run(t.Context(), Config{RunFile: tasktest.Small(), Out: filepath.Join(dir, "model"),
 		Listen:   []string{"/ip4/127.0.0.1/tcp/0"},
 		Progress: func(Progress) { t.Error("training started") }})
 	var wrong *ConfigError

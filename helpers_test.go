@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"shoal/internal/task/tasktest"
 )
 
 // runTogether runs cfgs in this process, over real streams on loopback: the first starts the run, the others join it.
@@ -58,7 +60,7 @@ func peers(n int, change func(i int, c *Config)) []Config {
 	for i := range n {
 		c := Config{Memory: 1 << 30, Cores: 1}
 		if i == 0 {
-			c.RunFile = small()
+			c.RunFile = tasktest.Small()
 		}
 		if change != nil {
 			change(i, &c)

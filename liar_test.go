@@ -47,9 +47,9 @@ type liar struct {
 func (l *liar) tell() { l.once.Do(func() { l.told(time.Now()) }) }
 
 func (l *liar) install(c *Config) {
-	c.wrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
+	c.hooks.WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
 	if l.control != nil {
-		c.wrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
+		c.hooks.WrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
 	}
 }
 

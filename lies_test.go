@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/task/tasktest"
 	"shoal/swarm"
 )
 
@@ -29,7 +30,7 @@ type trial struct {
 }
 
 func lyingRun() *RunFile {
-	r := small()
+	r := tasktest.Small()
 	r.Train.Steps, r.Train.Microbatch, r.Data.Samples, r.Data.Eval = 12, 1, 160, 8
 	r.Mesh.AuditEvery, r.Mesh.Standby = 2, "never" // a peer that stands by has little to lie about
 	return r

@@ -2,153 +2,57 @@ package shoal
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"time"
 
-	"shoal/internal/text"
-	"shoal/kernel"
-	"shoal/peer"
+	"shoal/internal/session"
 	"shoal/status"
-	"shoal/swarm"
 )
 
-// startLive creates this peer's Live and passes it to Config.OnLive.
-func (s *session) startLive() {
-	base := Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
-		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
-	s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
-	s.live.attach(s)
-	s.live.entered(s.node)
-	if s.cfg.OnLive != nil {
-		s.cfg.OnLive(s.live)
-	}
-}
+// Status is a snapshot of a run as one peer sees it. See package [status] and docs/status.md for its fields.
+type Status = status.Status
 
-// relaying returns the traffic that this peer relays for others.
-func (s *session) relaying() status.Relaying {
-	r := s.host.Relaying()
-	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes,
-		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
-}
+// Live observes and controls a run in progress (see Config.OnLive). Its methods may be called from any goroutine, even
+// after the run has ended.
+type Live session.Live
 
-// traffic returns the bytes that this peer has sent and received, by class.
-func (s *session) traffic() []status.Traffic {
-	node := s.chunks.node.Load()
-	if node == nil {
-		return nil
-	}
-	var list []status.Traffic
-	for _, c := range node.Stats().Classes {
-		list = append(list, status.Traffic{Class: c.Class, Codec: c.Codec, Sent: c.Sent, Received: c.Received})
-	}
-	sent, received := s.chunkBytes()
-	return append(list, status.Traffic{Class: "data", Sent: sent, Received: received})
-}
+func (l *Live) live() *session.Live { return (*session.Live)(l) }
 
-// membership is the part of a Live that is replaced when the peer rejoins.
-type membership struct {
-	session *session // nil in tests that have no run
-	device  kernel.Device
-	members func() []swarm.Member
-}
+// Status returns a snapshot of the run.
+func (l *Live) Status() Status { return l.live().Status() }
 
-// attach points l at the peer's new membership.
-func (l *Live) attach(s *session) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.membership = membership{s, s.device, s.node.Members}
-}
+// Computed returns the number of samples that this peer has computed in committed steps.
+func (l *Live) Computed() int64 { return l.live().Computed() }
 
-func (l *Live) currentDevice() kernel.Device {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.device
-}
+// Backend returns what this peer computes with, such as "cpu/avx2". It is empty before the peer has joined.
+func (l *Live) Backend() string { return l.live().Backend() }
 
-// Backend returns the name of this peer's device, or "" before it has joined.
-func (l *Live) Backend() string {
-	if d := l.currentDevice(); d != nil {
-		return d.Name()
-	}
-	return ""
-}
+// Workers returns the number of compute workers of a browser peer. It is 0 for a daemon, and before joining.
+func (l *Live) Workers() int { return l.live().Workers() }
 
-// Workers returns the number of compute workers in a browser, and 0 elsewhere.
-func (l *Live) Workers() int {
-	if d, ok := l.currentDevice().(interface{ Workers() int }); ok {
-		return d.Workers()
-	}
-	return 0
-}
+// Memory returns how many bytes of the offered memory are in use.
+func (l *Live) Memory() (used int64) { return l.live().Memory() }
 
-// Memory returns the number of bytes that this peer's tensors use now.
-func (l *Live) Memory() (used int64) {
-	if d := l.currentDevice(); d != nil {
-		for c := range kernel.NumClasses {
-			used += d.Meter().Live(c)
-		}
-	}
-	return used
-}
+// Transports lists the transports of this peer's connections, such as "ws" or "webtransport".
+func (l *Live) Transports() []string { return l.live().Transports() }
 
-// Transports lists the transports of this peer's open connections.
-func (l *Live) Transports() []string {
-	l.mu.Lock()
-	s := l.session
-	l.mu.Unlock()
-	if s == nil {
-		return nil
-	}
-	return s.host.Transports()
-}
+// Links returns a link through each other known member that can be dialled. Use them to rejoin if the peer in the
+// original link has gone.
+func (l *Live) Links() (links []string) { return l.live().Links() }
 
-// Links returns a link through each other known member that can be dialled.
-func (l *Live) Links() (links []string) {
-	l.mu.Lock()
-	s, members := l.session, l.members
-	l.mu.Unlock()
-	if s == nil || members == nil {
-		return nil
-	}
-	for _, p := range members() {
-		if p.Peer == s.host.Self() || p.Offer.Kind == "browser" {
-			continue
-		}
-		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: s.link.Run, Secret: s.link.Secret}.String()
-		if link != "" {
-			links = append(links, link)
-		}
-	}
-	return links
-}
+// Last reports whether this peer is the only daemon in the run. If so, the run ends when it leaves.
+func (l *Live) Last() bool { return l.live().Last() }
 
-// Recover continues a stuck run without its lost members.
-func (l *Live) Recover(ctx context.Context) error {
-	l.mu.Lock()
-	node := l.node
-	l.mu.Unlock()
-	if node == nil {
-		return errors.New("this peer is not in the run yet")
-	}
-	return node.Recover(ctx)
-}
+// Pause stops the run on all members and saves a checkpoint to resume from. Run then returns a *PausedError.
+//
+// This peer saves its part in the first of dirs that works, or in Config.Checkpoint if dirs is empty. If the run has
+// several daemons, call Pause on each, with a folder that they share. A lone peer abandons its current step.
+func (l *Live) Pause(dirs ...string) { l.live().Pause(dirs...) }
 
-// readmitTime is how long the log may take to lift a ban.
-const readmitTime = 10 * time.Second
+// CheckPause checks in advance that a checkpoint of this run can be saved in dir.
+func (l *Live) CheckPause(dir string) error { return l.live().CheckPause(dir) }
 
-// Readmit lifts the ban on the peer with the given id or id suffix.
-func (l *Live) Readmit(ctx context.Context, peer string) error {
-	s := l.Status()
-	ban, err := s.FindBan(peer)
-	if err != nil {
-		return err
-	}
-	l.mu.Lock()
-	node := l.node
-	l.mu.Unlock()
-	late := fmt.Errorf("the run's log has not answered in %v: see whether the run is stuck", readmitTime)
-	ctx, cancel := context.WithTimeoutCause(ctx, readmitTime, late)
-	defer cancel()
-	return node.Readmit(ctx, ban.Peer)
-}
+// Recover continues a stuck run without its lost members. It starts a new generation of the log from the shards of the
+// reachable members. It fails if the run isn't stuck, or if a part of the model is lost.
+func (l *Live) Recover(ctx context.Context) error { return l.live().Recover(ctx) }
+
+// Readmit lets a banned peer join again. peer is its id or a suffix of the id. Status lists the bans.
+func (l *Live) Readmit(ctx context.Context, peer string) error { return l.live().Readmit(ctx, peer) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/task/tasktest"
 )
 
 // A member dies after receiving all gradients but before sending its last one. No stream breaks, so the others can only
@@ -32,13 +33,13 @@ func lostBeforeItsLastGradient(t *testing.T) bool {
 	given := make(chan struct{}) // closed when rank 0 is only waiting for gradients
 	var mu sync.Mutex
 	reduced := 0
-	first := Config{RunFile: small(), Memory: 1 << 30, Cores: 1, Peers: 2, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
+	first := Config{RunFile: tasktest.Small(), Memory: 1 << 30, Cores: 1, Peers: 2, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
 		OnLink: func(l string) { link <- l },
 		Trace: func(e fsdp.Event) {
 			mu.Lock()
 			defer mu.Unlock()
 			if e.Kind == fsdp.TraceReduce && e.Step == step {
-				if reduced++; reduced == small().Model.Depth+1 {
+				if reduced++; reduced == tasktest.Small().Model.Depth+1 {
 					close(given)
 				}
 			}

@@ -10,8 +10,10 @@ import (
 	"math"
 	"time"
 
-	"shoal/fsdp"
 	"shoal/internal/device"
+	"shoal/internal/predict"
+	"shoal/internal/setting"
+	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/report"
 )
@@ -94,21 +96,21 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	t, err := newTask(ctx, *cfg.RunFile, Config{Files: cfg.Files})
+	t, err := task.New(ctx, *cfg.RunFile, task.Inputs{Files: cfg.Files})
 	if err != nil {
-		return nil, configError(ctx, err)
+		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
 	views := t.EqualViews(cfg.Peers)
 	f := t.Forecast(views)
-	if has := spareMemory(cfg.Here); f.Need > has {
-		return nil, &ConfigError{"peers", fmt.Errorf("a peer's part of the model needs about %s, "+
+	if has := task.SpareMemory(cfg.Here); f.Need > has {
+		return nil, setting.Invalid("peers", fmt.Errorf("a peer's part of the model needs about %s, "+
 			"and this machine has %s for each of %s: plan more peers, or on another machine",
-			report.Bytes(f.Need), report.Bytes(has), count(cfg.Here, "peer"))}
+			report.Bytes(f.Need), report.Bytes(has), count(cfg.Here, "peer")))
 	}
-	r, err := t.rehearse(ctx, &cfg, views)
+	r, err := predict.Rehearse(ctx, t, cfg.predict(), views)
 	if errors.Is(err, kernel.ErrMemory) {
-		return nil, &ConfigError{"peers", tooLarge(err)}
+		return nil, setting.Invalid("peers", task.ExplainMemory(err))
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +118,7 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if card := r.Card / int64(cfg.Here); r.Card > 0 && !r.Offload && (!offered || cfg.Memory > card) {
 		cfg.Memory = card
 	}
-	p := t.plan(&cfg, f)
+	p := newPlan(t, &cfg, f)
 	p.Backend, p.Share, p.Packed = r.Backend, r.Share, r.Packed
 	p.PeakBytes = f.Rest + r.Peak
 	p.Fits = max(p.NeedBytes, p.PeakBytes) <= cfg.Memory
@@ -124,11 +126,11 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	p.ComputeSeconds = r.Step
 	p.StepSeconds = r.Step
 	if cfg.Link > 0 {
-		n := t.travel(&cfg, views, f, r.Packed)
-		p.NetworkSeconds, p.StepSeconds = new(n.bytes/framing), n.step(r)
+		transfer, step := predict.OnLink(t, cfg.predict(), views, f, r)
+		p.NetworkSeconds, p.StepSeconds = &transfer, step
 	}
 	p.SamplesPerSecond = float64(len(t.Order(0))) / p.StepSeconds
-	if p.AloneSamplesPerSecond, err = t.alone(ctx, cfg); err != nil {
+	if p.AloneSamplesPerSecond, err = predict.Alone(ctx, t, *cfg.predict()); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -139,39 +141,46 @@ func (c *PlanConfig) fill() error {
 	if c.RunFile == nil {
 		return &ConfigError{Err: errors.New("PlanConfig.RunFile is needed")}
 	}
-	each := Config{Peers: c.Peers, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel, Device: c.Device}
-	if err := each.Check(); err != nil {
+	one := Config{Peers: c.Peers, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel, Device: c.Device}
+	if err := one.Check(); err != nil {
 		return err
 	}
 	c.Peers, c.Here = cmp.Or(c.Peers, 1), cmp.Or(c.Here, 1)
-	if err := within(c.Here, 1, c.Peers); err != nil {
-		return &ConfigError{"here", err}
+	if err := setting.InRange(c.Here, 1, c.Peers); err != nil {
+		return setting.Invalid("here", err)
 	}
 	if c.Here > 1 {
 		c.Device = cmp.Or(c.Device, device.CPU)
 	}
 	c.measureFor = cmp.Or(c.measureFor, 3*time.Second)
-	c.Memory, c.Cores = cmp.Or(c.Memory, spareMemory(c.Here)), cmp.Or(c.Cores, allCores())
+	c.Memory, c.Cores = cmp.Or(c.Memory, task.SpareMemory(c.Here)), cmp.Or(c.Cores, task.AllCores())
 	switch {
-	case c.Cores > allCores():
-		return &ConfigError{"cores", fmt.Errorf(
-			"%d are more than this machine has, use 1 to %d, or plan on a machine like the peers'",
-			c.Cores, allCores())}
+	case c.Cores > task.AllCores():
+		return setting.Invalid("cores", fmt.Errorf(
+			"%d is more than this machine has, use 1 to %d, or plan on a machine like the peers'",
+			c.Cores, task.AllCores()))
 	case c.Link < 0 || math.IsNaN(c.Link) || math.IsInf(c.Link, 0):
-		return &ConfigError{"link", fmt.Errorf("%v bits per second are not allowed here", c.Link)}
+		return setting.Invalid("link", fmt.Errorf("%v bits per second is not allowed here", c.Link))
 	case c.Latency < 0:
-		return &ConfigError{"latency", fmt.Errorf("%v is not allowed here, use a time such as 20ms", c.Latency)}
+		return setting.Invalid("latency", fmt.Errorf("%v is not allowed here, use a time such as 20ms", c.Latency))
 	case c.Latency > 0 && c.Link == 0:
-		return &ConfigError{"latency", errors.New("say how fast the network is, too, as in --link 100Mbit")}
+		return setting.Invalid("latency", errors.New("say how fast the network is, too, as in --link 100Mbit"))
 	}
 	return nil
 }
 
-// plan returns the parts of a plan that need no measurement.
-func (t *task) plan(cfg *PlanConfig, f forecast) *Plan {
+func (c *PlanConfig) predict() *predict.Config {
+	return &predict.Config{
+		Hardware: task.Hardware{Device: c.Device, Kernel: c.Kernel, Cores: c.Cores, Memory: c.Memory},
+		Peers:    c.Peers, Here: c.Here, Link: c.Link, Latency: c.Latency, MeasureFor: c.measureFor,
+	}
+}
+
+// newPlan returns the parts of a plan that need no measurement.
+func newPlan(t *task.Task, cfg *PlanConfig, f task.Forecast) *Plan {
 	return &Plan{
-		Version: planVersion, Run: runHash(&t.Run), Name: t.Run.Name, Model: modelInWords(t.Run),
-		ModelParameters: int64(fsdp.NewLayout(t.Model, t.Frozen).Parameters()), Microbatches: t.Microbatches(),
+		Version: planVersion, Run: runHash(&t.Run), Name: t.Run.Name, Model: task.ModelInWords(t.Run),
+		ModelParameters: int64(t.Layout().Parameters()), Microbatches: t.Microbatches(),
 		Strategy: t.Run.Mesh.Strategy, Packing: t.Run.Wire.Packing, Backups: t.Copies(cfg.Peers),
 		Peers: cfg.Peers, Here: cfg.Here, Cores: cfg.Cores,
 		RestBytes: f.Rest, NeedBytes: f.Need, LimitBytes: cfg.Memory,

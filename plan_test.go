@@ -9,11 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
 	"shoal/runfile"
 )
 
 // near reports whether got equals want within a relative tolerance.
-func near(got, want, within float64) bool { return math.Abs(got-want) <= within*want }
+func near(got, want, tolerance float64) bool { return math.Abs(got-want) <= tolerance*want }
 
 // TestPlanOfBytes compares predicted memory and traffic with real runs. A busy machine makes peers seem unequal, so the
 // cases with more than two peers use formats in which work is dealt evenly, regardless of speed.
@@ -33,7 +35,7 @@ func TestPlanOfBytes(t *testing.T) {
 			run := runfile.Default()
 			run.Model.Depth, run.Train.Steps, run.Train.Microbatch, run.Train.Warmup, run.Data.Eval = 6, 4, 4, 1, 64
 			run.Mesh.Strategy, run.Wire.Packing, run.Precision.Reduce = c.strategy, c.packing, c.reduce
-			tk, err := newTask(t.Context(), run, Config{})
+			tk, err := task.New(t.Context(), run, task.Inputs{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -61,7 +63,7 @@ func TestPlanOfBytes(t *testing.T) {
 
 // smallPlan returns the settings for a quick plan of the small run.
 func smallPlan(change func(*PlanConfig)) PlanConfig {
-	c := PlanConfig{RunFile: small(), Peers: 2, Cores: 1, Memory: 1 << 30, measureFor: 50 * time.Millisecond}
+	c := PlanConfig{RunFile: tasktest.Small(), Peers: 2, Cores: 1, Memory: 1 << 30, measureFor: 50 * time.Millisecond}
 	if change != nil {
 		change(&c)
 	}
@@ -69,7 +71,7 @@ func smallPlan(change func(*PlanConfig)) PlanConfig {
 }
 
 func TestMakePlan(t *testing.T) {
-	even := small()
+	even := tasktest.Small()
 	even.Precision.Reduce = "fp32" // so that work is dealt evenly
 	run := runTogether(t, peers(2, func(i int, c *Config) {
 		if i == 0 {
@@ -160,8 +162,8 @@ func TestPlanOfMany(t *testing.T) {
 		}
 		m := (c.batch + 3) / 4
 		want := (m + c.peers - 1) / c.peers
-		if p.Microbatches != m || p.Share != want || p.LimitBytes != spareMemory(c.here) {
-			t.Errorf("%+v: planned %+v, want %d of %d microbatches and %d bytes", c, p, want, m, spareMemory(c.here))
+		if p.Microbatches != m || p.Share != want || p.LimitBytes != task.SpareMemory(c.here) {
+			t.Errorf("%+v: planned %+v, want %d of %d microbatches and %d bytes", c, p, want, m, task.SpareMemory(c.here))
 		}
 	}
 }
@@ -172,7 +174,7 @@ func TestPlanRefuses(t *testing.T) {
 		"here":    func(c *PlanConfig) { c.Here = 3 },
 		"here ":   func(c *PlanConfig) { c.Here = -1 },
 		"cores":   func(c *PlanConfig) { c.Cores = -1 },
-		"cores ":  func(c *PlanConfig) { c.Cores = allCores() + 1 },
+		"cores ":  func(c *PlanConfig) { c.Cores = task.AllCores() + 1 },
 		"memory":  func(c *PlanConfig) { c.Memory = -1 },
 		"kernel":  func(c *PlanConfig) { c.Kernel = "abacus" },
 		"link":    func(c *PlanConfig) { c.Link = -1 },
@@ -208,7 +210,7 @@ func TestPlanFits(t *testing.T) {
 
 // TestPlanOfPacking compares the predicted compression with a real run.
 func TestPlanOfPacking(t *testing.T) {
-	run := small()
+	run := tasktest.Small()
 	run.Wire.Packing = "on"
 	sent, packed := int64(0), int64(0)
 	for _, p := range runTogether(t, peers(2, func(i int, c *Config) {
@@ -227,7 +229,7 @@ func TestPlanOfPacking(t *testing.T) {
 	}
 	// With packing: auto, parts under 64 KiB are never packed. Larger parts are packed on a slow link.
 	for link, want := range map[float64]bool{0: false, 1e6: true, 1e13: false} {
-		large := *small()
+		large := *tasktest.Small()
 		large.Model.Dim, large.Mesh.Backups = 128, 0
 		p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile, c.Link = &large, link }))
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"shoal/internal/task/tasktest"
 )
 
 // Without backups, one of three peers dies after step 15. The others roll back to the checkpoint of step 10 on their
@@ -76,7 +78,7 @@ func TestGoesBack(t *testing.T) {
 // The run rolls back while two of its peers lack the checkpoint's files. These two stay members, wait until the others
 // have read it, and get their shards from them. All finish as if nothing had happened.
 func TestGoesBackWithoutAllFiles(t *testing.T) {
-	run := small()
+	run := tasktest.Small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
 	want := runTogether(t, peers(1, func(_ int, c *Config) { c.RunFile = run })...)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -1,21 +1,38 @@
-// Package shoal trains one neural network on several peers, fully sharded, with a result that does not depend on how
-// many they are. Run is the whole library: one call starts a run or joins one, and returns its report.
+// Package shoal trains one neural network on several peers with fully sharded data parallelism (FSDP). The result is
+// the same, bit for bit, however many peers take part.
 //
-// The order of a run, and where to read on: peer (host and link), swarm (the run's log and the collectives), fsdp (the
-// training step), kernel (the devices), model (what is trained). cmd/shoal, testnet and programs of one's own are
-// callers of Run.
+// Each peer calls [Run] once. The first sets [Config.RunFile] and receives a link, and the others pass that link in
+// [Config.Link]. Run returns a [Report] when training is done. Meanwhile, [Live] observes and controls the run.
+//
+// [MakePlan] predicts what a run will need. [OpenTrained] and [Checkpoints] read the files that a run has written. To
+// train your own model, see package [shoal/model] and examples/ownmodel.
+//
+// This package is only the API. The implementation starts in internal/session, and docs/architecture.md is its map.
 package shoal
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/session"
 	"shoal/report"
 	"shoal/runfile"
-	"shoal/status"
 )
+
+// Run starts or joins a run, trains until it is done, and returns the report. The report is the same on every peer,
+// except for wall times. If ctx is cancelled, the peer hands its shards over to the others and leaves.
+//
+// Run returns both a report and an error if the run was paused (see [PausedError]), or if training succeeded but the
+// model could not be written to Config.Out.
+//
+// If the peer computes on all cores, Run raises GOMAXPROCS by one until it returns, to keep the network responsive.
+func Run(ctx context.Context, cfg Config) (*Report, error) {
+	if err := cfg.Check(); err != nil {
+		return nil, err
+	}
+	return session.Run(ctx, *cfg.session())
+}
 
 // Dataset is a list of samples (see fsdp.Dataset).
 type Dataset = fsdp.Dataset
@@ -30,14 +47,14 @@ func ParseRunFile(text []byte) (RunFile, error) { return runfile.Parse(text) }
 // Report is the result of a run. See package [report] and docs/report.md for its fields.
 type Report = report.Report
 
-// Phase is what a run is currently doing.
-type Phase string
+// Phase is a string that says what a run is currently doing.
+type Phase = session.Phase
 
 const (
-	Training   Phase = "training"
-	Evaluating Phase = "evaluating" // on held-out samples, after the last step
-	Saving     Phase = "saving"     // writing the model to Config.Out, after the evaluation
-	Pausing    Phase = "pausing"    // writing the checkpoint of a pause; reported repeatedly
+	Training   Phase = session.Training
+	Evaluating Phase = session.Evaluating // on held-out samples, after the last step
+	Saving     Phase = session.Saving     // writing the model to Config.Out, after the evaluation
+	Pausing    Phase = session.Pausing    // writing the checkpoint of a pause; reported repeatedly
 )
 
 // Progress says how far a run has got.
@@ -51,18 +68,11 @@ type Progress struct {
 }
 
 // ErrEnded is wrapped in Run's error if the run ended without this peer, because it joined or rejoined too late.
-var ErrEnded = errors.New("the run has ended")
+var ErrEnded = session.ErrEnded
 
-// Run starts or joins a run, trains until it is done, and returns the report. The report is the same on every peer,
-// except for wall times. If ctx is cancelled, the peer hands its shards over to the others and leaves.
+// PausedError is returned by Run, along with a partial report, if the run was paused (see [Live.Pause]). Its fields:
 //
-// Run returns both a report and an error if the run was paused (see [PausedError]), or if training succeeded but the
-// model could not be written to Config.Out.
-//
-// If the peer computes on all cores, Run raises GOMAXPROCS by one until it returns, to keep the network responsive.
-func Run(ctx context.Context, cfg Config) (*Report, error) {
-	return run(ctx, cfg)
-}
-
-// Status is a snapshot of a run as one peer sees it. See package [status] and docs/status.md for its fields.
-type Status = status.Status
+//	Step, Steps int    // steps completed and steps planned
+//	Dir         string // folder with the checkpoint of Step, for Config.Resume; empty if this peer has none
+//	Err         error  // why saving failed; nil if no step was completed or other peers saved it
+type PausedError = session.PausedError

@@ -84,34 +84,32 @@ func TestStandbyStepsIn(t *testing.T) {
 	}
 }
 
-// skipping tells several entries as one, as a snapshot of the log does, once its peer stands by.
-type skipping struct {
-	*comm
-	once *sync.Once
-}
-
-func (s skipping) Next(ctx context.Context) (e fsdp.Entry, err error) {
-	if e, err = s.comm.Next(ctx); err != nil || e.View == nil || !e.View.Standby {
+// skipEntries returns a replacement for Node.Next. When its peer first stands by, it merges several entries into one,
+// as a snapshot of the log does.
+func skipEntries() func(*swarm.Node, context.Context) (swarm.Entry, error) {
+	var once sync.Once
+	return func(node *swarm.Node, ctx context.Context) (e swarm.Entry, err error) {
+		if e, err = node.Next(ctx); err != nil || e.View == nil || !e.View.Standby {
+			return e, err
+		}
+		once.Do(func() {
+			view := e.View
+			for i := 0; i < 3 && err == nil; i++ {
+				e, err = node.Next(ctx)
+			}
+			e.Kind, e.View = swarm.EntryView, view
+		})
 		return e, err
 	}
-	s.once.Do(func() {
-		view := s.last.View
-		for i := 0; i < 3 && err == nil; i++ {
-			_, err = s.comm.Next(ctx)
-		}
-		s.last.Kind, s.last.View = swarm.EntryView, view
-		e = engineEntry(s.last)
-	})
-	return e, err
 }
 
 func TestStandbyMissesSteps(t *testing.T) {
 	cfgs, engines := withSlowPeer(), 0
-	var once sync.Once
-	slowed := cfgs[2].wrapComm
-	cfgs[2].wrapComm = func(c fsdp.TimedComm) fsdp.Comm {
+	cfgs[2].hooks.Next = skipEntries()
+	slowed := cfgs[2].hooks.WrapComm
+	cfgs[2].hooks.WrapComm = func(c fsdp.TimedComm) fsdp.Comm {
 		engines++
-		return slowed(skipping{c.(*comm), &once})
+		return slowed(c)
 	}
 	reports := runTogether(t, cfgs...)
 	if sameRun(t, reports[0], reports[2]); engines != 2 || reports[2].StateHash != golden(t) {

@@ -6,6 +6,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/place"
+	"shoal/internal/task"
 	"shoal/runfile"
 )
 
@@ -39,7 +40,7 @@ func TestReceivedBytes(t *testing.T) {
 			run := runfile.Default()
 			run.Train.Steps, run.Train.Warmup, run.Data.Eval = 4, 1, 64
 			run.Mesh.Strategy, run.Mesh.Reshard, run.Precision.Reduce, run.Wire.Packing = c.strategy, c.reshard, c.reduce, "off"
-			tk, err := newTask(t.Context(), run, Config{})
+			tk, err := task.New(t.Context(), run, task.Inputs{})
 			if err != nil {
 				t.Fatal(err)
 			}

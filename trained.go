@@ -3,8 +3,11 @@ package shoal
 import (
 	"context"
 	"fmt"
+	"io"
 
-	"shoal/internal/safetensors"
+	"shoal/internal/modeldir"
+	"shoal/internal/setting"
+	"shoal/internal/task"
 )
 
 // Trained is a model that a run wrote to a folder (see Config.Out).
@@ -12,10 +15,20 @@ type Trained struct {
 	// OtherData allows Evaluate to use data that the run was not trained on.
 	OtherData bool
 
-	task   *task
-	config modelConfig
-	file   *safetensors.File
+	model *modeldir.Model
 }
+
+// OpenTrained opens the model in dir, and checks that it has every tensor that its config.json calls for.
+func OpenTrained(dir string) (*Trained, error) {
+	m, err := modeldir.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &Trained{model: m}, nil
+}
+
+// Close closes the model's file.
+func (t *Trained) Close() error { return t.model.Close() }
 
 // Evaluation is a trained model's result on held-out samples.
 type Evaluation struct {
@@ -33,27 +46,28 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	cfg.began, cfg.judges = t.config.Data, true
-	full, err := newTask(ctx, t.task.Run, cfg)
+	in := cfg.session().Inputs()
+	in.Original, in.EvalOnly = t.model.Config.Data, true
+	full, err := task.New(ctx, t.model.Task.Run, in)
 	if err != nil {
-		return nil, configError(ctx, err)
+		return nil, setting.Wrap(ctx, err)
 	}
 	defer full.Close()
 	if full.Eval == nil && full.Run.Data.Eval > 0 {
-		return nil, &ConfigError{"data", fmt.Errorf(
-			"%s is too short to hold anything out: there is nothing to evaluate on", full.Run.Data.Source)}
+		return nil, setting.Invalid("data", fmt.Errorf(
+			"%s is too short to hold anything out: there is nothing to evaluate on", full.Run.Data.Source))
 	}
 	if full.Eval == nil {
 		return nil, fmt.Errorf("the run file holds nothing out (data.eval: 0)")
 	}
 	other := ""
-	if got, want := full.Identity(), t.config.Data; got != nil && want != nil {
+	if got, want := full.Identity(), t.model.Config.Data; got != nil && want != nil {
 		other = want.Compare(*got)
 	}
 	if other != "" && !t.OtherData {
-		return nil, &ConfigError{"data", fmt.Errorf("these are not the data that the run learned from: %s (--other-data evaluates on them all the same)", other)}
+		return nil, setting.Invalid("data", fmt.Errorf("these are not the data that the run learned from: %s (--other-data evaluates on them all the same)", other))
 	}
-	dev, err := openDevice(&cfg, full.DeviceConfig(1))
+	dev, err := cfg.session().Hardware().Open(full.DeviceConfig(1))
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +75,7 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if dev.Choice != "" && cfg.OnNotice != nil {
 		cfg.OnNotice(dev.Choice)
 	}
-	res, err := t.end(ctx, dev.Device, full)
+	res, err := t.model.Verify(ctx, dev.Device, full)
 	if err != nil {
 		return nil, err
 	}
@@ -76,4 +90,13 @@ type Sampling struct {
 	Temperature float64 // 0 always takes the likeliest byte
 	TopK        int     // choose among this many of the likeliest bytes; 0 means all
 	Seed        uint64  // different seeds give different texts
+}
+
+// Continues reports whether this is a byte-level language model, which Sample requires.
+func (t *Trained) Continues() bool { return t.model.Continues() }
+
+// Sample continues a text with a byte-level language model. It writes the prompt to w, then each byte as it is
+// generated. It writes nothing if the parameters have changed since the run ended.
+func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
+	return t.model.Sample(ctx, w, modeldir.Sampling(s))
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"shoal/internal/task/tasktest"
 )
 
 // A text of ten bytes can be learned, but there is nothing to evaluate on.
@@ -13,7 +15,7 @@ func TestEvaluateTinyText(t *testing.T) {
 	if err := os.WriteFile(file, []byte("ten bytes."), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run := ofFiles("text")
+	run := tasktest.OnFiles("text")
 	run.Model.Context, run.Train.Steps, run.Train.Batch, run.Train.Microbatch = 8, 1, 1, 1
 	run.Train.Warmup = 0
 	cfg := Config{RunFile: run, Files: "text:" + file, Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
@@ -34,10 +36,10 @@ func TestEvaluateTinyText(t *testing.T) {
 
 // A text model with more than 256 tokens can still be sampled. Before training, the user is told that 256 would do.
 func TestSampleOfALargeVocabulary(t *testing.T) {
-	run := ofFiles("text")
+	run := tasktest.OnFiles("text")
 	run.Model.Vocab, run.Train.Steps, run.Train.Warmup = 300, 1, 0
 	var said notices
-	cfg := Config{RunFile: run, Files: someFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
+	cfg := Config{RunFile: run, Files: tasktest.WriteFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
 		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, OnNotice: said.add}
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)

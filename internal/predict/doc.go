@@ -1,0 +1,8 @@
+// Package predict estimates how long a run's steps will take, for shoal.MakePlan. It rehearses a peer's steps on this
+// machine and adds a model of the network. The formulas for memory and traffic are in task.Forecast.
+//
+//	rehearse.go  measuring a step
+//	loopback.go  real streams within this process, to include the CPU cost of networking
+//	packing.go   how well the step's data compresses
+//	network.go   the step time on a link of a given speed and latency
+package predict

@@ -1,0 +1,119 @@
+package predict
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"shoal/fsdp"
+	"shoal/internal/sysinfo"
+	"shoal/internal/task"
+	"shoal/kernel"
+)
+
+// Config describes the planned peers and their network, like shoal.PlanConfig with the defaults filled in.
+type Config struct {
+	task.Hardware
+	Peers, Here int
+	Link        float64 // bits per second
+	Latency     time.Duration
+	MeasureFor  time.Duration
+}
+
+// Rehearsal holds the measurements of a peer's step.
+type Rehearsal struct {
+	Backend      string
+	Card         int64   // bytes that were free on the GPU; 0 without one
+	Offload      bool    // the shards are kept in main memory, not on the GPU
+	Share        int     // microbatches per step
+	Peak         int64   // bytes that a step needs on top of the resting state
+	Step, Update float64 // seconds for a whole step, and for its update alone
+	Packed       float64 // fraction of the bytes left after packing
+	Packing      float64 // cost of packing in core-seconds per byte
+}
+
+// Rehearse runs the steps of cfg.Here peers on this machine. They wait for each other as in a real run. Peers that
+// would get no microbatch are left out. It returns the median times and the highest memory use. If one peer fails, all
+// stop.
+func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View) (r Rehearsal, err error) {
+	n := min(cfg.Here, t.Microbatches())
+	defer sysinfo.SpareProcs(n*(task.AllCores()+1) - task.AllCores())() // the threads of n separate processes
+	list, company := make([]Rehearsal, n), fsdp.NewCompany(n)
+	all, ctx := errgroup.WithContext(ctx)
+	for i := range list {
+		all.Go(func() (err error) {
+			list[i], err = rehearseOne(ctx, t, cfg, &views[i], company)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return r, err
+	}
+	slices.SortFunc(list, func(a, b Rehearsal) int { return cmp.Compare(a.Step, b.Step) })
+	r = list[len(list)/2]
+	for _, o := range list {
+		r.Peak = max(r.Peak, o.Peak)
+	}
+	return r, nil
+}
+
+func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View,
+	company *fsdp.Company) (r Rehearsal, err error) {
+	d, err := cfg.Open(t.DeviceConfig(cfg.Peers))
+	if err != nil {
+		return r, err
+	}
+	defer d.Close()
+	c := t.EngineConfigFor(v)
+	c.Device, c.Offload, c.Eval = d.Device, d.Offload, nil
+	most := cfg.Memory
+	if d.Card > 0 {
+		most = min(most, d.Card/int64(cfg.Here))
+	}
+	c.ActivationBudget = task.ActivationBudget(most, task.GPUBytes(&c, d.Offload))
+	packing, err := newPackingTrial(t.Run.Wire.Packing, cfg)
+	if err != nil {
+		return r, err
+	}
+	carrier, err := newLoopback(ctx, v.Rank, v.Size)
+	if err != nil {
+		return r, err
+	}
+	defer carrier.Close()
+	took, err := fsdp.Rehearse(ctx, c, cfg.MeasureFor, func(g fsdp.Given) (wait func() error) {
+		if g.Early {
+			packing.given(g)
+		}
+		return carrier.carry(g)
+	}, company)
+	if err != nil {
+		return r, err
+	}
+	meter, left := c.Device.Meter(), time.Duration(took.Share-took.Microbatches)
+	r = Rehearsal{Backend: c.Device.Name(), Card: d.Card, Offload: d.Offload, Share: took.Share,
+		Update: took.Update.Seconds(), Step: (took.Step + left*took.Microbatch).Seconds()}
+	r.Packed, r.Packing = packing.result()
+	rest := meter.Peak(kernel.Parameters) + meter.Peak(kernel.Gradients) +
+		meter.Peak(kernel.Optimizer) + meter.Peak(kernel.Backups)
+	r.Peak = meter.Most() - rest +
+		meter.Peak(kernel.Activations)*int64(took.Share-took.Microbatches)/int64(took.Microbatches)
+	return r, nil
+}
+
+// Alone measures the samples per second of one peer that trains alone. It returns 0 if the model doesn't fit, or if
+// only one peer is planned anyway.
+func Alone(ctx context.Context, t *task.Task, cfg Config) (float64, error) {
+	views := t.EqualViews(1)
+	if cfg.Peers == 1 || t.Forecast(views).Need > min(cfg.Memory, task.SpareMemory(1)) {
+		return 0, nil
+	}
+	cfg.Peers, cfg.Here, cfg.MeasureFor = 1, 1, cfg.MeasureFor/2
+	r, err := Rehearse(ctx, t, &cfg, views)
+	if err != nil { // a part of the model has just worked, so the whole must be too large
+		return 0, context.Cause(ctx)
+	}
+	return float64(len(t.Order(0))) / r.Step, nil
+}

@@ -1,0 +1,139 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/durable"
+	"shoal/internal/setting"
+)
+
+// checkCheckpoint requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because
+// the peers that back up its shards save them.
+func (s *session) checkCheckpoint() error {
+	every, point := s.task.Run.Checkpoint.Every, s.task.Resume
+	switch {
+	case kind != "daemon" && s.cfg.Checkpoint == "":
+		return nil
+	case s.cfg.Checkpoint != "" && every == 0 && !s.cfg.Resume && point == nil:
+		s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every of the run file is 0")
+	case s.cfg.Checkpoint == "" && every > 0:
+		return setting.Invalid("checkpoint", fmt.Errorf(
+			"the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every))
+	case s.cfg.Checkpoint == "" && point != nil:
+		return setting.Invalid("checkpoint", fmt.Errorf(
+			"the run resumes from the checkpoint of step %d: give the folder that contains it", point.Position.Step))
+	}
+	return nil
+}
+
+// openCheckpoints claims Config.Checkpoint for the peer that starts the run. With Config.Resume, it also chooses the
+// checkpoint to resume from. The other peers learn that choice from the run's description.
+func (s *session) openCheckpoints(ctx context.Context) error {
+	if err := s.checkCheckpoint(); err != nil {
+		return err
+	}
+	dir := s.cfg.Checkpoint
+	if dir == "" {
+		return nil
+	}
+	if err := s.claimCheckpoints(s.cfg.Checkpoint); err != nil {
+		return err
+	}
+	swept, err := checkpoint.Sweep(dir)
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	for _, step := range swept {
+		s.notice("the checkpoint of step %d in %s was not finished and is removed", step, dir)
+	}
+	entries, err := checkpoint.List(dir)
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	switch {
+	case len(entries) == 0 && s.cfg.Resume:
+		s.notice("there is no checkpoint in %s: the run begins afresh", dir)
+		return nil
+	case len(entries) == 0:
+		return nil
+	case !s.cfg.Resume:
+		return setting.Invalid("checkpoint", fmt.Errorf("%s has checkpoints of this run up to step %d: go on with --resume, or give another folder",
+			dir, entries[len(entries)-1].Step))
+	}
+	return s.chooseCheckpoint(ctx, entries)
+}
+
+var errNoFolder = errors.New("this peer has no folder for checkpoints")
+
+// joinCheckpoints is the counterpart of openCheckpoints for a peer that joins.
+func (s *session) joinCheckpoints() error {
+	if err := s.checkCheckpoint(); err != nil {
+		return err
+	}
+	if s.cfg.Checkpoint == "" {
+		if s.task.Resume != nil {
+			s.missing = errNoFolder
+		}
+		return nil
+	}
+	if err := s.claimCheckpoints(s.cfg.Checkpoint); err != nil {
+		return err
+	}
+	entries, err := checkpoint.List(s.cfg.Checkpoint)
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	point := s.task.Resume
+	for _, e := range entries {
+		switch {
+		case errors.Is(e.Err, checkpoint.ErrPartial) || e.Manifest != nil && e.Manifest.ID == s.runID:
+		// It belongs to this run, which may still be writing it.
+		case point == nil && e.Err == nil:
+			return setting.Invalid("checkpoint", fmt.Errorf(
+				"%s has checkpoints, the newest of step %d, and the run begins afresh: give another folder",
+				s.cfg.Checkpoint, entries[len(entries)-1].Step))
+		case point != nil && e.Step > point.Position.Step: // the run will save that step again
+			if err := checkpoint.SetAside(e); err != nil {
+				return setting.Invalid("checkpoint", err)
+			}
+		}
+	}
+	if point != nil {
+		s.findCheckpoint(entries, point)
+	}
+	return nil
+}
+
+// claimCheckpoints reserves dir for this run. No other run can use it while a process of this run is alive.
+func (s *session) claimCheckpoints(dir string) error {
+	_, err := durable.MakeFolder(dir)
+	if err == nil {
+		s.lock, err = checkpoint.TryLock(dir, s.runID)
+	}
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	err = checkpoint.Claim(dir, s.task.CheckpointRun(s.runID))
+	var other *checkpoint.OtherRunError
+	if errors.As(err, &other) {
+		key, files := s.task.RunFileDiff(other.RunFile), s.task.DataDiff(checkpoint.DataOf(dir))
+		if err = fmt.Errorf("%w%s", err, key); key == "" && files != "" {
+			err = fmt.Errorf("%s has this run's checkpoints from before %s: "+
+				"restore the old data to resume from them, or give another folder for a new run", dir, files)
+		}
+	}
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	return nil
+}
+
+func (s *session) closeCheckpoint() {
+	if s.checkpoint != nil {
+		s.checkpoint.Close()
+	}
+	s.lock.Close()
+}

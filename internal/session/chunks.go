@@ -1,0 +1,142 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"shoal/internal/data"
+	"shoal/internal/dataserve"
+	"shoal/internal/task"
+	"shoal/peer"
+	"shoal/swarm"
+)
+
+// noCache is the value of Config.Cache that keeps chunks off the disk.
+const noCache = "none"
+
+// chunkService is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
+// every member serves the chunks it has (see internal/dataserve).
+type chunkService struct {
+	node   atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
+	server *dataserve.Server          // nil if there are no files
+}
+
+// fetcher returns a function that fetches chunks from the peer in link and, after admission, from all members.
+func (s *session) fetcher(link peer.Link) task.Fetch {
+	return func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error) {
+		folder, err := cacheFolder(s.cfg.Cache, s.cfg.Log)
+		if err != nil {
+			return nil, err
+		}
+		return dataserve.Open(ctx, dataserve.Config{Transport: s.host, Run: link.Run, Secret: link.Secret,
+			Folder: folder, Log: s.cfg.Log,
+			Peers: func() []dataserve.Peer {
+				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
+				if node := s.chunks.node.Load(); node != nil {
+					for _, p := range node.Members() {
+						if p.Peer != s.host.Self() && p.Peer != link.Peer {
+							list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
+						}
+					}
+				}
+				return list
+			}}, id)
+	}
+}
+
+// cacheFolder returns the folder for fetched chunks, or "" to keep them in memory. Failing to create a folder is an
+// error only if the user named it.
+func cacheFolder(setting string, log *slog.Logger) (string, error) {
+	switch setting {
+	case noCache:
+		return "", nil
+	case "":
+	default:
+		if err := os.MkdirAll(setting, 0o700); err != nil {
+			return "", fmt.Errorf("cache: %w", err)
+		}
+		return setting, nil
+	}
+	base, err := os.UserCacheDir()
+	folder := filepath.Join(base, "shoal", "chunks")
+	if err == nil {
+		err = os.MkdirAll(folder, 0o700)
+	}
+	if err != nil {
+		log.Warn("data chunks are cached in memory only", "err", err)
+		return "", nil
+	}
+	return folder, nil
+}
+
+// onDataMissing tells the user that this peer is waiting for data that no member has. A nil error means that the wait
+// is over.
+func (s *session) onDataMissing(why error) {
+	if why == nil {
+		s.live.setDataWait("")
+		s.notice("the data are there, the run goes on")
+		return
+	}
+	s.cfg.Log.Warn("no member serves the next chunk", "err", why)
+	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that joins with the files, shoal join LINK --data %s:PATH, lets it go on",
+		s.task.Run.Data.Source)
+	s.live.setDataWait(text)
+	s.notice("%s", text)
+}
+
+// serveChunks starts serving this peer's chunks, if the run trains on files.
+func (s *session) serveChunks(link peer.Link) {
+	if s.task.Chunks == nil {
+		return
+	}
+	store := dataserve.Whole(s.task.Chunks)
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+		store = f.Held()
+		f.Follow(s.task.UpcomingChunks(0, 0, make([]int64, 1))) // this peer's share is not known yet
+	}
+	s.chunks.server = dataserve.Serve(dataserve.ServerConfig{Transport: s.host, Run: link.Run, Secret: link.Secret,
+		Manifest: s.task.Manifest, Store: store, Log: s.cfg.Log})
+}
+
+// hasFiles reports whether all of the run's files are on this machine.
+func (s *session) hasFiles() bool { return s.task.Chunks != nil && s.task.Fetched == nil }
+
+// fetchAhead prefetches the chunks that this peer will need from the given step on.
+func (s *session) fetchAhead(step int) {
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+		v := s.view.Load()
+		f.Follow(s.task.UpcomingChunks(step, max(0, v.Rank), make([]int64, len(v.Members))))
+	}
+}
+
+// fetchWhile stops all fetching when ctx ends, so that nothing waits for the chunks of a finished run. Calling stop
+// cancels this arrangement.
+func (s *session) fetchWhile(ctx context.Context) (stop func() bool) {
+	return context.AfterFunc(ctx, func() {
+		var stopped *swarm.StoppedError
+		if errors.As(context.Cause(ctx), &stopped) && stopped.Gone { // this peer will rejoin and still needs them
+			return
+		}
+		if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+			f.Stop(context.Cause(ctx))
+		}
+	})
+}
+
+// chunkBytes returns the number of bytes sent and received on chunk streams.
+func (s *session) chunkBytes() (sent, received int64) {
+	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
+		n := f.Stats()
+		sent, received = n.Sent, n.Received
+	}
+	if s.chunks.server != nil {
+		n := s.chunks.server.Stats()
+		sent, received = sent+n.Sent, received+n.Received
+	}
+	return sent, received
+}

@@ -1,0 +1,86 @@
+package session
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"shoal/fsdp"
+	"shoal/internal/task"
+	"shoal/model"
+	"shoal/runfile"
+	"shoal/swarm"
+)
+
+// Config has the fields of shoal.Config, which documents them.
+type Config struct {
+	RunFile      *runfile.Run
+	Model        model.Model
+	Data, Eval   fsdp.Dataset
+	Files, Cache string
+
+	Link, LAN, Identity   string
+	Via, Listen, Announce []string
+	Peers                 int
+
+	Device, Kernel string
+	Memory         int64
+	Cores          int
+
+	Out, Checkpoint string
+	SpareOut        func(why error) (dir string, err error)
+	Resume          bool
+
+	OnSelf, OnLink, OnOwnLink, OnNotice, OnLost func(string)
+
+	OnWait   func(have, want int)
+	Progress func(Progress)
+	Trace    func(fsdp.Event)
+	OnLive   func(*Live)
+	Log      *slog.Logger
+
+	At    func(fsdp.Point)
+	Slow  float64
+	Hooks Hooks
+}
+
+// Hooks let tests make a peer misbehave. Each may be nil.
+type Hooks struct {
+	WrapComm      func(fsdp.TimedComm) fsdp.Comm // called for each new engine
+	WrapTransport func(swarm.Transport) swarm.Transport
+	Next          func(*swarm.Node, context.Context) (swarm.Entry, error) // replaces Node.Next
+}
+
+// Progress has the fields of shoal.Progress, which documents them.
+type Progress struct {
+	Phase       Phase
+	Step, Steps int
+	Loss        float64
+	Samples     int64
+	Elapsed     time.Duration
+	Peers       int
+}
+
+// Phase is what a run is currently doing.
+type Phase string
+
+// The phases are documented in package shoal.
+const (
+	Training   Phase = "training"
+	Evaluating Phase = "evaluating"
+	Saving     Phase = "saving"
+	Pausing    Phase = "pausing"
+)
+
+// Inputs returns the fields that a task is built from.
+func (c *Config) Inputs() task.Inputs {
+	return task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, OnNotice: c.OnNotice}
+}
+
+// Hardware returns the fields that select the device.
+func (c *Config) Hardware() task.Hardware {
+	return task.Hardware{Device: c.Device, Kernel: c.Kernel, Cores: c.Cores, Memory: c.Memory}
+}
+
+// Joins reports whether this peer joins a run rather than starting one.
+func (c *Config) Joins() bool { return c.Link != "" || c.RunFile == nil && c.LAN != "" }

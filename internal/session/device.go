@@ -1,0 +1,95 @@
+package session
+
+import (
+	"cmp"
+	"fmt"
+
+	"shoal/fsdp"
+	"shoal/internal/device"
+	"shoal/internal/task"
+	"shoal/kernel/slow"
+	"shoal/report"
+	"shoal/swarm/member"
+)
+
+// openDevice opens this peer's device. Every membership needs a new one, because a cancelled device can't be reused.
+func (s *session) openDevice() error {
+	var use device.Config
+	if s.task != nil {
+		peers := s.cfg.Peers
+		if s.cfg.Joins() { // the number of peers isn't known yet
+			peers = member.MaxMembers
+		}
+		use = s.task.DeviceConfig(peers)
+	}
+	d, err := s.cfg.Hardware().Open(use)
+	if err != nil {
+		return err
+	}
+	s.opened, s.device = d, d.Device
+	if s.cfg.Slow > 1 {
+		s.device = slow.Device(d.Device, s.cfg.Slow)
+	}
+	s.memory = cmp.Or(s.cfg.Memory, task.SpareMemory(1))
+	if d.Card > 0 && !d.Offload {
+		// Offer no more than the GPU has, or this peer would be given shards that don't fit.
+		s.memory = min(cmp.Or(s.cfg.Memory, d.Card), d.Card)
+	}
+	return nil
+}
+
+// adaptDevice reopens a joining peer's device if the run needs other settings or more GPU memory.
+func (s *session) adaptDevice() error {
+	use := s.task.DeviceConfig(member.MaxMembers)
+	fits := s.opened.Card == 0 || s.opened.Card >= use.Need
+	if use.Need = 0; use != (device.Config{}) || !fits {
+		used := s.opened
+		if err := s.openDevice(); err != nil {
+			return err
+		}
+		used.Close()
+	}
+	s.tellDevice()
+	return nil
+}
+
+// tellDevice tells the user which device was chosen, if there was a choice.
+func (s *session) tellDevice() {
+	if s.opened.Choice != "" {
+		s.notice("%s", s.opened.Choice)
+	}
+}
+
+// activationLimit returns how many bytes of activations may be kept for the backward pass.
+func (s *session) activationLimit(cfg *fsdp.Config) int64 {
+	most, need := s.memory, task.GPUBytes(cfg, s.opened.Offload)
+	if s.opened.Card > 0 {
+		most = min(most, s.opened.Card)
+	}
+	return task.ActivationBudget(most, need)
+}
+
+// checkMemory returns an error if this peer's part of the model doesn't fit in the memory that it offers.
+func (s *session) checkMemory(cfg *fsdp.Config) error {
+	if _, need := fsdp.Need(cfg); need > s.memory {
+		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations, but it offers %s: "+
+			"offer more memory, or start the run with more peers", report.Bytes(need), report.Bytes(s.memory))
+	}
+	if need, card := task.GPUBytes(cfg, s.opened.Offload), s.opened.Card; card > 0 && need > card {
+		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations on the GPU, "+
+			"which has %s free: compute with --device cpu, or set mesh.offload: cpu in the run file",
+			report.Bytes(need), report.Bytes(card))
+	}
+	return nil
+}
+
+// cores returns the number of cores that this peer computes with.
+func (s *session) cores() int {
+	if d, ok := s.device.(interface{ Workers() int }); ok { // a browser may start fewer than requested
+		return d.Workers()
+	}
+	if s.cfg.Cores > 0 {
+		return s.cfg.Cores
+	}
+	return task.AllCores()
+}

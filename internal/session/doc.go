@@ -1,0 +1,38 @@
+// Package session is one peer's part in a run. It connects the network (peer), the run's log (swarm) and the training
+// engine (fsdp), which don't know each other. Package shoal is its public API.
+//
+// A session consists of one or more memberships, because a peer that was removed by mistake rejoins as a new member.
+//
+// The life of a session, in reading order:
+//
+//	config.go      the settings; platform.go has the defaults that differ in a browser
+//	session.go     Run: prepare, connect, then one membership after another
+//	device.go      opening the device and checking its memory
+//	find.go        finding a run, and making it discoverable
+//	join.go        starting or joining the run's log
+//	membership.go  training, rolling back and leaving
+//	engine.go      creating the engine
+//	report.go      progress and the final report
+//
+// Adapters between the packages:
+//
+//	transport.go   peer.Host as a swarm.Transport
+//	comm.go        swarm.Node as an fsdp.Comm
+//	judge.go       fsdp.Decider as the judge that the log's leader calls
+//
+// Files and data:
+//
+//	checkpoint.go  claiming the checkpoint folder
+//	resume.go      choosing the checkpoint to resume from
+//	save.go        saving checkpoints
+//	pause.go       stopping with a checkpoint
+//	keep.go        which peer keeps the trained model
+//	chunks.go      serving and fetching the training data
+//	history.go     past losses and views, which late joiners fetch
+//
+// Information for the caller:
+//
+//	status.go      the type Live and its Status
+//	live.go        the other methods of Live
+//	notice.go      messages for the user
+package session

@@ -1,0 +1,69 @@
+package session
+
+import (
+	"context"
+
+	"shoal/fsdp"
+	"shoal/swarm"
+)
+
+// newEngine creates this peer's training engine, starting at the given entry.
+func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
+	cfg := s.task.EngineConfig()
+	cfg.Device, cfg.Start = s.device, engineEntry(first)
+	s.comm = &comm{node: s.node, next: (*swarm.Node).Next,
+		enter: s.onView, begun: s.task.BeginAttempt, restored: first.Restored}
+	if s.cfg.Hooks.Next != nil {
+		s.comm.next = s.cfg.Hooks.Next
+	}
+	cfg.Comm = s.comm
+	if s.cfg.Hooks.WrapComm != nil {
+		cfg.Comm = s.cfg.Hooks.WrapComm(s.comm)
+	}
+	cfg.Offload = s.opened.Offload
+	if s.out != nil {
+		cfg.Export = s.out.Add
+	}
+	cfg.Backups = s.task.Backups()
+	cfg.Trace, cfg.Stats, cfg.At = s.cfg.Trace, s.reportRow, s.cfg.At
+	if err := s.configureSaving(&cfg, first.Payload != nil); err != nil {
+		return nil, err
+	}
+	if err := s.loadHistory(ctx, &cfg, first); err != nil {
+		return nil, err
+	}
+	if err := s.checkMemory(&cfg); err != nil {
+		return nil, err
+	}
+	cfg.ActivationBudget = s.activationLimit(&cfg)
+	cfg.Progress = s.progress()
+	cfg.Computed = s.live.computed
+	return fsdp.NewEngine(cfg)
+}
+
+// loadHistory loads the history that precedes this peer's first step, from other members or from the checkpoint.
+func (s *session) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
+	if first.Payload != nil {
+		last, err := fsdp.DecodeOutcome(first.Payload)
+		if err != nil {
+			return err
+		}
+		step := last.Step
+		if last.Kind == fsdp.EntryCommit {
+			step++
+		}
+		if err := s.fetchHistory(ctx, position{step, first.View.Number}, last); err != nil {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			s.cfg.Log.Warn("the report will lack what happened before this peer joined", "err", err)
+			s.history.setUnknown(step)
+		}
+		s.history.addView(first.View, step)
+	} else if r := cfg.Resume; r != nil {
+		s.history.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Views: s.history.copy().Views})
+	}
+	p := s.history.copy()
+	cfg.Losses, cfg.StepHashes = p.Losses, p.StepHashes
+	return nil
+}

@@ -1,0 +1,84 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"shoal/peer"
+)
+
+const (
+	findTimeout = 20 * time.Second // for finding a run
+	viaTimeout  = 10 * time.Second // for reaching the peers in Config.Via
+)
+
+// checkFind validates Link, Via and LAN without using the network.
+func (c *Config) checkFind() error {
+	short := c.Link != "" && len(c.Via) > 0
+	switch {
+	case c.Link != "" && c.LAN != "":
+		return errors.New("lan: a peer that has a link needs no name on the local network")
+	case c.Link == "" && c.RunFile == nil && len(c.Via) > 0:
+		return errors.New("via: say which run to look for, as RUN-ID.SECRET")
+	case short:
+		_, _, err := peer.ParseInvitation(c.Link)
+		return err
+	case c.Link != "" && strings.Contains(c.Link, "."):
+		if _, _, err := peer.ParseInvitation(c.Link); err != nil {
+			return err
+		}
+		return fmt.Errorf("%w: the short form RUN-ID.SECRET needs the address of a peer to ask at: add --via HOST:PORT", peer.ErrBadLink)
+	case c.Link != "":
+		_, err := peer.ParseLink(c.Link)
+		return err
+	}
+	return nil
+}
+
+// find returns the link of the run to join.
+func (s *session) find(ctx context.Context) (peer.Link, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, findTimeout, peer.ErrRunNotFound)
+	defer cancel()
+	switch {
+	case s.cfg.Link == "":
+		s.notice("looking for the run %s on the local network ...", s.cfg.LAN)
+		return s.host.FindLAN(ctx, s.cfg.LAN, func(names []string) {
+			s.notice("nobody here has a run %s, but there is %s; still looking ...", s.cfg.LAN, strings.Join(names, ", "))
+		})
+	case len(s.cfg.Via) > 0:
+		run, secret, err := peer.ParseInvitation(s.cfg.Link)
+		if err != nil {
+			return peer.Link{}, err
+		}
+		s.notice("looking for the run through %s ...", strings.Join(s.cfg.Via, ", "))
+		return s.host.FindRun(ctx, run, secret, s.cfg.Via)
+	}
+	return peer.ParseLink(s.cfg.Link)
+}
+
+// advertise makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also
+// advertises it on the local network if Config.LAN is set.
+func (s *session) advertise(ctx context.Context, link peer.Link) error {
+	link.Peer, link.Addrs = s.host.Self(), s.host.Addrs()
+	// A browser can look runs up, but can't publish them.
+	if err := s.host.ProvideRun(link); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	if s.cfg.Joins() {
+		return nil
+	}
+	if len(s.cfg.Via) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, viaTimeout)
+		defer cancel()
+		if err := s.host.JoinDHT(ctx, s.cfg.Via); err != nil {
+			return fmt.Errorf("via: %w", err)
+		}
+	}
+	if s.cfg.LAN != "" {
+		return s.host.AdvertiseLAN(s.cfg.LAN, link)
+	}
+	return nil
+}

@@ -1,0 +1,227 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/modeldir"
+	"shoal/internal/task"
+	"shoal/internal/version"
+	"shoal/peer"
+	"shoal/report"
+	"shoal/swarm"
+)
+
+// entry holds what a peer needs to start a run or to join one.
+type entry struct {
+	Run      []byte // the run's description; set only on the peer that starts it
+	Contacts []swarm.Contact
+}
+
+// open connects to the network. A joining peer also fetches the run's description, but doesn't become a member yet.
+func (s *session) open(ctx context.Context) (start entry, err error) {
+	s.host, err = peer.New(ctx, peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
+		Version: version.Version, Log: s.cfg.Log})
+	if err != nil {
+		return start, err
+	}
+	s.host.RelayFor(s.isMember)
+	if s.cfg.OnSelf != nil {
+		s.cfg.OnSelf(s.host.Self())
+	}
+	if !s.cfg.Joins() {
+		s.link = peer.Link{Peer: s.host.Self(), Addrs: s.host.Addrs(), Run: s.runID, Secret: peer.NewSecret()}
+		start.Run, err = s.task.Describe(s.task.Resume)
+		return start, err
+	}
+	if s.link, err = s.find(ctx); err != nil {
+		return start, err
+	}
+	contact := swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
+	start.Contacts = []swarm.Contact{contact}
+	b, err := swarm.Describe(ctx, s.transport(), contact, s.link.Run, s.link.Secret)
+	if errors.Is(err, peer.ErrUnreachable) {
+		why := "is the run over, or a firewall in between?"
+		if errors.Is(err, peer.ErrHere) {
+			why = "it has ended, or it is on another machine, which has to name an address that leads there (shoal up --announce HOST:PORT)."
+		}
+		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or shoal join %s --via HOST:PORT", err, why, s.link.Invitation())
+	}
+	if err != nil {
+		return start, err
+	}
+	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
+		return start, err
+	}
+	s.tellData()
+	if err := s.adaptDevice(); err != nil {
+		return start, err
+	}
+	s.runID = s.link.Run
+	if s.cfg.Out != "" {
+		if err := modeldir.Check(s.cfg.Out, s.task.Model); err != nil {
+			return start, err
+		}
+	}
+	return start, s.joinCheckpoints()
+}
+
+// enter starts the run, or asks its members to admit this peer.
+func (s *session) enter(ctx context.Context, start entry) (err error) {
+	cfg := s.swarmConfig()
+	if cfg.Run = start.Run; cfg.Run != nil {
+		if s.task.Resume != nil {
+			cfg.Saved = &swarm.Saved{Name: s.task.Resume.Manifest, Step: s.task.Resume.Position.Step, Run: start.Run}
+		}
+		s.node, err = swarm.Start(ctx, cfg)
+	} else {
+		s.node, err = s.enterBy(ctx, cfg, start.Contacts)
+	}
+	if err != nil {
+		return err
+	}
+	again := s.chunks.node.Swap(s.node) != nil
+	if again {
+		s.live.attach(s)
+		s.live.entered(s.node)
+		return nil
+	}
+	s.serveChunks(s.link)
+	s.startLive()
+	if f := s.task.Fetched; f != nil {
+		f.Persist(s.onDataMissing)
+	}
+	if err := s.advertise(ctx, s.link); err != nil {
+		return err
+	}
+	own := s.ownLink()
+	if s.cfg.OnLink != nil && !s.cfg.Joins() {
+		s.cfg.OnLink(own.String())
+	}
+	if s.cfg.OnOwnLink != nil {
+		s.cfg.OnOwnLink(own.String())
+	}
+	return nil
+}
+
+// swarmConfig adds this peer's identity, callbacks and offer to the settings from the run file.
+func (s *session) swarmConfig() swarm.Config {
+	cfg := s.task.SwarmConfig()
+	cfg.Transport, cfg.Log, cfg.RunID, cfg.Secret = s.transport(), s.cfg.Log, s.link.Run, s.link.Secret
+	cfg.Peers, cfg.Exact, cfg.Judge, cfg.History = s.cfg.Peers, true, s.judge(), s.history.encode
+	cfg.OnWait, cfg.OnStuck, cfg.OnStalled = s.onWait, s.onStuck, s.onStalled
+	cfg.Offer = swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
+		Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
+		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.missing != nil, Data: s.hasFiles(), Rate: peer.CipherRate()}
+	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
+	if s.task.Run.Checkpoint.Every > 0 {
+		cfg.LastResort = "go on from the last checkpoint with shoal up --resume"
+	}
+	if warning := report.Warning(s.task.Run.Precision.Reduce, s.task.Run.Precision.Exact); warning != "" {
+		s.cfg.Log.Warn(warning)
+		s.notice("%s", warning)
+	}
+	return cfg
+}
+
+// ownLink returns the link for joining through this peer.
+func (s *session) ownLink() peer.Link {
+	own := s.link
+	own.Peer, own.Addrs = s.host.Self(), s.host.Addrs()
+	return own
+}
+
+// enterBy joins through the first contact that answers. Some contacts may be suspended or no longer in the run.
+func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
+	contacts []swarm.Contact) (node *swarm.Node, err error) {
+	for range enterTries {
+		if cfg.Contact, err = firstToAnswer(ctx, cfg, contacts); err == nil {
+			node, err = swarm.Start(ctx, cfg)
+		}
+		var refused *swarm.RefusedError
+		answered := err == nil || errors.As(err, &refused) || errors.Is(err, swarm.ErrDone)
+		if answered || ctx.Err() != nil || len(contacts) == 1 {
+			return node, err
+		}
+	}
+	return nil, fmt.Errorf("join the run again: %w", err)
+}
+
+// firstToAnswer asks all contacts about the run at once, and returns the first that answers. If none does, it prefers
+// the error of a contact that may still be in the run.
+func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Contact) (*swarm.Contact, error) {
+	if len(contacts) == 1 {
+		return &contacts[0], nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	type answer struct {
+		from *swarm.Contact
+		err  error
+	}
+	answers := make(chan answer, len(contacts))
+	for i := range contacts {
+		asking.Go(func() {
+			_, err := swarm.Describe(ctx, cfg.Transport, contacts[i], cfg.RunID, cfg.Secret)
+			answers <- answer{&contacts[i], err}
+		})
+	}
+	err := errors.New("none was known")
+	for i := range contacts {
+		a := <-answers
+		if a.err == nil {
+			return a.from, nil
+		}
+		if i == 0 || deserted(err) {
+			err = a.err
+		}
+	}
+	return nil, fmt.Errorf("none of the other members answers: %w", err)
+}
+
+// contacts returns the other members, as last known.
+func (s *session) contacts() (list []swarm.Contact) {
+	for _, p := range s.node.Members() {
+		if p.Peer != s.host.Self() {
+			list = append(list, swarm.Contact{Peer: p.Peer, Addrs: p.Addrs})
+		}
+	}
+	return list
+}
+
+// ErrEnded means that the run ended while this peer was not in it.
+var ErrEnded = errors.New("the run has ended")
+
+// explainEnded turns err into ErrEnded if the run ended while this peer was out of it. The message says how far the
+// peer got.
+func (s *session) explainEnded(err error) error {
+	been := s.view.Load() != nil
+	if !errors.Is(err, swarm.ErrDone) && !(been && deserted(err)) {
+		return err
+	}
+	if !been {
+		return fmt.Errorf("%w: this peer came too late to take part", ErrEnded)
+	}
+	steps := len(s.history.copy().Losses)
+	text := fmt.Sprintf("took part up to step %d of %d and has no result", steps, s.task.Run.Train.Steps)
+	if list, err := checkpoint.List(s.cfg.Checkpoint); s.cfg.Checkpoint != "" && err == nil {
+		for _, e := range slices.Backward(list) {
+			if e.Err == nil {
+				text += fmt.Sprintf("; the checkpoint of step %d is in %s", e.Step, s.cfg.Checkpoint)
+				break
+			}
+		}
+	}
+	return fmt.Errorf("%w without this peer, which %s", ErrEnded, text)
+}
+
+// deserted reports whether err means that the contacted peer has exited or is no longer in a run.
+func deserted(err error) bool {
+	return errors.Is(err, swarm.ErrRefused) || errors.Is(err, swarm.ErrNoRun)
+}

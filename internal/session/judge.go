@@ -1,0 +1,79 @@
+package session
+
+import (
+	"errors"
+	"time"
+
+	"shoal/fsdp"
+	"shoal/internal/checkpoint"
+	"shoal/internal/task"
+	"shoal/swarm"
+)
+
+// judge returns the function that the log's leader calls to decide the outcome of an attempt.
+func (s *session) judge() func(swarm.Attempt) swarm.Decision {
+	t := s.task
+	d := t.NewDecider()
+	saved := t.CheckpointRun(s.runID)
+	d.Manifest = func(parts *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, parts) }
+	return func(a swarm.Attempt) swarm.Decision {
+		to, err := decide(t, d, a)
+		var blame *fsdp.Blame
+		switch {
+		case errors.Is(err, fsdp.ErrNotReady):
+			return swarm.Decision{Wait: true}
+		case errors.As(err, &blame):
+			return swarm.Decision{Blame: (*swarm.Blame)(blame)}
+		case err != nil:
+			return swarm.Decision{Kind: swarm.EntryStop, Payload: []byte(err.Error())}
+		}
+		return to
+	}
+}
+
+func decide(t *task.Task, d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err error) {
+	if a.Prev == nil {
+		if d.Start, err = startOf(a.Run); err != nil {
+			return to, err
+		}
+	}
+	at := a.View.Place
+	tried := fsdp.Attempt{Prev: a.Prev, Work: a.Work, Readies: a.Readies, Owner: at.Owner, Backups: at.Backups}
+	for r, p := range a.View.Members {
+		tried.Members = append(tried.Members, fsdp.Member{ID: p.ID, Slow: a.Slow[r], Rate: p.Offer.Rate,
+			Lag: time.Duration(a.Lag[r]) * swarm.Tick})
+	}
+	v, err := d.Judge(tried)
+	if err == nil && t.Run.Checkpoint.Every > 0 {
+		to.Saved, err = completedCheckpoint(t, v.Payload)
+	}
+	to.Kind, to.Payload, to.Work, to.Slow = decisions[v.Kind], v.Payload, v.Work, v.Slow
+	return to, err
+}
+
+var decisions = map[fsdp.EntryKind]swarm.EntryKind{fsdp.EntryCommit: swarm.EntryCommit,
+	fsdp.EntryRetry: swarm.EntryRetry, fsdp.EntryDone: swarm.EntryDone}
+
+// startOf returns the position at which the described run resumes, or nil if it starts from scratch.
+func startOf(run []byte) (*fsdp.Position, error) {
+	r, err := task.ResumeOf(run)
+	if err != nil || r == nil {
+		return nil, err
+	}
+	return &r.Position, nil
+}
+
+// completedCheckpoint returns the checkpoint that an encoded outcome completes, or nil if it completes none.
+func completedCheckpoint(t *task.Task, payload []byte) (*swarm.Saved, error) {
+	o, err := fsdp.DecodeOutcome(payload)
+	if err != nil || o.Saved == nil || o.Saved.Failed != "" {
+		return nil, err
+	}
+	return logRecord(t, &task.ResumePoint{Manifest: o.Saved.Manifest, Position: o.Saved.Position})
+}
+
+// logRecord returns the log's record of a checkpoint.
+func logRecord(t *task.Task, p *task.ResumePoint) (*swarm.Saved, error) {
+	run, err := t.Describe(p)
+	return &swarm.Saved{Name: p.Manifest, Step: p.Position.Step, Run: run}, err
+}

@@ -1,0 +1,187 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"shoal/internal/task"
+	"shoal/internal/text"
+	"shoal/kernel"
+	"shoal/peer"
+	"shoal/report"
+	"shoal/status"
+	"shoal/swarm"
+)
+
+// startLive creates this peer's Live and passes it to Config.OnLive.
+func (s *session) startLive() {
+	base := status.Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
+		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
+	s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
+	s.live.attach(s)
+	s.live.entered(s.node)
+	if s.cfg.OnLive != nil {
+		s.cfg.OnLive(s.live)
+	}
+}
+
+// relaying returns the traffic that this peer relays for others.
+func (s *session) relaying() status.Relaying {
+	r := s.host.Relaying()
+	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes,
+		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
+}
+
+// traffic returns the bytes that this peer has sent and received, by class.
+func (s *session) traffic() []status.Traffic {
+	node := s.chunks.node.Load()
+	if node == nil {
+		return nil
+	}
+	var list []status.Traffic
+	for _, c := range node.Stats().Classes {
+		list = append(list, status.Traffic{Class: c.Class, Codec: c.Codec, Sent: c.Sent, Received: c.Received})
+	}
+	sent, received := s.chunkBytes()
+	return append(list, status.Traffic{Class: "data", Sent: sent, Received: received})
+}
+
+// membership is the part of a Live that is replaced when the peer rejoins.
+type membership struct {
+	session *session // nil in tests that have no run
+	device  kernel.Device
+	members func() []swarm.Member
+}
+
+// attach points l at the peer's new membership.
+func (l *Live) attach(s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.membership = membership{s, s.device, s.node.Members}
+}
+
+func (l *Live) currentSession() *session {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.session
+}
+
+func (l *Live) currentDevice() kernel.Device {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.device
+}
+
+// Backend returns the name of this peer's device, or "" before it has joined.
+func (l *Live) Backend() string {
+	if d := l.currentDevice(); d != nil {
+		return d.Name()
+	}
+	return ""
+}
+
+// Workers returns the number of compute workers in a browser, and 0 elsewhere.
+func (l *Live) Workers() int {
+	if d, ok := l.currentDevice().(interface{ Workers() int }); ok {
+		return d.Workers()
+	}
+	return 0
+}
+
+// Memory returns the number of bytes that this peer's tensors use now.
+func (l *Live) Memory() (used int64) {
+	if d := l.currentDevice(); d != nil {
+		for c := range kernel.NumClasses {
+			used += d.Meter().Live(c)
+		}
+	}
+	return used
+}
+
+// Transports lists the transports of this peer's open connections.
+func (l *Live) Transports() []string {
+	s := l.currentSession()
+	if s == nil {
+		return nil
+	}
+	return s.host.Transports()
+}
+
+// Links returns a link through each other known member that can be dialled.
+func (l *Live) Links() (links []string) {
+	l.mu.Lock()
+	s, members := l.session, l.members
+	l.mu.Unlock()
+	if s == nil || members == nil {
+		return nil
+	}
+	for _, p := range members() {
+		if p.Peer == s.host.Self() || p.Offer.Kind == "browser" {
+			continue
+		}
+		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: s.link.Run, Secret: s.link.Secret}.String()
+		if link != "" {
+			links = append(links, link)
+		}
+	}
+	return links
+}
+
+// Recover continues a stuck run without its lost members.
+func (l *Live) Recover(ctx context.Context) error {
+	l.mu.Lock()
+	node := l.node
+	l.mu.Unlock()
+	if node == nil {
+		return errors.New("this peer is not in the run yet")
+	}
+	return node.Recover(ctx)
+}
+
+// readmitTime is how long the log may take to lift a ban.
+const readmitTime = 10 * time.Second
+
+// Readmit lifts the ban on the peer with the given id or id suffix.
+func (l *Live) Readmit(ctx context.Context, peer string) error {
+	s := l.Status()
+	ban, err := s.FindBan(peer)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	node := l.node
+	l.mu.Unlock()
+	late := fmt.Errorf("the run's log has not answered in %v: see whether the run is stuck", readmitTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, readmitTime, late)
+	defer cancel()
+	return node.Readmit(ctx, ban.Peer)
+}
+
+// Last reports whether this peer is the only daemon in the run.
+func (l *Live) Last() bool {
+	s := l.Status()
+	return s.View > 0 && !slices.ContainsFunc(s.Members, func(m status.Member) bool {
+		return m.Rank >= 0 && m.Kind == "daemon" && m.Peer != s.Peer
+	})
+}
+
+// Overview is the material for shoal.About.
+type Overview struct {
+	Task   *task.Task
+	Link   string // for joining through this peer
+	Losses []float64
+	Views  []report.View
+}
+
+// Overview returns the run's task and history, or nil before this peer has joined.
+func (l *Live) Overview() *Overview {
+	s := l.currentSession()
+	if s == nil {
+		return nil
+	}
+	p := s.history.copy()
+	return &Overview{Task: s.task, Link: s.ownLink().String(), Losses: p.Losses, Views: p.Views}
+}

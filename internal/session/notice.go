@@ -1,0 +1,53 @@
+package session
+
+import (
+	"fmt"
+
+	"shoal/internal/text"
+)
+
+// notice sends the user one line of text.
+func (s *session) notice(format string, args ...any) {
+	if s.cfg.OnNotice != nil {
+		s.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
+	}
+}
+
+// onWait reports the number of peers to Config.OnWait until the run starts.
+func (s *session) onWait(have, want int) {
+	if s.cfg.OnWait != nil && s.view.Load() == nil {
+		s.cfg.OnWait(have, want)
+	}
+}
+
+// onStuck tells the user why the run is stuck. An empty reason means that it continues.
+func (s *session) onStuck(reason string) {
+	if reason == "" {
+		s.notice("the run goes on")
+		return
+	}
+	s.notice("%s", reason)
+}
+
+// onStalled tells the user what is holding up a run that isn't stuck.
+func (s *session) onStalled(reason string) {
+	if s.pause.Err() == nil { // a pause reports its own progress
+		s.notice("%s", reason)
+	}
+}
+
+func peersInWords(n int) string {
+	if n == 1 {
+		return "this peer is alone now"
+	}
+	return fmt.Sprintf("%d peers now", n)
+}
+
+// tellData tells the user what was read from local files.
+func (s *session) tellData() {
+	if s.hasFiles() {
+		for _, text := range s.task.DataSummary() {
+			s.notice("%s", text)
+		}
+	}
+}

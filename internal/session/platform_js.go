@@ -1,0 +1,6 @@
+package session
+
+const (
+	kind           = "browser"
+	cacheByDefault = noCache // a browser has no files
+)

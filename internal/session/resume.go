@@ -1,0 +1,105 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/setting"
+	"shoal/internal/task"
+	"shoal/swarm"
+)
+
+// chooseCheckpoint opens the newest complete, undamaged checkpoint, and sets the newer ones aside.
+func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Entry) error {
+	var failed []error
+	for i, e := range slices.Backward(entries) {
+		c, err := checkpoint.Open(e)
+		if err == nil {
+			if err = c.Verify(ctx); ctx.Err() != nil {
+				c.Close()
+				return context.Cause(ctx)
+			}
+		}
+		if err == nil {
+			for _, bad := range entries[i+1:] {
+				if err := checkpoint.SetAside(bad); err != nil {
+					c.Close()
+					return setting.Invalid("checkpoint", err)
+				}
+			}
+			s.checkpoint, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
+			s.notice("going on from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
+			return nil
+		}
+		if c != nil {
+			c.Close()
+		}
+		s.notice("the checkpoint of step %d can't be used: %v", e.Step, err)
+		failed = append(failed, err)
+	}
+	return setting.Invalid("checkpoint",
+		fmt.Errorf("no checkpoint in %s can be used, the newest because %w", s.cfg.Checkpoint, failed[0]))
+}
+
+// findCheckpoint opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and
+// gets its shards from the others like any late joiner.
+func (s *session) findCheckpoint(entries []checkpoint.Entry, point *task.ResumePoint) {
+	err := fmt.Errorf("%s does not have it", s.cfg.Checkpoint)
+	s.missing = nil
+	for _, e := range entries {
+		if e.Hash == point.Manifest {
+			if s.checkpoint, err = checkpoint.Open(e); err == nil {
+				return
+			}
+		}
+	}
+	s.checkpoint = nil
+	s.missing = fmt.Errorf("the run resumes from the checkpoint of step %d: %w", point.Position.Step, err)
+}
+
+// followRollback opens the checkpoint that the run has rolled back to, if any. A peer that starts from that checkpoint
+// sets newer ones aside, because the run will save those steps again.
+func (s *session) followRollback(e swarm.Entry) error {
+	if e.Restored == 0 {
+		return nil
+	}
+	point, err := task.ResumeOf(e.Run)
+	if err != nil {
+		return err
+	}
+	if s.checkpoint != nil {
+		s.checkpoint.Close()
+		s.checkpoint = nil
+	}
+	s.task.Resume = point
+	if s.cfg.Checkpoint == "" {
+		s.missing = errNoFolder
+		return nil
+	}
+	entries, err := checkpoint.List(s.cfg.Checkpoint)
+	if err != nil {
+		return setting.Invalid("checkpoint", err)
+	}
+	s.findCheckpoint(entries, point)
+	for _, newer := range entries {
+		if e.Payload == nil && newer.Err == nil && newer.Step > point.Position.Step {
+			// ErrNotExist means that another peer on this machine has already moved it.
+			if err := checkpoint.SetAside(newer); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return setting.Invalid("checkpoint", err)
+			}
+		}
+	}
+	return nil
+}
+
+// firstStep returns the step at which this run starts or resumes.
+func (s *session) firstStep() int {
+	if s.task.Resume == nil {
+		return 0
+	}
+	return s.task.Resume.Position.Step
+}

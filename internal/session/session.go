@@ -1,0 +1,179 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/device"
+	"shoal/internal/durable"
+	"shoal/internal/modeldir"
+	"shoal/internal/setting"
+	"shoal/internal/sysinfo"
+	"shoal/internal/task"
+	"shoal/kernel"
+	"shoal/peer"
+	"shoal/report"
+	"shoal/swarm"
+)
+
+// session is one peer's part in a run.
+type session struct {
+	cfg        Config
+	task       *task.Task
+	device     kernel.Device
+	opened     *device.Device // device without the wrapper for Config.Slow
+	memory     int64          // bytes that this peer offers
+	host       *peer.Host
+	link       peer.Link // the run's link
+	runID      string
+	undo       func() // removes the folders created for Config.Out if they are empty; may be nil
+	chunks     chunkService
+	checkpoint *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
+	lock       *checkpoint.Lock       // on Config.Checkpoint; nil if that is empty
+	missing    error                  // why this peer lacks that checkpoint; it then joins after the start
+	history    history
+	live       *Live
+
+	pause       context.Context // cancelled to request a pause
+	pauseNow    func()
+	pauseDirs   atomic.Pointer[[]string] // folders to try, in order, for the pause's checkpoint
+	tellPausing func()                   // reports the Pausing phase to Config.Progress
+	toldPausing time.Time
+
+	// The current membership. A peer that was removed by mistake rejoins as a new member.
+	node *swarm.Node
+	view atomic.Pointer[swarm.View]
+	out  *modeldir.Writer // nil: this peer doesn't keep the model
+	comm *comm            // the engine's view of node
+}
+
+// Run implements shoal.Run for a configuration that has passed shoal.Config.Check.
+func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
+	if cfg.Cores == 0 || cfg.Cores >= task.AllCores() {
+		defer sysinfo.SpareProcs(1)()
+	}
+	s := &session{cfg: cfg}
+	s.pause, s.pauseNow = context.WithCancel(context.Background())
+	defer s.pauseNow()
+	defer func() {
+		var paused *PausedError
+		if s.undo != nil && (rep == nil || errors.As(err, &paused)) {
+			s.undo()
+		}
+	}()
+	// The network and the data must outlive ctx, because a peer that leaves first hands over its shards.
+	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer end(nil)
+	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
+	if err := s.prepare(life); err != nil {
+		s.closeCheckpoint()
+		return nil, setting.Wrap(ctx, err)
+	}
+	defer s.close()
+	start, err := s.open(life)
+	if err != nil {
+		return nil, err
+	}
+	if !opened() {
+		return nil, context.Cause(ctx)
+	}
+	for {
+		rep, err := s.participate(ctx, start)
+		var stopped *swarm.StoppedError
+		if !errors.As(err, &stopped) || !stopped.Gone || ctx.Err() != nil {
+			return rep, err
+		}
+		if stopped.Banned {
+			return nil, &swarm.RefusedError{Reason: stopped.Reason}
+		}
+		s.notice("%s: joining again as a newcomer", stopped.Reason)
+		if s.cfg.OnLost != nil {
+			s.cfg.OnLost(stopped.Reason)
+		}
+		start.Run, start.Contacts = nil, s.contacts()
+		used := s.opened
+		if err := s.openDevice(); err != nil {
+			return nil, err
+		}
+		used.Close()
+	}
+}
+
+// prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
+// doesn't use the network.
+func (s *session) prepare(ctx context.Context) (err error) {
+	cfg := &s.cfg
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Cache == "" {
+		cfg.Cache = cacheByDefault
+	}
+	if cfg.Peers == 0 {
+		cfg.Peers = 1
+	}
+	if err := cfg.checkFind(); err != nil {
+		return err
+	}
+	if cfg.Out != "" {
+		if s.undo, err = durable.MakeFolder(cfg.Out); err != nil {
+			return setting.Invalid("out", err)
+		}
+	}
+	defer func() {
+		if err != nil {
+			s.opened.Close()
+			s.task.Close()
+		}
+	}()
+	if cfg.Joins() { // the task comes later, from the run's description
+		return s.openDevice()
+	}
+	if cfg.RunFile == nil {
+		return errors.New("Config.RunFile is needed to start a run, Config.Link or Config.LAN to join one")
+	}
+	in := cfg.Inputs()
+	if cfg.Resume {
+		in.Original = checkpoint.DataOf(cfg.Checkpoint)
+	}
+	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
+		return err
+	}
+	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
+	s.tellData()
+	s.runID = s.task.NewRunID()
+	if err := s.openCheckpoints(ctx); err != nil {
+		return err
+	}
+	if cfg.Out != "" {
+		if err := modeldir.Check(cfg.Out, s.task.Model); err != nil {
+			return err
+		}
+	}
+	if err := s.openDevice(); err != nil {
+		return err
+	}
+	s.tellDevice()
+	if cfg.Peers == 1 {
+		alone := s.task.EngineConfig()
+		return s.checkMemory(&alone)
+	}
+	return nil
+}
+
+// close releases everything that the session has opened.
+func (s *session) close() {
+	if s.chunks.server != nil {
+		s.chunks.server.Close()
+	}
+	if s.host != nil {
+		s.host.Close()
+	}
+	s.closeCheckpoint()
+	s.opened.Close()
+	s.task.Close()
+}

@@ -1,0 +1,53 @@
+package task
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/data"
+	"shoal/runfile"
+)
+
+// CheckpointRun returns the identity that marks checkpoints as belonging to this run.
+func (t *Task) CheckpointRun(runID string) checkpoint.Run {
+	run := t.Run
+	run.Data.Path = ""
+	return checkpoint.Run{Task: t.resultHash, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.Identity()}
+}
+
+// RunFileDiff returns a remark that names the first key in which another run file differs, or "" if it finds none.
+func (t *Task) RunFileDiff(text string) string {
+	run, err := runfile.Parse([]byte(text))
+	if err != nil {
+		return ""
+	}
+	mine, theirs := t.Run.Result(), run.Result()
+	for _, line := range theirs {
+		if !slices.Contains(mine, line) {
+			return fmt.Sprintf(" (theirs has %.100s)", strings.Replace(line, "=", ": ", 1))
+		}
+	}
+	return ""
+}
+
+// DataDiff describes how the files have changed since the run began. It returns "" if no change is known.
+func (t *Task) DataDiff(began *data.Identity) string {
+	now := t.Identity()
+	if began == nil || now == nil || began.Compare(*now) == "" {
+		return ""
+	}
+	size := func(id *data.Identity) (n int64) {
+		for _, f := range id.Files {
+			n += f.Size
+		}
+		return n
+	}
+	what := cmp.Or(t.files, "the data")
+	if was, is := size(began), size(now); was != is {
+		return fmt.Sprintf("%s changed (%s bytes then, %s now)", what, grouped(was), grouped(is))
+	}
+	return what + " changed (same size, different contents)"
+}

@@ -1,0 +1,85 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/dataserve"
+	"shoal/runfile"
+)
+
+// description is what a joining peer fetches before it is admitted. Its JSON fields are part of the protocol.
+type description struct {
+	RunFile string         `json:"run_file"`       // without data.path
+	Model   string         `json:"model"`          // fingerprint of the task
+	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
+	Resume  *ResumePoint   `json:"resume,omitempty"`
+	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
+}
+
+// Describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
+// nil.
+func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
+	run := t.Run
+	run.Data.Path = ""
+	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
+		Resume: from, Kept: t.Kept})
+}
+
+// ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
+// fingerprint. fetch, if it isn't nil, gets the files that aren't on this machine.
+func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*Task, error) {
+	var d description
+	if err := json.Unmarshal(b, &d); err != nil {
+		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
+	}
+	run, err := runfile.Parse([]byte(d.RunFile))
+	if err != nil {
+		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
+	}
+	run.Data.Path = "" // another peer must not choose which local files are opened
+	var others openFetcher
+	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
+		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }
+	}
+	in.Original = d.Data
+	t, err := newWithFetch(ctx, run, in, others)
+	if err != nil {
+		return nil, err
+	}
+	if id := t.Identity(); id != nil && d.Data != nil {
+		if differs := d.Data.Compare(*id); differs != "" {
+			where := t.files
+			t.Close()
+			return nil, fmt.Errorf("the data here are not those of the run: %s (%s): leave --data out and they are fetched", differs, where)
+		}
+	}
+	if t.Fingerprint != d.Model {
+		t.Close()
+		return nil, errors.New("this program builds another model or data set than the peer that started the run: " +
+			"use the same program and version")
+	}
+	t.Resume, t.Kept = d.Resume, d.Kept
+	return t, nil
+}
+
+// ResumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.
+type ResumePoint struct {
+	Manifest string        `json:"manifest"` // hash
+	Position fsdp.Position `json:"position"`
+}
+
+// ResumeOf returns the resume point in a run's description, or nil if the run starts from scratch.
+func ResumeOf(run []byte) (*ResumePoint, error) {
+	var d struct {
+		Resume *ResumePoint `json:"resume"`
+	}
+	if err := json.Unmarshal(run, &d); err != nil {
+		return nil, fmt.Errorf("the run's description is not readable: %w", err)
+	}
+	return d.Resume, nil
+}

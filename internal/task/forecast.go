@@ -1,0 +1,55 @@
+package task
+
+import (
+	"slices"
+
+	"shoal/fsdp"
+	"shoal/internal/place"
+)
+
+// forecastSteps limits how many steps the traffic is averaged over. The rotation of work repeats sooner than that.
+const forecastSteps = 128
+
+// Forecast is the memory and traffic that the formulas in docs/costs.md predict, assuming that one view lasts for the
+// whole run.
+type Forecast struct {
+	Rest     int64   // bytes held between steps; maximum over the members
+	Need     int64   // peak bytes without activations; maximum over the members
+	Received float64 // tensor bytes received per step; mean over the members
+	Run      float64 // the same for the whole run, including the first step's retry and the evaluation
+}
+
+// EqualViews returns each member's view of a run that starts with n identical peers.
+func (t *Task) EqualViews(n int) []fsdp.View {
+	at := place.Start(t.Ranges(), slices.Repeat([]place.Peer{{Weight: 1, Keep: true}}, n), t.Backups())
+	return ViewsOf(n, at)
+}
+
+// ViewsOf returns the view that each of n members has of a placement.
+func ViewsOf(n int, at place.Map) (views []fsdp.View) {
+	for r := range n {
+		views = append(views, fsdp.View{Rank: r, Size: n, Owner: at.Owner, Backups: at.Backups})
+	}
+	return views
+}
+
+// Forecast applies the formulas to the members that have these views.
+func (t *Task) Forecast(views []fsdp.View) (f Forecast) {
+	var retried []int
+	if fsdp.Format(t.Run.Precision.Reduce).Exact() {
+		retried = []int{0}
+	}
+	members, steps := float64(len(views)), t.Run.Train.Steps
+	for i := range views {
+		c := t.EngineConfigFor(&views[i])
+		rest, need := fsdp.Need(&c)
+		f.Rest, f.Need = max(f.Rest, rest), max(f.Need, need)
+		c.Hyper.Steps = min(steps, forecastSteps)
+		whole := float64(fsdp.Received(&c, retried))
+		c.Eval = nil
+		step := float64(fsdp.Received(&c, nil)) / float64(c.Hyper.Steps)
+		f.Received += step / members
+		f.Run += (whole + step*float64(steps-c.Hyper.Steps)) / members
+	}
+	return f
+}

@@ -1,0 +1,151 @@
+package task
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/dataserve"
+	"shoal/model"
+	"shoal/runfile"
+)
+
+// Task is what a run trains: a run file with its model built and its data opened.
+type Task struct {
+	Run         runfile.Run
+	Model       model.Model
+	Data, Eval  fsdp.Dataset
+	Chunks      data.ChunkSource       // the files' contents: a *data.Local or *dataserve.Fetcher; nil without files
+	Fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local
+	Manifest    *data.Manifest         // describes Chunks
+	files       string                 // names the local files in messages
+	notes       []string               // remarks about the files for the user
+	Classes     []string               // class names by label; only for folders of images
+	Frozen      func(name string) bool // nil if no parameter is frozen
+	Fingerprint string                 // hash of run file, model and data
+	resultHash  string                 // the same without settings that don't affect the result
+	Resume      *ResumePoint           // nil if the run starts from scratch
+	Kept        bool                   // the peer that started the run wants the model to be kept
+}
+
+// Inputs is what a peer supplies besides the run file. The first five fields are those of shoal.Config.
+type Inputs struct {
+	Model      model.Model
+	Data, Eval fsdp.Dataset
+	Files      string
+	OnNotice   func(text string)
+
+	// Original identifies the data that the run started with or the model was trained on. It is nil if unknown.
+	Original *data.Identity
+	// EvalOnly is set when a trained model is evaluated. Data other than Original is then used in full.
+	EvalOnly bool
+}
+
+// New builds the model and opens the data of a run. The data can be read until ctx ends.
+func New(ctx context.Context, run runfile.Run, in Inputs) (*Task, error) {
+	return newWithFetch(ctx, run, in, nil)
+}
+
+// newWithFetch is like New, but uses fetch, if it isn't nil, for files that aren't on this machine.
+func newWithFetch(ctx context.Context, run runfile.Run, in Inputs, fetch openFetcher) (_ *Task, err error) {
+	if err := run.Validate(); err != nil {
+		return nil, err
+	}
+	t := &Task{Run: run, Model: in.Model, Data: in.Data, Eval: in.Eval}
+	defer func() {
+		if err != nil {
+			t.Close()
+		}
+	}()
+	if in.Model == nil {
+		if err := t.build(ctx, in, fetch); err != nil {
+			return nil, err
+		}
+	} else if run.Model.Type != runfile.Custom || run.Data.Source != runfile.Custom {
+		return nil, fmt.Errorf(
+			"the run file says model.type: %s, data.source: %s, but the program brings its own: set both to %q",
+			run.Model.Type, run.Data.Source, runfile.Custom)
+	}
+	if t.Data == nil {
+		return nil, fmt.Errorf("Config.Model is set but Config.Data is nil")
+	}
+	own := t.Model
+	if t.Model, t.Frozen, err = PrepareModel(t.Model, run); err != nil {
+		return nil, err
+	}
+	t.Fingerprint = t.hash(string(run.Canonical()), t.Model)
+	t.resultHash = t.hash(strings.Join(run.Result(), "\n"), own)
+	return t, nil
+}
+
+// hash returns a fingerprint of a run file's text, a model and the task's data.
+func (t *Task) hash(run string, m model.Model) string {
+	h := sha256.New()
+	h.Write([]byte(run))
+	h.Write([]byte(model.Describe(m)))
+	fmt.Fprintf(h, "%d samples", t.Data.Len())
+	if t.Eval != nil {
+		fmt.Fprintf(h, ", %d held out", t.Eval.Len())
+	}
+	if id := t.Identity(); id != nil {
+		fmt.Fprintf(h, ", %v", id)
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// build makes the model and the data that the run file names.
+func (t *Task) build(ctx context.Context, in Inputs, fetch openFetcher) (err error) {
+	m := t.Run.Model
+	if m.Type == runfile.Custom {
+		return fmt.Errorf("this run trains a Go program's own model (model.type: %s): join it with that program",
+			runfile.Custom)
+	}
+	if t.Model, err = BuildModel(m); err != nil {
+		return err
+	}
+	return t.openData(ctx, in, fetch)
+}
+
+// NewRunID returns a random id, so that two runs of the same run file never mix.
+func (t *Task) NewRunID() string {
+	nonce := make([]byte, 16)
+	rand.Read(nonce) // never fails
+	h := sha256.Sum256(append([]byte(t.Fingerprint), nonce...))
+	return hex.EncodeToString(h[:16])
+}
+
+// Order returns the global batch of a step, as indices into the data set.
+func (t *Task) Order(step int) []int {
+	_, indices := data.Batch(t.Run.Train.Seed, t.Data.Len(), t.Run.Train.Batch, step)
+	return indices
+}
+
+// Microbatches returns the number of microbatches in a step. The last step of an epoch may have fewer.
+func (t *Task) Microbatches() int {
+	size := t.Run.Train.Microbatch
+	return (len(t.Order(0)) + size - 1) / size
+}
+
+// Close closes the data. No samples may be read afterwards. t may be nil.
+func (t *Task) Close() {
+	if t == nil {
+		return
+	}
+	switch c := t.Chunks.(type) {
+	case *data.Local:
+		c.Close()
+	case *dataserve.Fetcher:
+		c.Close()
+	}
+}
+
+// NewDecider returns the Decider that judges the attempts at this task's steps.
+func (t *Task) NewDecider() *fsdp.Decider {
+	return &fsdp.Decider{Layout: t.Layout(), Hyper: t.hyper(),
+		BatchSize: func(step int) int { return len(t.Order(step)) }}
+}
