@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/sysinfo"
 	"shoal/internal/task/tasktest"
@@ -62,9 +63,9 @@ func TestAbortedAttempts(t *testing.T) {
 	lost := 0
 	wg.Go(func() {
 		defer close(views)
-		Run(ctx, Config{RunFile: run, Peers: 2, Memory: 1 << 30, Cores: 1, Listen: listen,
+		shoal.Run(ctx, shoal.Config{RunFile: run, Peers: 2, Memory: 1 << 30, Cores: 1, Listen: listen,
 			OnLink: func(l string) { link <- l },
-			Progress: func(p Progress) {
+			Progress: func(p shoal.Progress) {
 				select {
 				case <-views:
 				default:
@@ -73,7 +74,7 @@ func TestAbortedAttempts(t *testing.T) {
 			}})
 	})
 	by := <-link
-	wg.Go(func() { Run(ctx, Config{Link: by, Memory: 1 << 30, Cores: 1, Listen: listen}) })
+	wg.Go(func() { shoal.Run(ctx, shoal.Config{Link: by, Memory: 1 << 30, Cores: 1, Listen: listen}) })
 
 	phases := []string{fsdp.PhaseGather, fsdp.PhaseForward, fsdp.PhaseBackward, fsdp.PhaseReduce, fsdp.PhaseReady}
 	warm := *aborts / 5
@@ -122,7 +123,7 @@ func die(ctx context.Context, link, phase string, times int) (died bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		cfg := Config{Link: link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}}
+		cfg := shoal.Config{Link: link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}}
 		cfg.At = func(p fsdp.Point) {
 			if p.Phase != phase {
 				return
@@ -132,7 +133,7 @@ func die(ctx context.Context, link, phase string, times int) (died bool) {
 				runtime.Goexit()
 			}
 		}
-		Run(context.WithoutCancel(ctx), cfg)
+		shoal.Run(context.WithoutCancel(ctx), cfg)
 	}()
 	<-done
 	return died

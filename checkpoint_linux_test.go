@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"shoal"
 )
 
 // The disk has room for fewer than two checkpoints. The first is saved and stays usable. The later ones fail and leave
@@ -14,13 +16,13 @@ func TestCheckpointsOnAFullDisk(t *testing.T) {
 	want := runTogether(t, peers(1, nil)...)[0]
 	full := t.TempDir()
 	runTogether(t, savingPeers(2, full, nil)...)
-	list, err := Checkpoints(full)
+	list, err := shoal.Checkpoints(full)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := smallDisk(t, fmt.Sprint(list[0].Bytes*7/4))
 	said := make([]notices, 2)
-	for i, got := range runTogether(t, savingPeers(2, dir, func(i int, c *Config) { c.OnNotice = said[i].add })...) {
+	for i, got := range runTogether(t, savingPeers(2, dir, func(i int, c *shoal.Config) { c.OnNotice = said[i].add })...) {
 		sameRun(t, want, got)
 		if said[i].count("the checkpoint of step 20 was not saved, training goes on") != 1 ||
 			said[i].count("no space left on device") != 1 || len(said[i].lines) != 1 {
@@ -33,7 +35,7 @@ func TestCheckpointsOnAFullDisk(t *testing.T) {
 	if parts, _ := filepath.Glob(filepath.Join(dir, "*", "*.part*")); len(parts) > 0 {
 		t.Errorf("%v are left", parts)
 	}
-	got := runTogether(t, savingPeers(1, copyFolder(t, dir), func(_ int, c *Config) { c.Resume = true })...)[0]
+	got := runTogether(t, savingPeers(1, copyFolder(t, dir), func(_ int, c *shoal.Config) { c.Resume = true })...)[0]
 	if sameRun(t, want, got); got.ResumedStep != 10 {
 		t.Errorf("resumed at step %d", got.ResumedStep)
 	}

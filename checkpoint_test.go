@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -13,13 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/task/tasktest"
 	"shoal/runfile"
 )
 
 // savingPeers returns n peers of the small run that save a checkpoint in dir every 10 steps.
-func savingPeers(n int, dir string, change func(i int, c *Config)) []Config {
-	return peers(n, func(i int, c *Config) {
+func savingPeers(n int, dir string, change func(i int, c *shoal.Config)) []shoal.Config {
+	return peers(n, func(i int, c *shoal.Config) {
 		c.Checkpoint = dir
 		if i == 0 {
 			c.RunFile.Checkpoint.Every = 10
@@ -31,7 +32,7 @@ func savingPeers(n int, dir string, change func(i int, c *Config)) []Config {
 }
 
 // interrupted runs cfgs until every peer has committed the given step, and then cancels them all.
-func interrupted(t testing.TB, step int, cfgs []Config) {
+func interrupted(t testing.TB, step int, cfgs []shoal.Config) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -43,7 +44,7 @@ func interrupted(t testing.TB, step int, cfgs []Config) {
 				close(gone)
 			}
 		}
-		cfgs[i].Progress = func(p Progress) {
+		cfgs[i].Progress = func(p shoal.Progress) {
 			if p.Step != step {
 				return
 			}
@@ -67,12 +68,12 @@ func interrupted(t testing.TB, step int, cfgs []Config) {
 }
 
 // fails runs one peer and returns its error, which must contain all of parts.
-func fails(t *testing.T, c Config, parts ...string) error {
+func fails(t *testing.T, c shoal.Config, parts ...string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	c.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
-	_, err := Run(ctx, c)
+	c.Listen = loopback
+	_, err := shoal.Run(ctx, c)
 	for _, part := range parts {
 		if err == nil || !strings.Contains(err.Error(), part) {
 			t.Errorf("%v, want an error with %q", err, part)
@@ -114,10 +115,10 @@ func TestResumeAtAnySize(t *testing.T) {
 		dir    string
 		n      int
 		step   int
-		change func(i int, c *Config)
+		change func(i int, c *shoal.Config)
 	}{
 		{four, 1, 10, nil},
-		{four, 3, 10, func(i int, c *Config) {
+		{four, 3, 10, func(i int, c *shoal.Config) {
 			c.Memory <<= i
 			if i == 0 {
 				c.RunFile.Mesh.Strategy, c.RunFile.Mesh.Wrap, c.RunFile.Wire.Packing = "zero2", "layers:2", "off"
@@ -129,7 +130,7 @@ func TestResumeAtAnySize(t *testing.T) {
 		t.Run(fmt.Sprintf("%d peers from step %d", c.n, c.step), func(t *testing.T) {
 			dir := copyFolder(t, c.dir)
 			var said notices
-			reports := runTogether(t, savingPeers(c.n, dir, func(i int, cfg *Config) {
+			reports := runTogether(t, savingPeers(c.n, dir, func(i int, cfg *shoal.Config) {
 				if c.change != nil {
 					c.change(i, cfg)
 				}
@@ -155,8 +156,8 @@ func TestResumeAtAnySize(t *testing.T) {
 
 	// Resuming from the last step leaves only the evaluation.
 	done := copyFolder(t, one)
-	runTogether(t, savingPeers(1, done, func(_ int, c *Config) { c.Resume = true })...)
-	got := runTogether(t, savingPeers(2, done, func(i int, c *Config) { c.Resume = i == 0 })...)[0]
+	runTogether(t, savingPeers(1, done, func(_ int, c *shoal.Config) { c.Resume = true })...)
+	got := runTogether(t, savingPeers(2, done, func(i int, c *shoal.Config) { c.Resume = i == 0 })...)[0]
 	if sameRun(t, want, got); got.ResumedStep != 30 {
 		t.Errorf("resumed at step %d, want 30", got.ResumedStep)
 	}
@@ -165,7 +166,7 @@ func TestResumeAtAnySize(t *testing.T) {
 func TestResumeWithoutACheckpoint(t *testing.T) {
 	var said notices
 	want := runTogether(t, peers(1, nil)...)[0]
-	got := runTogether(t, savingPeers(2, filepath.Join(t.TempDir(), "new"), func(i int, c *Config) {
+	got := runTogether(t, savingPeers(2, filepath.Join(t.TempDir(), "new"), func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.Resume, c.OnNotice = true, said.add
 		}
@@ -180,34 +181,37 @@ func TestResumeWithoutACheckpoint(t *testing.T) {
 func TestWhoseCheckpoints(t *testing.T) {
 	dir := t.TempDir()
 	interrupted(t, 12, savingPeers(1, dir, nil))
-	before, err := Checkpoints(dir)
+	before, err := shoal.Checkpoints(dir)
 	if err != nil || len(before) != 1 || before[0].Step != 10 || before[0].Name != "digits" {
 		t.Fatalf("%+v, %v", before, err)
 	}
-	config := func(change func(c *Config)) Config {
-		return savingPeers(1, dir, func(_ int, c *Config) { change(c) })[0]
+	config := func(change func(c *shoal.Config)) shoal.Config {
+		return savingPeers(1, dir, func(_ int, c *shoal.Config) { change(c) })[0]
 	}
-	fails(t, config(func(c *Config) {}), dir, "up to step 10", "--resume")
+	fails(t, config(func(c *shoal.Config) {}), dir, "up to step 10", "--resume")
 	for _, resume := range []bool{false, true} {
-		fails(t, config(func(c *Config) { c.RunFile.Train.LR, c.Resume = 1e-3, resume }), "another run", "train.lr: 0.002")
+		fails(t, config(func(c *shoal.Config) { c.RunFile.Train.LR, c.Resume = 1e-3, resume }),
+			"another run", "train.lr: 0.002")
 	}
-	fails(t, config(func(c *Config) { c.Checkpoint = "" }), "checkpoint: ", "every 10 steps")
-	fails(t, config(func(c *Config) { c.Checkpoint, c.Resume = "", true }), "resume: give the folder")
-	var wrong *ConfigError
+	fails(t, config(func(c *shoal.Config) { c.Checkpoint = "" }), "checkpoint: ", "every 10 steps")
+	fails(t, config(func(c *shoal.Config) { c.Checkpoint, c.Resume = "", true }), "resume: give the folder")
+	var wrong *shoal.ConfigError
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err = fails(t, config(func(c *Config) { c.Checkpoint = filepath.Join(file, "x") }), file)
+	err = fails(t, config(func(c *shoal.Config) { c.Checkpoint = filepath.Join(file, "x") }), file)
 	if !errors.As(err, &wrong) || wrong.Field != "checkpoint" {
 		t.Errorf("%v is not about the folder", err)
 	}
-	after, err := Checkpoints(dir)
+	after, err := shoal.Checkpoints(dir)
 	if err != nil || len(after) != 1 || after[0].Verify(t.Context()) != nil {
 		t.Errorf("%+v is left, %v", after, err)
 	}
 	// A run can also resume without saving further checkpoints.
-	got := runTogether(t, savingPeers(1, dir, func(_ int, c *Config) { c.RunFile.Checkpoint.Every, c.Resume = 0, true })...)[0]
+	got := runTogether(t, savingPeers(1, dir, func(_ int, c *shoal.Config) {
+		c.RunFile.Checkpoint.Every, c.Resume = 0, true
+	})...)[0]
 	if got.ResumedStep != 10 {
 		t.Errorf("resumed at step %d", got.ResumedStep)
 	}
@@ -221,12 +225,12 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := func() Config {
+	config := func() shoal.Config {
 		run := tasktest.OnFiles("text")
 		run.Train.Steps, run.Checkpoint.Every = 20, 10
-		return Config{RunFile: run, Files: files, Checkpoint: dir, Resume: true, Memory: 1 << 30, Cores: 1}
+		return shoal.Config{RunFile: run, Files: files, Checkpoint: dir, Resume: true, Memory: 1 << 30, Cores: 1}
 	}
-	interrupted(t, 12, []Config{config()})
+	interrupted(t, 12, []shoal.Config{config()})
 	for change, want := range map[string]string{
 		string(text) + "One more line.\n": "this run's checkpoints from before file changed " +
 			"(2,000 bytes then, 2,015 now): restore the old data to resume from them, or give another folder",
@@ -253,31 +257,31 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	first := savingPeers(1, dir, nil)[0]
 	link := make(chan string, 1)
 	first.Resume, first.Peers, first.OnLink = true, 2, func(l string) { link <- l }
-	first.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
+	first.Listen = loopback
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Run(ctx, first)
+		shoal.Run(ctx, first)
 	}()
 	defer func() { cancel(); <-done }()
-	second := Config{Memory: 1 << 30, Cores: 1, Link: <-link}
+	second := shoal.Config{Memory: 1 << 30, Cores: 1, Link: <-link}
 	fails(t, second, "checkpoint: ", "every 10 steps")
 	second.Checkpoint, second.Resume = dir, true
 	fails(t, second, "resume: a peer that joins")
 
 	// While a run is using a folder, no other run may resume from it or save to it.
-	fails(t, savingPeers(1, dir, func(_ int, c *Config) { c.Resume = true })[0],
+	fails(t, savingPeers(1, dir, func(_ int, c *shoal.Config) { c.Resume = true })[0],
 		"checkpoint: "+dir+" is in use by run ", "has not ended")
 	other := savingPeers(1, t.TempDir(), nil)[0]
 	otherLink := make(chan string, 1)
-	other.Peers, other.OnLink, other.Listen = 2, func(l string) { otherLink <- l }, []string{"/ip4/127.0.0.1/tcp/0"}
+	other.Peers, other.OnLink, other.Listen = 2, func(l string) { otherLink <- l }, loopback
 	begun := make(chan struct{})
 	go func() {
 		defer close(begun)
-		Run(ctx, other)
+		shoal.Run(ctx, other)
 	}()
 	defer func() { cancel(); <-begun }()
-	third := Config{Memory: 1 << 30, Cores: 1, Link: <-otherLink, Checkpoint: dir}
+	third := shoal.Config{Memory: 1 << 30, Cores: 1, Link: <-otherLink, Checkpoint: dir}
 	fails(t, third, "checkpoint: "+dir+" is in use by run ")
 	third.Checkpoint = copyFolder(t, dir)
 	fails(t, third, "has checkpoints, the newest of step 10, and the run begins afresh")
@@ -298,7 +302,7 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 	}
 	interrupted(t, 22, savingPeers(1, stale, nil))
 	folders := []string{dir, short, stale, filepath.Join(t.TempDir(), "new")}
-	reports := runTogether(t, savingPeers(4, "", func(i int, c *Config) {
+	reports := runTogether(t, savingPeers(4, "", func(i int, c *shoal.Config) {
 		c.Checkpoint, c.Resume = folders[i], i == 0
 	})...)
 	for _, got := range reports {
@@ -336,7 +340,7 @@ func TestResumeWithoutTheFiles(t *testing.T) {
 // checkComplete checks that dir holds undamaged checkpoints of exactly these steps, with no stray files.
 func checkComplete(t *testing.T, dir string, steps ...int) {
 	t.Helper()
-	list, err := Checkpoints(dir)
+	list, err := shoal.Checkpoints(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -352,8 +356,8 @@ func checkComplete(t *testing.T, dir string, steps ...int) {
 			t.Errorf("step %d: %v", c.Step, err)
 		}
 		files, err := os.ReadDir(c.Path)
-		if err != nil || len(files) != len(c.entry.Manifest.Files)+1 {
-			t.Errorf("step %d has %d files and a manifest of %d, %v", c.Step, len(files), len(c.entry.Manifest.Files), err)
+		if err != nil || len(files) != len(shoal.ManifestOf(c).Files)+1 {
+			t.Errorf("step %d has %d files and a manifest of %d, %v", c.Step, len(files), len(shoal.ManifestOf(c).Files), err)
 		}
 	}
 	if !slices.Equal(have, steps) {
@@ -394,7 +398,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 			if err := c.damage(path); err != nil {
 				t.Fatal(err)
 			}
-			list, err := Checkpoints(dir)
+			list, err := shoal.Checkpoints(dir)
 			if err != nil || len(list) != 2 {
 				t.Fatal(list, err)
 			}
@@ -409,7 +413,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 				t.Errorf("the previous checkpoint: %v", err)
 			}
 			var said notices
-			got := runTogether(t, savingPeers(2, dir, func(i int, c *Config) {
+			got := runTogether(t, savingPeers(2, dir, func(i int, c *shoal.Config) {
 				if i == 0 {
 					c.Resume, c.OnNotice = true, said.add
 				}
@@ -430,7 +434,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fails(t, savingPeers(1, alone, func(_ int, c *Config) { c.Resume = true })[0],
+	fails(t, savingPeers(1, alone, func(_ int, c *shoal.Config) { c.Resume = true })[0],
 		"no checkpoint in", "unit-0000.rank-00.", "safetensors is damaged")
 	if got := foldersIn(t, alone); len(got) != 2 {
 		t.Errorf("only %v are left", got)
@@ -450,12 +454,12 @@ func flip(path string, at int) error {
 // An exported checkpoint is the model that a run ending at that step would have written.
 func TestExportCheckpoint(t *testing.T) {
 	dir, out, all := t.TempDir(), t.TempDir(), t.TempDir()
-	got := runTogether(t, savingPeers(3, dir, func(i int, c *Config) {
+	got := runTogether(t, savingPeers(3, dir, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.Out = all
 		}
 	})...)[0]
-	list, err := Checkpoints(dir)
+	list, err := shoal.Checkpoints(dir)
 	if err != nil || len(list) != 2 || list[1].Step != 30 || list[1].Bytes == 0 {
 		t.Fatal(list, err)
 	}
@@ -469,27 +473,27 @@ func TestExportCheckpoint(t *testing.T) {
 			t.Errorf("%s differs from the one in Config.Out, %v, %v", name, errA, errB)
 		}
 	}
-	trained, err := OpenTrained(out)
+	trained, err := shoal.OpenTrained(out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer trained.Close()
-	e, err := trained.Evaluate(t.Context(), Config{})
-	if err != nil || e.Accuracy != got.Eval.Accuracy || trained.model.Config.StateHash != got.StateHash {
+	e, err := trained.Evaluate(t.Context(), shoal.Config{})
+	if err != nil || e.Accuracy != got.Eval.Accuracy || shoal.StateHashOf(trained) != got.StateHash {
 		t.Errorf("%+v, %v; want accuracy %v, hash %s", e, err, got.Eval.Accuracy, got.StateHash)
 	}
 	if err := list[0].Export(t.Context(), out); err != nil {
 		t.Fatal(err)
 	}
-	earlier, err := OpenTrained(out)
+	earlier, err := shoal.OpenTrained(out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer earlier.Close()
-	if want := got.StepHashes["20"]; earlier.model.Config.StateHash != want {
-		t.Errorf("step 20 has hash %s, want %s", earlier.model.Config.StateHash, want)
+	if want := got.StepHashes["20"]; shoal.StateHashOf(earlier) != want {
+		t.Errorf("step 20 has hash %s, want %s", shoal.StateHashOf(earlier), want)
 	}
-	if _, err := earlier.Evaluate(t.Context(), Config{}); err != nil { // Evaluate checks the hash
+	if _, err := earlier.Evaluate(t.Context(), shoal.Config{}); err != nil { // Evaluate checks the hash
 		t.Error(err)
 	}
 }
@@ -499,7 +503,7 @@ func TestCheckpointsChangeNothing(t *testing.T) {
 	golden := golden(t)
 	for _, c := range []runfile.Checkpoint{{Every: 1, Keep: 1}, {Every: 7, Keep: 3}} {
 		dir := t.TempDir()
-		got := runTogether(t, savingPeers(3, dir, func(i int, cfg *Config) {
+		got := runTogether(t, savingPeers(3, dir, func(i int, cfg *shoal.Config) {
 			if i == 0 {
 				cfg.RunFile.Checkpoint = c
 			}

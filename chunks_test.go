@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
 	"shoal/runfile"
@@ -46,7 +47,7 @@ func manyChunks(t testing.TB, source string) string {
 	return "mnist:" + dir
 }
 
-func manyChunksRun(source string) *RunFile {
+func manyChunksRun(source string) *shoal.RunFile {
 	r := tasktest.OnFiles(source)
 	r.Train.Batch, r.Train.Microbatch = 32, 4
 	if source == "mnist" {
@@ -63,9 +64,9 @@ func TestOnePeerHasTheData(t *testing.T) {
 			files, caches := manyChunks(t, source), t.TempDir()
 			var mu sync.Mutex
 			var first map[int]time.Duration // by peer: from the call of Run to the first gradient
-			run := func(have func(i int) bool, cache func(i int) string) *Report {
+			run := func(have func(i int) bool, cache func(i int) string) *shoal.Report {
 				first = map[int]time.Duration{}
-				return runTogether(t, peers(4, func(i int, c *Config) {
+				return runTogether(t, peers(4, func(i int, c *shoal.Config) {
 					start := time.Now()
 					if i == 0 {
 						c.RunFile = manyChunksRun(source)
@@ -132,7 +133,7 @@ func BenchmarkFirstGradient(b *testing.B) {
 		run := runfile.Default()
 		run.SetSource("mnist")
 		run.Train.Steps, run.Train.Warmup, run.Data.Eval = 1, 1, 0
-		runTogether(b, peers(4, func(i int, c *Config) {
+		runTogether(b, peers(4, func(i int, c *shoal.Config) {
 			start := time.Now()
 			if i == 0 {
 				c.RunFile, c.Files = &run, "mnist:"+filepath.Join(strings.TrimSpace(string(out)), "data")

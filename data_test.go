@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/data"
 	"shoal/internal/task/tasktest"
 )
@@ -18,8 +19,8 @@ func TestFilesOneRunOneHash(t *testing.T) {
 	hashes := map[string]string{}
 	for _, source := range []string{"mnist", "text", "tokens"} {
 		t.Run(source, func(t *testing.T) {
-			of := func(n int) *Report {
-				return runTogether(t, peers(n, func(i int, c *Config) {
+			of := func(n int) *shoal.Report {
+				return runTogether(t, peers(n, func(i int, c *shoal.Config) {
 					if i == 0 {
 						c.RunFile = tasktest.OnFiles(source)
 					}
@@ -59,7 +60,7 @@ func TestFilesRefused(t *testing.T) {
 				run = tasktest.Small()
 			}
 			run.Data.Path = c.path
-			_, err := Run(t.Context(), Config{RunFile: run, Files: c.files, Listen: []string{"/ip4/127.0.0.1/tcp/0"}})
+			_, err := shoal.Run(t.Context(), shoal.Config{RunFile: run, Files: c.files, Listen: loopback})
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("error is %v, want %q", err, c.want)
 			}
@@ -76,9 +77,9 @@ func TestFileThatChangesInARun(t *testing.T) {
 	run := tasktest.OnFiles("text")
 	run.Train.Steps = 100000
 	var change sync.Once
-	_, err := Run(ctx, Config{RunFile: run, Files: files, Memory: 1 << 30, Cores: 1,
-		Listen: []string{"/ip4/127.0.0.1/tcp/0"},
-		Progress: func(Progress) {
+	_, err := shoal.Run(ctx, shoal.Config{RunFile: run, Files: files, Memory: 1 << 30, Cores: 1,
+		Listen: loopback,
+		Progress: func(shoal.Progress) {
 			change.Do(func() {
 				if err := os.WriteFile(path, []byte("another text"), 0o600); err != nil {
 					t.Error(err)

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"shoal"
 	"shoal/internal/task/tasktest"
 )
 
@@ -28,10 +29,10 @@ func smallDisk(t *testing.T, size string) string {
 // A disk that is too small for the model is detected before training.
 func TestNoRoomForModel(t *testing.T) {
 	dir := smallDisk(t, "64k")
-	_, err := Run(t.Context(), Config{RunFile: tasktest.Small(), Out: filepath.Join(dir, "model"),
-		Listen:   []string{"/ip4/127.0.0.1/tcp/0"},
-		Progress: func(Progress) { t.Error("training started") }})
-	var wrong *ConfigError
+	_, err := shoal.Run(t.Context(), shoal.Config{RunFile: tasktest.Small(), Out: filepath.Join(dir, "model"),
+		Listen:   loopback,
+		Progress: func(shoal.Progress) { t.Error("training started") }})
+	var wrong *shoal.ConfigError
 	if !errors.As(err, &wrong) || wrong.Field != "out" || !strings.Contains(err.Error(), "left") {
 		t.Errorf("run ended with %v", err)
 	}

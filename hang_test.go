@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 )
 
@@ -38,7 +39,7 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 	end := func() { once.Do(func() { close(over) }) }
 	defer end()
 	link := make(chan string, 2)
-	reports, errs := make([]*Report, 2), make([]error, 2)
+	reports, errs := make([]*shoal.Report, 2), make([]error, 2)
 	var others, hanging sync.WaitGroup
 	for i, cfg := range peers(2, nil) {
 		cfg.Listen, cfg.Slow = []string{"127.0.0.1:0"}, 32 // so that the third one always has something to compute
@@ -49,24 +50,24 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 			} else {
 				cfg.Link = <-link
 			}
-			reports[i], errs[i] = Run(ctx, cfg)
+			reports[i], errs[i] = shoal.Run(ctx, cfg)
 		})
 	}
 	hung := false
 	var back error // the third peer's error after it wakes up
 	hanging.Go(func() {
-		cfg := Config{Link: <-link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}, At: func(p fsdp.Point) {
+		cfg := shoal.Config{Link: <-link, Memory: 1 << 30, Cores: 1, Listen: []string{"127.0.0.1:0"}, At: func(p fsdp.Point) {
 			if p.Step >= 3 && at(p) {
 				hung = true
 				<-over
 			}
 		}}
-		_, back = Run(ctx, cfg)
+		_, back = shoal.Run(ctx, cfg)
 	})
 	others.Wait()
 	end()
 	hanging.Wait()
-	if !errors.Is(back, ErrEnded) || !strings.Contains(back.Error(), "took part up to step 3 of ") {
+	if !errors.Is(back, shoal.ErrEnded) || !strings.Contains(back.Error(), "took part up to step 3 of ") {
 		t.Errorf("the peer woke up after the end and got %v", back)
 	}
 	for i, r := range reports {

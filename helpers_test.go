@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -9,11 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/task/tasktest"
 )
 
+// loopback is a Config.Listen that keeps a test on this machine.
+var loopback = []string{"/ip4/127.0.0.1/tcp/0"}
+
 // runTogether runs cfgs in this process, over real streams on loopback: the first starts the run, the others join it.
-func runTogether(t testing.TB, cfgs ...Config) []*Report {
+func runTogether(t testing.TB, cfgs ...shoal.Config) []*shoal.Report {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -27,13 +31,13 @@ func runTogether(t testing.TB, cfgs ...Config) []*Report {
 }
 
 // runAll runs cfgs until all have ended. The first starts the run and the others join. Any error calls cancel.
-func runAll(ctx context.Context, cancel func(), cfgs []Config) ([]*Report, []error) {
-	reports := make([]*Report, len(cfgs))
+func runAll(ctx context.Context, cancel func(), cfgs []shoal.Config) ([]*shoal.Report, []error) {
+	reports := make([]*shoal.Report, len(cfgs))
 	errs := make([]error, len(cfgs))
 	link := make(chan string, 1)
 	var wg sync.WaitGroup
 	for i, cfg := range cfgs {
-		cfg.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
+		cfg.Listen = loopback
 		wg.Go(func() {
 			if i == 0 {
 				cfg.Peers = len(cfgs)
@@ -45,7 +49,7 @@ func runAll(ctx context.Context, cancel func(), cfgs []Config) ([]*Report, []err
 				case <-ctx.Done():
 				}
 			}
-			if reports[i], errs[i] = Run(ctx, cfg); errs[i] != nil {
+			if reports[i], errs[i] = shoal.Run(ctx, cfg); errs[i] != nil {
 				cancel()
 			}
 		})
@@ -55,10 +59,10 @@ func runAll(ctx context.Context, cancel func(), cfgs []Config) ([]*Report, []err
 }
 
 // peers returns n configurations of the small run with equal memory.
-func peers(n int, change func(i int, c *Config)) []Config {
-	var list []Config
+func peers(n int, change func(i int, c *shoal.Config)) []shoal.Config {
+	var list []shoal.Config
 	for i := range n {
-		c := Config{Memory: 1 << 30, Cores: 1}
+		c := shoal.Config{Memory: 1 << 30, Cores: 1}
 		if i == 0 {
 			c.RunFile = tasktest.Small()
 		}
@@ -70,7 +74,7 @@ func peers(n int, change func(i int, c *Config)) []Config {
 	return list
 }
 
-func sameRun(t *testing.T, want, got *Report) {
+func sameRun(t *testing.T, want, got *shoal.Report) {
 	t.Helper()
 	if got.StateHash != want.StateHash {
 		t.Errorf("state hash %s, want %s", got.StateHash, want.StateHash)

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/text"
 )
 
@@ -19,24 +20,24 @@ func TestWhatOthersSay(t *testing.T) {
 	cfgs := peers(2, nil)
 	cfgs[0].RunFile.Train.Steps = 40
 	var said []string
-	links, live := make(chan string, 1), make(chan *Live, 1)
+	links, live := make(chan string, 1), make(chan *shoal.Live, 1)
 	cfgs[0].Peers, cfgs[0].OnLink = 2, func(link string) { links <- link }
-	cfgs[0].OnNotice, cfgs[0].OnLive = func(s string) { said = append(said, s) }, func(l *Live) { live <- l }
-	cfgs[1].Progress = func(p Progress) {
+	cfgs[0].OnNotice, cfgs[0].OnLive = func(s string) { said = append(said, s) }, func(l *shoal.Live) { live <- l }
+	cfgs[1].Progress = func(p shoal.Progress) {
 		if p.Step == 3 {
 			leave(errors.New("bad\x1b]0;news\x07\u202efor\u009b2J\nshoal: you"))
 		}
 	}
 	for i := range cfgs {
-		cfgs[i].Listen = []string{"/ip4/127.0.0.1/tcp/0"}
+		cfgs[i].Listen = loopback
 	}
 	var both sync.WaitGroup
 	defer both.Wait()
 	both.Go(func() {
 		cfgs[1].Link = <-links
-		Run(leaving, cfgs[1])
+		shoal.Run(leaving, cfgs[1])
 	})
-	r, err := Run(ctx, cfgs[0])
+	r, err := shoal.Run(ctx, cfgs[0])
 	if err != nil {
 		cancel()
 		t.Fatal(err)

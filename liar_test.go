@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/swarm"
 	"shoal/swarm/wire"
@@ -46,10 +47,10 @@ type liar struct {
 
 func (l *liar) tell() { l.once.Do(func() { l.told(time.Now()) }) }
 
-func (l *liar) install(c *Config) {
-	c.hooks.WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
+func (l *liar) install(c *shoal.Config) {
+	shoal.HooksOf(c).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
 	if l.control != nil {
-		c.hooks.WrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
+		shoal.HooksOf(c).WrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
 	}
 }
 

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
 	"shoal/swarm"
@@ -29,7 +30,7 @@ type trial struct {
 	checkpoints bool
 }
 
-func lyingRun() *RunFile {
+func lyingRun() *shoal.RunFile {
 	r := tasktest.Small()
 	r.Train.Steps, r.Train.Microbatch, r.Data.Samples, r.Data.Eval = 12, 1, 160, 8
 	r.Mesh.AuditEvery, r.Mesh.Standby = 2, "never" // a peer that stands by has little to lie about
@@ -39,7 +40,7 @@ func lyingRun() *RunFile {
 // One peer starts lying at some step. It is named and banned, no other peer is removed, and the run ends with the
 // correct hash.
 func TestLies(t *testing.T) {
-	want := runTogether(t, Config{RunFile: lyingRun(), Cores: 1})[0]
+	want := runTogether(t, shoal.Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
 	if *lieSeeds == 0 {
 		sizes = sizes[:1]
@@ -70,15 +71,15 @@ func TestLies(t *testing.T) {
 
 // played is the result of a trial.
 type played struct {
-	reports []*Report
+	reports []*shoal.Report
 	errs    []error
 
 	mu      sync.Mutex
 	ids     []string
 	liar    int
 	told    time.Time
-	commits []time.Time // as the peer after the liar saw them
-	status  Status      // that peer's last status
+	commits []time.Time  // as the peer after the liar saw them
+	status  shoal.Status // that peer's last status
 }
 
 // play runs the trial. The seed chooses the liar and the step of its first lie. The leader never lies about the log,
@@ -89,7 +90,7 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 	rng, dir := rand.New(rand.NewPCG(uint64(seed), uint64(n))), t.TempDir()
 	from, order := 3+rng.IntN(3), rng.Perm(n)
 	p, liars := &played{ids: make([]string, n), liar: -1}, make([]liar, n)
-	choose := func(s Status) int {
+	choose := func(s shoal.Status) int {
 		for _, i := range order {
 			for _, m := range s.Members {
 				if m.Peer == p.ids[i] && (c.lie.control == nil || m.Peer != s.Leader && (c.name != "term" || !m.Voter)) {
@@ -99,7 +100,7 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 		}
 		panic("nobody can tell this lie")
 	}
-	p.reports, p.errs = runAll(ctx, func() {}, peers(n, func(i int, cfg *Config) {
+	p.reports, p.errs = runAll(ctx, func() {}, peers(n, func(i int, cfg *shoal.Config) {
 		if i == 0 {
 			cfg.RunFile = lyingRun()
 			cfg.RunFile.Mesh.Backups = c.backups
@@ -111,9 +112,9 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 		}
 		liars[i].lie, liars[i].told = c.lie, func(at time.Time) { p.told = at }
 		liars[i].install(cfg)
-		var live *Live
-		cfg.OnLive = func(l *Live) { live = l }
-		cfg.Progress = func(at Progress) {
+		var live *shoal.Live
+		cfg.OnLive = func(l *shoal.Live) { live = l }
+		cfg.Progress = func(at shoal.Progress) {
 			s := live.Status()
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -129,7 +130,7 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 	return p
 }
 
-func (c trial) check(t *testing.T, p *played, want *Report) {
+func (c trial) check(t *testing.T, p *played, want *shoal.Report) {
 	if p.told.IsZero() {
 		t.Fatalf("no lie was told: %v", p.errs)
 	}
@@ -185,18 +186,18 @@ func TestOutMeansOut(t *testing.T) {
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer cancel()
-	links, lives := make(chan string, 1), make(chan *Live, 1)
+	links, lives := make(chan string, 1), make(chan *shoal.Live, 1)
 	cfgs := peers(3, nil)
 	cfgs[0].RunFile.Train.Steps = 1_000_000
-	cfgs[1].OnOwnLink, cfgs[1].OnLive = func(l string) { links <- l }, func(l *Live) { lives <- l }
+	cfgs[1].OnOwnLink, cfgs[1].OnLive = func(l string) { links <- l }, func(l *shoal.Live) { lives <- l }
 	others.Go(func() { runAll(ctx, cancel, cfgs[:2]) })
 	live, third := <-lives, cfgs[2]
 	third.Link, third.Listen, third.Identity = <-links, []string{"127.0.0.1:0"}, filepath.Join(t.TempDir(), "key")
 	broken, l := third, &liar{lie: whenComputing(notANumber), told: func(time.Time) {}}
 	l.on.Store(true)
 	l.install(&broken)
-	for _, cfg := range []Config{broken, third} {
-		if _, err := Run(ctx, cfg); err == nil || !strings.Contains(err.Error(), "is banned: it got NaN") {
+	for _, cfg := range []shoal.Config{broken, third} {
+		if _, err := shoal.Run(ctx, cfg); err == nil || !strings.Contains(err.Error(), "is banned: it got NaN") {
 			t.Fatalf("the banned peer ended with %v", err)
 		}
 	}
@@ -204,8 +205,8 @@ func TestOutMeansOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	back := false
-	third.Progress = func(Progress) { back = true; cancel() }
-	if _, err := Run(ctx, third); !back {
+	third.Progress = func(shoal.Progress) { back = true; cancel() }
+	if _, err := shoal.Run(ctx, third); !back {
 		t.Errorf("after it was readmitted: %v", err)
 	}
 }

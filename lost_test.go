@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
 )
@@ -33,7 +34,7 @@ func lostBeforeItsLastGradient(t *testing.T) bool {
 	given := make(chan struct{}) // closed when rank 0 is only waiting for gradients
 	var mu sync.Mutex
 	reduced := 0
-	first := Config{RunFile: tasktest.Small(), Memory: 1 << 30, Cores: 1, Peers: 2, Listen: []string{"/ip4/127.0.0.1/tcp/0"},
+	first := shoal.Config{RunFile: tasktest.Small(), Memory: 1 << 30, Cores: 1, Peers: 2, Listen: loopback,
 		OnLink: func(l string) { link <- l },
 		Trace: func(e fsdp.Event) {
 			mu.Lock()
@@ -45,7 +46,7 @@ func lostBeforeItsLastGradient(t *testing.T) bool {
 			}
 		}}
 	roots, over := 0, make(chan struct{})
-	second := Config{Memory: 1 << 30, Cores: 1, Listen: first.Listen, Trace: func(e fsdp.Event) {
+	second := shoal.Config{Memory: 1 << 30, Cores: 1, Listen: first.Listen, Trace: func(e fsdp.Event) {
 		if e.Kind != fsdp.TraceBackward || e.Step != step || e.Unit != 0 {
 			return
 		}
@@ -60,9 +61,9 @@ func lostBeforeItsLastGradient(t *testing.T) bool {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		second.Link = <-link
-		Run(ctx, second)
+		shoal.Run(ctx, second)
 	})
-	r, err := Run(ctx, first)
+	r, err := shoal.Run(ctx, first)
 	close(over)
 	wg.Wait()
 	if err != nil {

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal"
 	"shoal/runfile"
 )
 
@@ -17,7 +18,7 @@ var numerics = flag.Bool("numerics", false,
 	"compare the formats of precision.reduce, for some minutes, and write the table to docs/numerics.md")
 
 // textRun returns a run that trains a small language model on the example text for seven epochs.
-func textRun(reduce string, seed uint64) *RunFile {
+func textRun(reduce string, seed uint64) *shoal.RunFile {
 	r, err := runfile.Parse([]byte(`name: numerics
 model: {type: gpt, vocab: 256, context: 64, dim: 64, depth: 2, heads: 4}
 data: {source: text, path: examples/harbour.txt}
@@ -57,7 +58,7 @@ func TestNumerics(t *testing.T) {
 		got[f] = &finals{}
 		for _, seed := range []uint64{1, 2, 3} {
 			run := textRun(f, seed)
-			r := runTogether(t, peers(2, func(i int, c *Config) {
+			r := runTogether(t, peers(2, func(i int, c *shoal.Config) {
 				if i == 0 {
 					c.RunFile = run
 				} else {

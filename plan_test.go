@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/runfile"
@@ -40,7 +41,7 @@ func TestPlanOfBytes(t *testing.T) {
 				t.Fatal(err)
 			}
 			planned := tk.Forecast(tk.EqualViews(c.peers))
-			r := runTogether(t, peers(c.peers, func(i int, cfg *Config) {
+			r := runTogether(t, peers(c.peers, func(i int, cfg *shoal.Config) {
 				if i == 0 {
 					cfg.RunFile = &run
 				}
@@ -62,8 +63,9 @@ func TestPlanOfBytes(t *testing.T) {
 }
 
 // smallPlan returns the settings for a quick plan of the small run.
-func smallPlan(change func(*PlanConfig)) PlanConfig {
-	c := PlanConfig{RunFile: tasktest.Small(), Peers: 2, Cores: 1, Memory: 1 << 30, measureFor: 50 * time.Millisecond}
+func smallPlan(change func(*shoal.PlanConfig)) shoal.PlanConfig {
+	c := shoal.PlanConfig{RunFile: tasktest.Small(), Peers: 2, Cores: 1, Memory: 1 << 30}
+	shoal.MeasureFor(&c, 50*time.Millisecond)
 	if change != nil {
 		change(&c)
 	}
@@ -73,12 +75,12 @@ func smallPlan(change func(*PlanConfig)) PlanConfig {
 func TestMakePlan(t *testing.T) {
 	even := tasktest.Small()
 	even.Precision.Reduce = "fp32" // so that work is dealt evenly
-	run := runTogether(t, peers(2, func(i int, c *Config) {
+	run := runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.RunFile = even
 		}
 	})...)[0]
-	p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile, c.Here = even, 2 }))
+	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) { c.RunFile, c.Here = even, 2 }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,15 +104,15 @@ func TestMakePlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	back := new(Plan)
+	back := new(shoal.Plan)
 	if err := json.Unmarshal(text, back); err != nil || *back != *p {
 		t.Errorf("the plan comes back as %+v, %v", back, err)
 	}
-	for name, spoil := range map[string]func(*Plan){
-		"no time":  func(p *Plan) { p.StepSeconds = 0 },
-		"ages":     func(p *Plan) { p.StepSeconds = 1e300 },
-		"nothing":  func(p *Plan) { p.RestBytes = 0 },
-		"negative": func(p *Plan) { p.RunTraffic = -5 },
+	for name, spoil := range map[string]func(*shoal.Plan){
+		"no time":  func(p *shoal.Plan) { p.StepSeconds = 0 },
+		"ages":     func(p *shoal.Plan) { p.StepSeconds = 1e300 },
+		"nothing":  func(p *shoal.Plan) { p.RestBytes = 0 },
+		"negative": func(p *shoal.Plan) { p.RunTraffic = -5 },
 	} {
 		if spoil(back); back.Check(even, 2) == nil {
 			t.Errorf("a damaged plan was accepted: %s", name)
@@ -120,7 +122,7 @@ func TestMakePlan(t *testing.T) {
 	other := *even
 	other.Train.Batch++
 	for why, err := range map[string]error{
-		"run": p.Check(&other, 2), "peers": p.Check(even, 3), "version": new(Plan).Check(even, 2),
+		"run": p.Check(&other, 2), "peers": p.Check(even, 3), "version": new(shoal.Plan).Check(even, 2),
 	} {
 		if err == nil {
 			t.Errorf("a plan with the wrong %s was accepted", why)
@@ -133,7 +135,7 @@ func TestMakePlan(t *testing.T) {
 
 // On a slow link, the transfer time determines the step time.
 func TestPlanOfSlowLink(t *testing.T) {
-	p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) {
+	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
 		c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything
 		c.Link, c.Latency = 1e5, 10*time.Millisecond
 	}))
@@ -153,7 +155,7 @@ func TestPlanOfSlowLink(t *testing.T) {
 // Planning works with fewer microbatches than peers, and with too many peers to give each its own streams.
 func TestPlanOfMany(t *testing.T) {
 	for _, c := range []struct{ peers, here, batch int }{{2, 1, 4}, {3, 2, 4}, {5, 5, 8}, {32, 1, 16}, {20, 20, 100}} {
-		p, err := MakePlan(t.Context(), smallPlan(func(cfg *PlanConfig) {
+		p, err := shoal.MakePlan(t.Context(), smallPlan(func(cfg *shoal.PlanConfig) {
 			cfg.Peers, cfg.Here, cfg.RunFile.Train.Batch, cfg.Memory = c.peers, c.here, c.batch, 0
 		}))
 		if err != nil {
@@ -169,27 +171,27 @@ func TestPlanOfMany(t *testing.T) {
 }
 
 func TestPlanRefuses(t *testing.T) {
-	for field, change := range map[string]func(*PlanConfig){
-		"peers":   func(c *PlanConfig) { c.Peers = 99 },
-		"here":    func(c *PlanConfig) { c.Here = 3 },
-		"here ":   func(c *PlanConfig) { c.Here = -1 },
-		"cores":   func(c *PlanConfig) { c.Cores = -1 },
-		"cores ":  func(c *PlanConfig) { c.Cores = task.AllCores() + 1 },
-		"memory":  func(c *PlanConfig) { c.Memory = -1 },
-		"kernel":  func(c *PlanConfig) { c.Kernel = "abacus" },
-		"link":    func(c *PlanConfig) { c.Link = -1 },
-		"latency": func(c *PlanConfig) { c.Link, c.Latency = 1e6, -1 },
-		"":        func(c *PlanConfig) { c.RunFile.Model.Type, c.RunFile.Data.Source = "custom", "custom" },
+	for field, change := range map[string]func(*shoal.PlanConfig){
+		"peers":   func(c *shoal.PlanConfig) { c.Peers = 99 },
+		"here":    func(c *shoal.PlanConfig) { c.Here = 3 },
+		"here ":   func(c *shoal.PlanConfig) { c.Here = -1 },
+		"cores":   func(c *shoal.PlanConfig) { c.Cores = -1 },
+		"cores ":  func(c *shoal.PlanConfig) { c.Cores = task.AllCores() + 1 },
+		"memory":  func(c *shoal.PlanConfig) { c.Memory = -1 },
+		"kernel":  func(c *shoal.PlanConfig) { c.Kernel = "abacus" },
+		"link":    func(c *shoal.PlanConfig) { c.Link = -1 },
+		"latency": func(c *shoal.PlanConfig) { c.Link, c.Latency = 1e6, -1 },
+		"":        func(c *shoal.PlanConfig) { c.RunFile.Model.Type, c.RunFile.Data.Source = "custom", "custom" },
 	} {
-		_, err := MakePlan(t.Context(), smallPlan(change))
-		var wrong *ConfigError
+		_, err := shoal.MakePlan(t.Context(), smallPlan(change))
+		var wrong *shoal.ConfigError
 		if !errors.As(err, &wrong) || wrong.Field != strings.TrimSpace(field) {
 			t.Errorf("%s: error %v", field, err)
 		}
 	}
-	big := smallPlan(func(c *PlanConfig) { c.RunFile.Model.Dim, c.RunFile.Model.Depth = 8192, 1024 })
-	var wrong *ConfigError
-	if _, err := MakePlan(t.Context(), big); !errors.As(err, &wrong) || wrong.Field != "peers" {
+	big := smallPlan(func(c *shoal.PlanConfig) { c.RunFile.Model.Dim, c.RunFile.Model.Depth = 8192, 1024 })
+	var wrong *shoal.ConfigError
+	if _, err := shoal.MakePlan(t.Context(), big); !errors.As(err, &wrong) || wrong.Field != "peers" {
 		t.Errorf("a model larger than this machine: %v", err)
 	}
 }
@@ -197,7 +199,9 @@ func TestPlanRefuses(t *testing.T) {
 // A plan fits only if the offered memory covers the peak.
 func TestPlanFits(t *testing.T) {
 	for _, memory := range []int64{1 << 20, 1 << 30} {
-		p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile.Model.Dim, c.Memory = 64, memory }))
+		p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
+			c.RunFile.Model.Dim, c.Memory = 64, memory
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -213,14 +217,14 @@ func TestPlanOfPacking(t *testing.T) {
 	run := tasktest.Small()
 	run.Wire.Packing = "on"
 	sent, packed := int64(0), int64(0)
-	for _, p := range runTogether(t, peers(2, func(i int, c *Config) {
+	for _, p := range runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.RunFile = run
 		}
 	})...)[0].Peers {
 		sent, packed = sent+p.PayloadRawBytes, packed+p.PayloadWireBytes
 	}
-	p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile = run }))
+	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) { c.RunFile = run }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +235,7 @@ func TestPlanOfPacking(t *testing.T) {
 	for link, want := range map[float64]bool{0: false, 1e6: true, 1e13: false} {
 		large := *tasktest.Small()
 		large.Model.Dim, large.Mesh.Backups = 128, 0
-		p, err := MakePlan(t.Context(), smallPlan(func(c *PlanConfig) { c.RunFile, c.Link = &large, link }))
+		p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) { c.RunFile, c.Link = &large, link }))
 		if err != nil {
 			t.Fatal(err)
 		}

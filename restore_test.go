@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/task/tasktest"
 )
 
@@ -20,20 +21,20 @@ func TestGoesBack(t *testing.T) {
 	dir, out := t.TempDir(), t.TempDir()
 	var said notices
 	var steps []int
-	reports := runTogether(t, savingPeers(3, dir, func(i int, c *Config) {
+	reports := runTogether(t, savingPeers(3, dir, func(i int, c *shoal.Config) {
 		switch i {
 		case 0:
 			c.RunFile.Mesh.Backups, c.RunFile.Mesh.LostAfter = 0, 1
 			c.OnNotice = said.add
-			c.Progress = func(p Progress) {
-				if p.Phase == Training {
+			c.Progress = func(p shoal.Progress) {
+				if p.Phase == shoal.Training {
 					steps = append(steps, p.Step)
 				}
 			}
 		case 1:
 			c.Out = out
 		case 2:
-			c.Progress = func(p Progress) {
+			c.Progress = func(p shoal.Progress) {
 				if p.Step == 15 {
 					runtime.Goexit()
 				}
@@ -70,7 +71,7 @@ func TestGoesBack(t *testing.T) {
 	if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
 		t.Errorf("found %v at the end, want the newest two", got)
 	}
-	if _, err := OpenTrained(out); err != nil {
+	if _, err := shoal.OpenTrained(out); err != nil {
 		t.Error(err)
 	}
 }
@@ -80,7 +81,7 @@ func TestGoesBack(t *testing.T) {
 func TestGoesBackWithoutAllFiles(t *testing.T) {
 	run := tasktest.Small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
-	want := runTogether(t, peers(1, func(_ int, c *Config) { c.RunFile = run })...)[0]
+	want := runTogether(t, peers(1, func(_ int, c *shoal.Config) { c.RunFile = run })...)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	kept, whole := *run, make(chan struct{}) // closed when there is a checkpoint
@@ -88,18 +89,18 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 	kept.Checkpoint.Every = 150
 	var link string
 	var said notices
-	cfgs := savingPeers(3, t.TempDir(), func(i int, c *Config) {
+	cfgs := savingPeers(3, t.TempDir(), func(i int, c *shoal.Config) {
 		switch i {
 		case 0:
 			c.RunFile = &kept
 			c.OnOwnLink = func(l string) { link = l }
-			c.Progress = func(p Progress) {
+			c.Progress = func(p shoal.Progress) {
 				if p.Step == 151 {
 					saved()
 				}
 			}
 		case 2:
-			c.Progress = func(p Progress) {
+			c.Progress = func(p shoal.Progress) {
 				if p.Peers == 5 {
 					runtime.Goexit()
 				}
@@ -107,7 +108,7 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 		}
 	})
 	cfgs[0].RunFile.Checkpoint.Every = 150
-	var late [2]*Report
+	var late [2]*shoal.Report
 	var lateErr [2]error
 	var wg sync.WaitGroup
 	for i := range late {
@@ -117,13 +118,13 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 			case <-ctx.Done():
 				return
 			}
-			late[i], lateErr[i] = Run(ctx, Config{Link: link, Memory: 1 << 30, Cores: 1,
-				Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Checkpoint: t.TempDir(), OnNotice: said.add})
+			late[i], lateErr[i] = shoal.Run(ctx, shoal.Config{Link: link, Memory: 1 << 30, Cores: 1,
+				Listen: loopback, Checkpoint: t.TempDir(), OnNotice: said.add})
 		})
 	}
 	reports, errs := runAll(ctx, cancel, cfgs)
 	wg.Wait()
-	for i, got := range []*Report{reports[0], reports[1], late[0], late[1]} {
+	for i, got := range []*shoal.Report{reports[0], reports[1], late[0], late[1]} {
 		if err := slices.Concat(errs[:2], lateErr[:])[i]; err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal"
 	"shoal/kernel/cpu/gemm"
 	"shoal/runfile"
 )
@@ -34,23 +35,25 @@ func TestOneRunOneHash(t *testing.T) {
 	type test struct {
 		name   string
 		n      int
-		change func(i int, c *Config)
+		change func(i int, c *shoal.Config)
 	}
-	mesh := func(f func(m *runfile.Mesh)) func(int, *Config) {
-		return func(i int, c *Config) {
+	mesh := func(f func(m *runfile.Mesh)) func(int, *shoal.Config) {
+		return func(i int, c *shoal.Config) {
 			if i == 0 {
 				f(&c.RunFile.Mesh)
 			}
 		}
 	}
-	packing := func(p string) func(int, *Config) {
-		return func(i int, c *Config) {
+	packing := func(p string) func(int, *shoal.Config) {
+		return func(i int, c *shoal.Config) {
 			if i == 0 {
 				c.RunFile.Wire.Packing = p
 			}
 		}
 	}
-	weights := func(w ...int64) func(int, *Config) { return func(i int, c *Config) { c.Memory = w[i] << 30 } }
+	weights := func(w ...int64) func(int, *shoal.Config) {
+		return func(i int, c *shoal.Config) { c.Memory = w[i] << 30 }
+	}
 	tests := []test{
 		{"again", 1, nil},
 		{"2 peers", 2, nil},
@@ -67,7 +70,7 @@ func TestOneRunOneHash(t *testing.T) {
 		{"recompute never", 2, mesh(func(m *runfile.Mesh) { m.Recompute = "never" })},
 		{"packing on", 2, packing("on")},
 		{"packing off", 2, packing("off")},
-		{"all at once", 3, func(i int, c *Config) {
+		{"all at once", 3, func(i int, c *shoal.Config) {
 			weights(5, 1, 1)(i, c)
 			c.Kernel = gemm.Paths()[i%len(gemm.Paths())]
 			mesh(func(m *runfile.Mesh) { m.Reshard, m.Recompute = "false", "always" })(i, c)
@@ -75,17 +78,17 @@ func TestOneRunOneHash(t *testing.T) {
 		}},
 	}
 	for _, path := range gemm.Paths() {
-		tests = append(tests, test{"kernel " + path, 1, func(_ int, c *Config) { c.Kernel = path }})
+		tests = append(tests, test{"kernel " + path, 1, func(_ int, c *shoal.Config) { c.Kernel = path }})
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			var samples int64
-			lives := make([]*Live, c.n)
-			reports := runTogether(t, peers(c.n, func(i int, cfg *Config) {
+			lives := make([]*shoal.Live, c.n)
+			reports := runTogether(t, peers(c.n, func(i int, cfg *shoal.Config) {
 				if c.change != nil {
 					c.change(i, cfg)
 				}
-				cfg.OnLive = func(l *Live) { lives[i] = l }
+				cfg.OnLive = func(l *shoal.Live) { lives[i] = l }
 			})...)
 			for _, got := range reports {
 				sameRun(t, want, got)
@@ -110,8 +113,8 @@ func TestOneRunOneHash(t *testing.T) {
 
 // fixed16 gives one hash for any number of peers. fp32 warns that it doesn't.
 func TestReduceOverStreams(t *testing.T) {
-	run := func(n int, reduce string, log *bytes.Buffer) *Report {
-		return runTogether(t, peers(n, func(i int, c *Config) {
+	run := func(n int, reduce string, log *bytes.Buffer) *shoal.Report {
+		return runTogether(t, peers(n, func(i int, c *shoal.Config) {
 			if i == 0 {
 				c.RunFile.Precision.Reduce = reduce
 				c.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))

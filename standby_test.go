@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"context"
@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/swarm"
 )
 
 // withSlowPeer returns three peers. The last one claims to need a minute per microbatch.
-func withSlowPeer() []Config {
+func withSlowPeer() []shoal.Config {
 	slow := &liar{lie: whenComputing(lie{ready: func(f []any) bool { f[readyCost] = 60_000_000; return true }})}
 	slow.told = func(time.Time) {}
 	slow.on.Store(true)
@@ -23,7 +24,7 @@ func withSlowPeer() []Config {
 	return cfgs
 }
 
-func standingBy(r *Report) (n int) {
+func standingBy(r *shoal.Report) (n int) {
 	for _, p := range r.Peers {
 		if p.StandingBy && p.ParametersOwned+p.BackupBytes == 0 {
 			n++
@@ -37,12 +38,12 @@ func TestStandsBy(t *testing.T) {
 	cfgs, ahead := withSlowPeer(), make(chan struct{})
 	var said notices
 	cfgs[2].OnNotice = said.add
-	cfgs[2].Progress = func(p Progress) {
+	cfgs[2].Progress = func(p shoal.Progress) {
 		if p.Step == 20 {
 			<-ahead
 		}
 	}
-	cfgs[0].Progress = func(p Progress) {
+	cfgs[0].Progress = func(p shoal.Progress) {
 		if p.Step == 29 {
 			close(ahead)
 		}
@@ -73,7 +74,7 @@ func TestStandbyStepsIn(t *testing.T) {
 	cfgs[2].OnNotice = func(text string) {
 		stands.CompareAndSwap(false, strings.Contains(text, "this peer is standing by"))
 	}
-	cfgs[0].Progress = func(Progress) {
+	cfgs[0].Progress = func(shoal.Progress) {
 		if stands.Load() {
 			runtime.Goexit()
 		}
@@ -105,9 +106,9 @@ func skipEntries() func(*swarm.Node, context.Context) (swarm.Entry, error) {
 
 func TestStandbyMissesSteps(t *testing.T) {
 	cfgs, engines := withSlowPeer(), 0
-	cfgs[2].hooks.Next = skipEntries()
-	slowed := cfgs[2].hooks.WrapComm
-	cfgs[2].hooks.WrapComm = func(c fsdp.TimedComm) fsdp.Comm {
+	shoal.HooksOf(&cfgs[2]).Next = skipEntries()
+	slowed := shoal.HooksOf(&cfgs[2]).WrapComm
+	shoal.HooksOf(&cfgs[2]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm {
 		engines++
 		return slowed(c)
 	}

@@ -1,9 +1,10 @@
-package shoal
+package shoal_test
 
 import (
 	"math"
 	"testing"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/report"
 )
@@ -12,7 +13,7 @@ import (
 // peer has to wait for the slow one.
 func TestTimesInReport(t *testing.T) {
 	ids := make([]string, 2)
-	reports := runTogether(t, peers(2, func(i int, c *Config) {
+	reports := runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.RunFile.Precision.Reduce, c.Slow = "fp32", 30
 		}

@@ -1,9 +1,10 @@
-package shoal
+package shoal_test
 
 import (
 	"sync"
 	"testing"
 
+	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/place"
 	"shoal/internal/task"
@@ -12,7 +13,7 @@ import (
 
 // allComputed repeats a run until every peer has computed in every step and received at least want bytes. On a busy
 // machine, a peer that is briefly slow gets no work in a step or in the evaluation, and then gathers nothing.
-func allComputed(t *testing.T, want []int64, run func() *Report) *Report {
+func allComputed(t *testing.T, want []int64, run func() *shoal.Report) *shoal.Report {
 	t.Helper()
 	for range 10 {
 		r := run()
@@ -60,8 +61,8 @@ func TestReceivedBytes(t *testing.T) {
 				cfg.Start.View = &fsdp.View{Rank: r, Size: len(want), Owner: at.Owner, Backups: at.Backups}
 				want[r] = fsdp.Received(&cfg, retried)
 			}
-			got := allComputed(t, want, func() *Report {
-				return runTogether(t, peers(len(want), func(i int, c *Config) {
+			got := allComputed(t, want, func() *shoal.Report {
+				return runTogether(t, peers(len(want), func(i int, c *shoal.Config) {
 					if i == 0 {
 						c.RunFile = &run
 					}
@@ -81,7 +82,7 @@ func TestReceivedBytes(t *testing.T) {
 func TestPrefetchOverStreams(t *testing.T) {
 	var mu sync.Mutex
 	var events []fsdp.Event
-	runTogether(t, peers(2, func(i int, c *Config) {
+	runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything and gather nothing
 			c.RunFile.Mesh.Standby = "never"

@@ -1,4 +1,4 @@
-package shoal
+package shoal_test
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal"
 	"shoal/internal/task/tasktest"
 )
 
@@ -18,17 +19,17 @@ func TestEvaluateTinyText(t *testing.T) {
 	run := tasktest.OnFiles("text")
 	run.Model.Context, run.Train.Steps, run.Train.Batch, run.Train.Microbatch = 8, 1, 1, 1
 	run.Train.Warmup = 0
-	cfg := Config{RunFile: run, Files: "text:" + file, Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
-		Listen: []string{"/ip4/127.0.0.1/tcp/0"}}
-	if _, err := Run(t.Context(), cfg); err != nil {
+	cfg := shoal.Config{RunFile: run, Files: "text:" + file, Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
+		Listen: loopback}
+	if _, err := shoal.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	m, err := OpenTrained(cfg.Out)
+	m, err := shoal.OpenTrained(cfg.Out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	_, err = m.Evaluate(t.Context(), Config{Files: cfg.Files})
+	_, err = m.Evaluate(t.Context(), shoal.Config{Files: cfg.Files})
 	if err == nil || !strings.Contains(err.Error(), "text is too short to hold anything out") {
 		t.Errorf("evaluated with %v", err)
 	}
@@ -39,21 +40,21 @@ func TestSampleOfALargeVocabulary(t *testing.T) {
 	run := tasktest.OnFiles("text")
 	run.Model.Vocab, run.Train.Steps, run.Train.Warmup = 300, 1, 0
 	var said notices
-	cfg := Config{RunFile: run, Files: tasktest.WriteFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
-		Listen: []string{"/ip4/127.0.0.1/tcp/0"}, OnNotice: said.add}
-	if _, err := Run(t.Context(), cfg); err != nil {
+	cfg := shoal.Config{RunFile: run, Files: tasktest.WriteFiles(t, "text"), Out: t.TempDir(), Memory: 1 << 30, Cores: 1,
+		Listen: loopback, OnNotice: said.add}
+	if _, err := shoal.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
 	if said.count("model.vocab is 300, and a text has 256 different bytes") != 1 {
 		t.Errorf("said %q", said.lines)
 	}
-	m, err := OpenTrained(cfg.Out)
+	m, err := shoal.OpenTrained(cfg.Out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
 	var text strings.Builder
-	err = m.Sample(t.Context(), &text, Sampling{Prompt: "The ", Tokens: 50, Temperature: 1})
+	err = m.Sample(t.Context(), &text, shoal.Sampling{Prompt: "The ", Tokens: 50, Temperature: 1})
 	if err != nil || text.Len() != 54 {
 		t.Errorf("sampled %d bytes, %v", text.Len(), err)
 	}
