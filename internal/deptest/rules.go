@@ -6,52 +6,137 @@ import (
 	"strings"
 )
 
-// A rule keeps packages away from imports. A pattern is an import path, or one with "/..." at its end for all below it
-// and itself.
+// A rule forbids imports. A pattern is an import path. If it ends in "/...", it also matches all packages below.
 type rule struct {
-	from   []string // whom it binds
-	except []string // whom it does not bind
-	never  []string // what these must not import
-	deep   bool     // neither by way of others; tests are left out then
-	code   bool     // only in code, tests may
+	from   []string // the packages it applies to
+	except []string // exceptions to from
+	never  []string // what they must not import
+	deep   bool     // not even indirectly; tests are exempt
+	code   bool     // tests are exempt
 	why    string
 }
 
 var rules = []rule{
-	{from: []string{"shoal/peer/..."}, never: []string{"shoal", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "shoal/kernel/..."}, deep: true,
-		why: "peer is only the network"},
-	{from: []string{"shoal/swarm/..."}, never: []string{"shoal", "shoal/peer/...", "shoal/fsdp/...", "shoal/model/...", "shoal/kernel/..."}, deep: true,
-		why: "swarm declares the Transport that it needs, and knows no training"},
-	{from: []string{"shoal/fsdp/..."}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "net"}, deep: true,
-		why: "fsdp declares the Comm that it needs"},
-	{from: []string{"shoal/model/..."}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"}, deep: true,
-		why: "a model does not know that it is sharded"},
-	{from: []string{"shoal/kernel/..."}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "net"}, deep: true,
-		why: "kernel knows nothing of networks"},
-	{from: []string{"shoal/internal/dataserve"}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/..."}, deep: true,
-		why: "dataserve declares the Transport that it needs"},
-	{from: []string{"shoal/internal/place"}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "shoal/kernel/...", "shoal/internal/..."},
-		why: "place is arithmetic that swarm and fsdp share"},
-	{from: []string{"shoal/swarm/member"}, never: []string{"net", "os", "time", "sync"}, code: true,
-		why: "the membership core has no clock, goroutine or I/O"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/peer/..."}, never: []string{"github.com/libp2p/...", "github.com/multiformats/..."},
-		why: "only peer imports libp2p"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/swarm/codec", "shoal/internal/source"}, never: []string{"github.com/klauspost/compress/..."},
-		why: "only swarm/codec compresses, and internal/source unpacks what people have"},
-	{from: []string{"shoal/internal/source"}, never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"}, deep: true,
-		why: "source reads files, and knows no run"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/kernel/cuda/..."}, never: []string{"github.com/ebitengine/purego/..."},
-		why: "only kernel/cuda calls libraries in C"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/cmd/...", "shoal/testnet", "shoal/wasm", "shoal/examples/...", "shoal/scripts/..."}, never: []string{"shoal/testnet", "shoal/cmd/..."},
-		why: "testnet, cmd and wasm are callers of package shoal"},
-	{from: []string{"shoal/..."}, except: []string{"shoal/cmd/...", "shoal/examples/...", "shoal/scripts/..."}, never: []string{"flag", "github.com/spf13/..."}, code: true,
-		why: "flags live in programs"},
+	{
+		from:  []string{"shoal/internal/session"},
+		never: []string{"shoal", "shoal/internal/predict"},
+		why:   "session implements the API, and doesn't plan",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal", "shoal/internal/session"},
+		never:  []string{"shoal/internal/session", "shoal/internal/predict", "shoal/internal/modeldir"},
+		why:    "programs use the API in package shoal",
+	},
+	{
+		from:  []string{"shoal/internal/task/...", "shoal/internal/modeldir"},
+		never: []string{"shoal", "shoal/peer/..."},
+		deep:  true,
+		why:   "tasks and model folders open no connections",
+	},
+	{
+		from:  []string{"shoal/internal/setting"},
+		never: []string{"shoal/..."},
+		why:   "any package must be able to import setting",
+	},
+	{
+		from:  []string{"shoal/..."},
+		never: []string{"shoal/internal/task/tasktest"},
+		code:  true,
+		why:   "tasktest is only for tests",
+	},
+	{
+		from:  []string{"shoal/peer/..."},
+		never: []string{"shoal", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "shoal/kernel/..."},
+		deep:  true,
+		why:   "peer is only the network",
+	},
+	{
+		from:  []string{"shoal/swarm/..."},
+		never: []string{"shoal", "shoal/peer/...", "shoal/fsdp/...", "shoal/model/...", "shoal/kernel/..."},
+		deep:  true,
+		why:   "swarm declares the Transport that it needs, and knows nothing of training",
+	},
+	{
+		from:  []string{"shoal/fsdp/..."},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "net"},
+		deep:  true,
+		why:   "fsdp declares the Comm that it needs",
+	},
+	{
+		from:  []string{"shoal/model/..."},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"},
+		deep:  true,
+		why:   "a model does not know that it is sharded",
+	},
+	{
+		from:  []string{"shoal/kernel/..."},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "net"},
+		deep:  true,
+		why:   "kernel knows nothing of networks",
+	},
+	{
+		from:  []string{"shoal/internal/dataserve"},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/..."},
+		deep:  true,
+		why:   "dataserve declares the Transport that it needs",
+	},
+	{
+		from: []string{"shoal/internal/place"},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...",
+			"shoal/kernel/...", "shoal/internal/..."},
+		why: "place is arithmetic that swarm and fsdp share",
+	},
+	{
+		from:  []string{"shoal/swarm/member"},
+		never: []string{"net", "os", "time", "sync"},
+		code:  true,
+		why:   "the membership core has no clock, goroutine or I/O",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/peer/..."},
+		never:  []string{"github.com/libp2p/...", "github.com/multiformats/..."},
+		why:    "only peer imports libp2p",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/swarm/codec", "shoal/internal/source"},
+		never:  []string{"github.com/klauspost/compress/..."},
+		why:    "only swarm/codec compresses, and internal/source unpacks users' files",
+	},
+	{
+		from:  []string{"shoal/internal/source"},
+		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"},
+		deep:  true,
+		why:   "source reads files, and knows nothing of runs",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/kernel/cuda/..."},
+		never:  []string{"github.com/ebitengine/purego/..."},
+		why:    "only kernel/cuda calls C libraries",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/cmd/...", "shoal/testnet", "shoal/wasm", "shoal/examples/...", "shoal/scripts/..."},
+		never:  []string{"shoal/testnet", "shoal/cmd/..."},
+		why:    "testnet, cmd and wasm are callers of package shoal",
+	},
+	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/cmd/...", "shoal/examples/...", "shoal/scripts/..."},
+		never:  []string{"flag", "github.com/spf13/..."},
+		code:   true,
+		why:    "flags live in programs",
+	},
 }
 
 // notForBrowser are the packages that need not build for js/wasm. All others must.
 var notForBrowser = []string{
-	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest", "shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...",
-	"shoal/internal/page", "shoal/internal/tab", "shoal/internal/browsertest",
+	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest",
+	"shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...", "shoal/internal/page",
+	"shoal/internal/tab",
 }
 
 func matches(path string, patterns []string) bool {
@@ -61,13 +146,13 @@ func matches(path string, patterns []string) bool {
 	})
 }
 
-// pkg is what `go list -json` tells of a package.
+// pkg is what `go list -json` reports about a package.
 type pkg struct {
 	ImportPath                         string
 	Imports, TestImports, XTestImports []string
 }
 
-// faults lists each import in pkgs that a rule forbids. pkgs has the packages bound by rules and all that they import.
+// faults lists each import in pkgs that a rule forbids. pkgs must include all dependencies.
 func faults(pkgs map[string]*pkg, rules []rule) []string {
 	var found []string
 	for _, p := range pkgs {
@@ -84,7 +169,7 @@ func faults(pkgs map[string]*pkg, rules []rule) []string {
 	return found
 }
 
-// imports lists the ways from p to what r forbids.
+// imports returns the import chains from p to packages that r forbids.
 func imports(pkgs map[string]*pkg, p *pkg, r rule) [][]string {
 	var found [][]string
 	if !r.deep {
