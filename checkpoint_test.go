@@ -107,6 +107,7 @@ func foldersIn(t *testing.T, dir string) []string {
 // another strategy. Four peers also resume the run of a single peer. All must match the losses and hash of an
 // uninterrupted run.
 func TestResumeAtAnySize(t *testing.T) {
+	skipIfShort(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	four, one := t.TempDir(), t.TempDir()
 	interrupted(t, 17, savingPeers(4, four, nil))
@@ -164,6 +165,7 @@ func TestResumeAtAnySize(t *testing.T) {
 }
 
 func TestResumeWithoutACheckpoint(t *testing.T) {
+	skipIfShort(t)
 	var said notices
 	want := runTogether(t, peers(1, nil)...)[0]
 	got := runTogether(t, savingPeers(2, filepath.Join(t.TempDir(), "new"), func(i int, c *shoal.Config) {
@@ -290,6 +292,7 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 // Peers that lack some or all of the checkpoint's files get their shards from the others after the first step. They
 // then save their shards in their own folders, where stale newer checkpoints have been set aside.
 func TestResumeWithoutTheFiles(t *testing.T) {
+	skipIfShort(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
 	interrupted(t, 22, savingPeers(2, dir, nil))
@@ -378,6 +381,7 @@ func savedFile(t *testing.T, dir string, step int, name string) string {
 // If a file of the newest checkpoint is truncated, changed or missing, the run names it and uses the previous
 // checkpoint. If no checkpoint is usable, the run doesn't start.
 func TestDamagedCheckpoint(t *testing.T) {
+	skipIfShort(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
 	interrupted(t, 22, savingPeers(3, dir, nil))
@@ -500,6 +504,7 @@ func TestExportCheckpoint(t *testing.T) {
 
 // Saving checkpoints, at any interval, doesn't change the result.
 func TestCheckpointsChangeNothing(t *testing.T) {
+	skipIfShort(t)
 	golden := golden(t)
 	for _, c := range []runfile.Checkpoint{{Every: 1, Keep: 1}, {Every: 7, Keep: 3}} {
 		dir := t.TempDir()

@@ -59,6 +59,7 @@ func manyChunksRun(source string) *shoal.RunFile {
 // Four peers reach the same hash whether all of them have the files or only one does. That holds with no disk cache, an
 // empty cache and a full one.
 func TestOnePeerHasTheData(t *testing.T) {
+	skipIfShort(t)
 	for _, source := range []string{"mnist", "text"} {
 		t.Run(source, func(t *testing.T) {
 			files, caches := manyChunks(t, source), t.TempDir()

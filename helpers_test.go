@@ -119,3 +119,10 @@ func (n *notices) count(part string) (c int) {
 	}
 	return c
 }
+
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}

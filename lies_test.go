@@ -40,6 +40,7 @@ func lyingRun() *shoal.RunFile {
 // One peer starts lying at some step. It is named and banned, no other peer is removed, and the run ends with the
 // correct hash.
 func TestLies(t *testing.T) {
+	skipIfShort(t)
 	want := runTogether(t, shoal.Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
 	if *lieSeeds == 0 {

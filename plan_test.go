@@ -21,6 +21,7 @@ func near(got, want, tolerance float64) bool { return math.Abs(got-want) <= tole
 // TestPlanOfBytes compares predicted memory and traffic with real runs. A busy machine makes peers seem unequal, so the
 // cases with more than two peers use formats in which work is dealt evenly, regardless of speed.
 func TestPlanOfBytes(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct {
 		strategy string
 		peers    int
@@ -154,6 +155,7 @@ func TestPlanOfSlowLink(t *testing.T) {
 
 // Planning works with fewer microbatches than peers, and with too many peers to give each its own streams.
 func TestPlanOfMany(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct{ peers, here, batch int }{{2, 1, 4}, {3, 2, 4}, {5, 5, 8}, {32, 1, 16}, {20, 20, 100}} {
 		p, err := shoal.MakePlan(t.Context(), smallPlan(func(cfg *shoal.PlanConfig) {
 			cfg.Peers, cfg.Here, cfg.RunFile.Train.Batch, cfg.Memory = c.peers, c.here, c.batch, 0
@@ -214,6 +216,7 @@ func TestPlanFits(t *testing.T) {
 
 // TestPlanOfPacking compares the predicted compression with a real run.
 func TestPlanOfPacking(t *testing.T) {
+	skipIfShort(t)
 	run := tasktest.Small()
 	run.Wire.Packing = "on"
 	sent, packed := int64(0), int64(0)

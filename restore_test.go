@@ -79,6 +79,7 @@ func TestGoesBack(t *testing.T) {
 // The run rolls back while two of its peers lack the checkpoint's files. These two stay members, wait until the others
 // have read it, and get their shards from them. All finish as if nothing had happened.
 func TestGoesBackWithoutAllFiles(t *testing.T) {
+	skipIfShort(t)
 	run := tasktest.Small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
 	want := runTogether(t, peers(1, func(_ int, c *shoal.Config) { c.RunFile = run })...)[0]

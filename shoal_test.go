@@ -77,6 +77,9 @@ func TestOneRunOneHash(t *testing.T) {
 			packing("on")(i, c)
 		}},
 	}
+	if testing.Short() {
+		tests = slices.DeleteFunc(tests, func(c test) bool { return c.name != "reshard true" && c.name != "all at once" })
+	}
 	for _, path := range gemm.Paths() {
 		tests = append(tests, test{"kernel " + path, 1, func(_ int, c *shoal.Config) { c.Kernel = path }})
 	}
@@ -113,6 +116,7 @@ func TestOneRunOneHash(t *testing.T) {
 
 // fixed16 gives one hash for any number of peers. fp32 warns that it doesn't.
 func TestReduceOverStreams(t *testing.T) {
+	skipIfShort(t)
 	run := func(n int, reduce string, log *bytes.Buffer) *shoal.Report {
 		return runTogether(t, peers(n, func(i int, c *shoal.Config) {
 			if i == 0 {

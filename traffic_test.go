@@ -32,6 +32,7 @@ func allComputed(t *testing.T, want []int64, run func() *shoal.Report) *shoal.Re
 
 // TestReceivedBytes compares the bytes counted on the peers' streams with the formula in docs/costs.md.
 func TestReceivedBytes(t *testing.T) {
+	skipIfShort(t)
 	for _, c := range []struct{ strategy, reshard, reduce string }{
 		{"fsdp", "auto", "fixed32"}, {"fsdp", "true", "fixed32"}, {"zero2", "auto", "fixed32"},
 		{"zero1", "auto", "fixed32"}, {"ddp", "auto", "fixed32"}, {"fsdp", "true", "fixed16"},
