@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Git for Windows sets core.autocrlf: the example text must be the same there, or its run ends with another hash.
+// Git for Windows sets core.autocrlf. That must not change the example text, or its run would end with another hash.
 func TestCheckoutOnWindows(t *testing.T) {
 	dir := t.TempDir()
 	copied := func(from, to string) []byte {

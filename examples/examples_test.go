@@ -48,7 +48,7 @@ func TestRunFiles(t *testing.T) {
 	}
 }
 
-// The first steps of the runs on files.
+// The examples that train on files lower their loss in the first steps.
 func TestRunsOnFiles(t *testing.T) {
 	for path, files := range map[string]func() string{
 		"text.yaml":    func() string { return "text:harbour.txt" },
@@ -75,8 +75,8 @@ func TestRunsOnFiles(t *testing.T) {
 	}
 }
 
-// stubSlurm runs a job's tasks side by side on this machine, and ends none because another one fails: a run goes on
-// without it. stubShoal prints what it is called with.
+// stubSlurm runs a job's tasks in parallel on this machine. If one fails, the others keep running, as the peers of a
+// run do. stubShoal records its arguments.
 const (
 	stubSlurm = `#!/bin/bash
 pids=()

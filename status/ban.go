@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// FindBan is the ban of the peer that a user names: by its id, or by the end of that as it is shown.
+// FindBan returns the ban on the named peer. name is a peer id or a suffix of one, such as Write prints. FindBan fails
+// unless exactly one banned peer matches.
 func (s *Status) FindBan(name string) (Ban, error) {
 	end := strings.TrimLeft(strings.TrimSpace(name), "….")
 	var found []Ban

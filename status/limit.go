@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// InView is the number of members that take part in steps.
+// InView returns the number of members in the view. Only these take part in steps.
 func (s *Status) InView() (n int) {
 	for _, m := range s.Members {
 		if m.Rank >= 0 {
@@ -15,7 +15,7 @@ func (s *Status) InView() (n int) {
 	return n
 }
 
-// holders is how many of them don't stand by.
+// holders counts the members of the view that are not standing by.
 func (s *Status) holders() (n int) {
 	for _, m := range s.Members {
 		if m.Rank >= 0 && !m.Standby {
@@ -25,7 +25,7 @@ func (s *Status) holders() (n int) {
 	return n
 }
 
-// ToFill is the number of ranges that members are still to get.
+// ToFill returns the number of ranges that members have yet to receive.
 func (s *Status) ToFill() (n int) {
 	for _, m := range s.Members {
 		n += m.ToFill
@@ -33,7 +33,8 @@ func (s *Status) ToFill() (n int) {
 	return n
 }
 
-// Survival says how many simultaneous deaths nothing is lost by, and why not more.
+// Survival describes how many simultaneous deaths the run survives and what limits that number. The text completes the
+// phrase "The run survives".
 func (s *Status) Survival() string {
 	if s.Stuck != "" {
 		return "no death: the run waits already"
@@ -67,7 +68,8 @@ func (s *Status) Survival() string {
 	return n + ": " + strings.Join(why, ", and ")
 }
 
-// Data says how many peers have all files of the run's data, and what becomes of it when they die; empty if there are none.
+// Data describes how many peers have all of the run's data files, and warns if fewer than two do. It returns "" if the
+// run doesn't train on files.
 func (s *Status) Data() string {
 	if !s.Files {
 		return ""
@@ -88,7 +90,7 @@ func (s *Status) Data() string {
 	return fmt.Sprintf("%d of %d peers have all of it", len(with), len(s.Members))
 }
 
-// backed says why there are no more backups.
+// backed explains what limits the number of backups.
 func (s *Status) backed() string {
 	others := s.holders() - 1
 	fills := s.ToFill()
@@ -105,13 +107,13 @@ func (s *Status) backed() string {
 	return fmt.Sprintf("mesh.backups is %d", s.Wanted)
 }
 
-// voted says why there are no more voters.
+// voted explains what limits the number of voters.
 func (s *Status) voted() string {
 	next := map[int]string{1: ", 3 take 3 daemons", 3: ", 5 take 5 daemons"}[s.Voters]
 	return fmt.Sprintf("the log has %d voter%s%s", s.Voters, plural(s.Voters), next)
 }
 
-// voter is the first voter's peer id.
+// voter returns the first voter's peer id.
 func (s *Status) voter() string {
 	for _, m := range s.Members {
 		if m.Voter {

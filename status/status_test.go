@@ -14,7 +14,7 @@ import (
 	"shoal/report"
 )
 
-// example is a run of four that has just lost a fifth.
+// example returns a run of four peers that has just lost a fifth.
 func example() *Status {
 	return &Status{
 		Version: Version, RunID: "5f0c" + strings.Repeat("9a", 30), Name: "digits", Strategy: "fsdp", PID: 4242, Peer: "12D3KooWAAAAAAA1",
@@ -49,8 +49,7 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// Whatever is in it, no line is longer than a terminal is wide, and nothing that another peer has said reaches the
-// terminal as anything but text.
+// No line is wider than the terminal, and no control character from another peer gets through.
 func TestWriteIsBounded(t *testing.T) {
 	s := example()
 	long := strings.Repeat("x", 300) + "\x1b[2J\n" + strings.Repeat("word ", 100)
@@ -145,7 +144,7 @@ func TestSort(t *testing.T) {
 	}
 }
 
-// The JSON form comes back as it was, also a loss that is no number.
+// A status survives a round trip through JSON, and a NaN loss is encoded as null.
 func TestJSON(t *testing.T) {
 	s := example()
 	text, err := json.Marshal(s)

@@ -17,7 +17,7 @@ import (
 
 const (
 	width  = 80 // columns
-	margin = 10 // of the label in front of a paragraph
+	margin = 10 // columns for a paragraph's label
 	gap    = 2  // between columns
 )
 
@@ -31,7 +31,8 @@ func Sort(members []Member) {
 	})
 }
 
-// Write shows s to people, on at most 80 columns.
+// Write writes s to w in the format of `shoal status`. Lines have at most 80 columns, and control characters in text
+// from other peers never reach the terminal.
 func (s *Status) Write(w io.Writer) error {
 	var b bytes.Buffer
 	paragraph(&b, "run", fmt.Sprintf("%s  %s", s.Name, cut(s.RunID, 16)))
@@ -62,7 +63,7 @@ func (s *Status) Write(w io.Writer) error {
 	return err
 }
 
-// removals are the bans and the other faults, the newest first.
+// removals writes the bans and then the other faults, newest first.
 func (s *Status) removals(b *bytes.Buffer) {
 	if len(s.Faults)+len(s.Banned) > 0 {
 		b.WriteString("\n")
@@ -117,7 +118,7 @@ func (s *Status) mesh() string {
 	return text
 }
 
-// waitsFor says what this peer is busy with, and for whom it waits.
+// waitsFor describes what this peer is doing and which peers it is waiting for.
 func (s *Status) waitsFor() string {
 	text := plain.Line(s.Phase)
 	if text != "" && s.Unit >= 0 {
@@ -136,7 +137,7 @@ func (s *Status) waitsFor() string {
 	return text + "waiting for " + strings.Join(names, ", ")
 }
 
-// table is a row per member.
+// table writes one row per member.
 func (s *Status) table(b *bytes.Buffer) {
 	var owned, backed int64
 	for _, m := range s.Members {
@@ -157,7 +158,7 @@ func (s *Status) table(b *bytes.Buffer) {
 	}
 	w.Flush()
 	for line := range strings.Lines(rows.String()) {
-		b.WriteString(line[gap:]) // which is in front of the first column too
+		b.WriteString(line[gap:]) // tabwriter pads the first column too
 	}
 }
 
@@ -180,7 +181,7 @@ func (s *Status) role(m Member) string {
 	return "learner"
 }
 
-// share is part of all in percent.
+// share formats part as a percentage of all.
 func share(part, all int64) string {
 	if all <= 0 {
 		return "-"
@@ -195,7 +196,7 @@ func none(n int) string {
 	return fmt.Sprint(n)
 }
 
-// speed is a microbatch's time.
+// speed formats the time per microbatch.
 func speed(micros int64) string {
 	switch {
 	case micros < 0:
@@ -208,7 +209,7 @@ func speed(micros int64) string {
 	return fmt.Sprintf("%.1f s", float64(micros)/1e6)
 }
 
-// ago is a time in its largest unit.
+// ago formats a duration in a suitable unit.
 func ago(seconds float64) string {
 	switch {
 	case seconds < 120:
@@ -221,7 +222,7 @@ func ago(seconds float64) string {
 	return fmt.Sprintf("%.0f days", seconds/86400)
 }
 
-// short is the end of a peer id: all Ed25519 ids begin alike.
+// short returns the end of a peer id, because all Ed25519 ids start the same way.
 func short(id string) string {
 	id = plain.Line(id)
 	if n := utf8.RuneCountInString(id); n > 8 {
@@ -237,7 +238,7 @@ func cut(text string, most int) string {
 	return plain.Line(text)
 }
 
-// paragraph is text behind a label, wrapped.
+// paragraph writes a label followed by wrapped text.
 func paragraph(b *bytes.Buffer, label, text string) {
 	line := fmt.Sprintf("%-*s", margin, label)
 	used := 0 // words on this line

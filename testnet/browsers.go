@@ -13,8 +13,8 @@ import (
 	"shoal/wasm/web"
 )
 
-// findDist sees to it that there is a built peer for browsers: the one that is named, the one inside this program, or one that
-// is built into the folder at.
+// findDist makes sure that a build of the browser peer exists. It uses c.Dist or the build embedded in this program. If
+// there is neither, it builds the peer into the folder at.
 func (c *Config) findDist(ctx context.Context, at string) error {
 	if _, err := chromium.Find(); err != nil {
 		return &shoal.ConfigError{Field: "browsers", Err: err}

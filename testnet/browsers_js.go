@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// findDist fails: a browser can't start others.
+// findDist always fails, because a browser can't start other browsers.
 func (c *Config) findDist(context.Context, string) error {
 	return fmt.Errorf("testnet: browsers: %w", errors.ErrUnsupported)
 }

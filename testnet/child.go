@@ -11,26 +11,26 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// How often a child looks whether its standing has changed, and how often it tells it in any case.
+// A child checks its Standing for changes every lookPause, and sends it at least every tellPause.
 const (
 	lookPause = 100 * time.Millisecond
 	tellPause = time.Second
 )
 
-// Child is a testnet's peer as it is seen from inside: it tells the parent what happens, and waits where the parent wants
-// it to. Processes and browser tabs have one each.
+// Child is the peer's side of a testnet. It sends events to the parent and pauses where the parent asks. Every process
+// and every browser tab has one.
 type Child struct {
 	events *Events
 	pauses *Pauses
 	done   sync.WaitGroup
 
 	mu   sync.Mutex
-	live *shoal.Live // nil before this peer is in the run
+	live *shoal.Live // nil until this peer has joined the run
 	stop chan struct{}
 }
 
-// NewChild tells its events to out, a line of JSON each. points are where it waits for the parent from the beginning on,
-// ROLE@step:N[:PHASE] each.
+// NewChild returns a Child that writes events to out, one line of JSON each. points lists the initial pause points in
+// the form ROLE@step:N[:PHASE].
 func NewChild(out io.Writer, points []string) (*Child, error) {
 	c := &Child{events: NewEvents(out)}
 	c.pauses = NewPauses(c.events, c.standing)
@@ -43,7 +43,7 @@ func NewChild(out io.Writer, points []string) (*Child, error) {
 	return c, nil
 }
 
-// Watch has cfg's run tell the parent of itself.
+// Watch sets cfg's callbacks so that the run reports to the parent.
 func (c *Child) Watch(cfg *shoal.Config) {
 	e := c.events
 	cfg.OnSelf, cfg.OnOwnLink, cfg.OnWait, cfg.Progress, cfg.OnNotice = e.Self, e.Link, e.Wait, e.Progress, e.Notice
@@ -51,16 +51,17 @@ func (c *Child) Watch(cfg *shoal.Config) {
 	cfg.At = func(p fsdp.Point) { c.pauses.At(p.Step+1, p.Phase) }
 }
 
-// Serve takes the parent's words until there are no more, and then lets everything go on. Whoever calls it ends the run then.
+// Serve executes the parent's commands until its input ends, then releases any pause. The caller should then end the
+// run.
 func (c *Child) Serve(in io.Reader) { c.pauses.Serve(in) }
 
-// Report tells the result.
+// Report sends the run's result.
 func (c *Child) Report(r *shoal.Report) error { return c.events.Report(r) }
 
-// Paused tells that the run was paused, before its report.
+// Paused tells the parent that the run was paused. Call it before Report.
 func (c *Child) Paused(p *shoal.PausedError) { c.events.paused(p) }
 
-// save has the run be paused, with a checkpoint in dir.
+// save pauses the run and saves a checkpoint in dir.
 func (c *Child) save(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,10 +70,10 @@ func (c *Child) save(dir string) {
 	}
 }
 
-// Failed tells who ended the run, if err says so.
+// Failed tells the parent which peer ended the run, if err names one.
 func (c *Child) Failed(err error) { c.events.Failed(err) }
 
-// Close ends what tells of this peer. It may be called twice.
+// Close stops the status updates. It may be called twice.
 func (c *Child) Close() {
 	c.mu.Lock()
 	if c.stop != nil {
@@ -83,7 +84,7 @@ func (c *Child) Close() {
 	c.done.Wait()
 }
 
-// begin starts to tell of a peer that is in the run.
+// begin starts the status updates once the peer has joined the run.
 func (c *Child) begin(live *shoal.Live) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,7 +93,7 @@ func (c *Child) begin(live *shoal.Live) {
 	c.done.Go(func() { c.watch(stop) })
 }
 
-// watch tells the parent of the standing when it changes, and once in a while.
+// watch sends the Standing whenever it changes, and at regular intervals.
 func (c *Child) watch(stop chan struct{}) {
 	t := time.NewTicker(lookPause)
 	defer t.Stop()
@@ -111,7 +112,7 @@ func (c *Child) watch(stop chan struct{}) {
 	}
 }
 
-// standing is what this peer is now.
+// standing returns this peer's current status.
 func (c *Child) standing() Standing {
 	c.mu.Lock()
 	live := c.live

@@ -2,27 +2,27 @@ package testnet
 
 import "slices"
 
-// Standing is what a child knows of its run, as it tells it now and then.
+// Standing is a child's status, which it sends to the parent at regular intervals.
 type Standing struct {
 	Self       string   `json:"self"`       // this peer's id
 	View       uint64   `json:"view"`       // number of the view
 	Members    []string `json:"members"`    // peer ids of the view
 	Leader     string   `json:"leader"`     // peer id, or empty
-	Redundancy int      `json:"redundancy"` // further holders that every range has at least
-	Wanted     int      `json:"wanted"`     // how many it should have
-	Promise    int      `json:"promise"`    // deaths at a time that the run survives
-	Fills      int      `json:"fills"`      // ranges that are still to be filled, on all peers
-	Filling    int      `json:"filling"`    // those of this peer
-	Owns       int64    `json:"owns"`       // elements
-	Holds      int64    `json:"holds"`      // elements held for other owners
-	Stuck      string   `json:"stuck"`      // why the run can't go on; empty if it can
+	Redundancy int      `json:"redundancy"` // fewest backups that any range has
+	Wanted     int      `json:"wanted"`     // backups that each range should have
+	Promise    int      `json:"promise"`    // simultaneous deaths that the run survives
+	Fills      int      `json:"fills"`      // ranges left to fill on all peers
+	Filling    int      `json:"filling"`    // ranges left to fill on this peer
+	Owns       int64    `json:"owns"`       // bytes that this peer owns
+	Holds      int64    `json:"holds"`      // bytes that it backs up for other owners
+	Stuck      string   `json:"stuck"`      // why the run can't continue; empty if it can
 
 	RSS        int64 `json:"rss"` // bytes
 	Streams    int   `json:"streams"`
 	Goroutines int   `json:"goroutines"`
 }
 
-// plays says whether this peer has a role now.
+// plays reports whether this peer currently has the role.
 func (s *Standing) plays(role string) bool {
 	switch role {
 	case self:
@@ -41,13 +41,14 @@ func (s *Standing) plays(role string) bool {
 	return false
 }
 
-// Like says whether nothing changed but what always does.
+// Like reports whether s and o describe the same state of the run. It ignores per-peer figures such as memory use.
 func (s *Standing) Like(o *Standing) bool {
 	return s.View == o.View && s.Leader == o.Leader && s.Redundancy == o.Redundancy && s.Wanted == o.Wanted &&
 		s.Promise == o.Promise && s.Fills == o.Fills && s.Stuck == o.Stuck && slices.Equal(s.Members, o.Members)
 }
 
-// whole says whether the members are exactly those with the sorted ids, and the run is as safe as it can be with them.
+// whole reports whether the members are exactly ids, which must be sorted, and the run has all the redundancy that they
+// allow.
 func (s *Standing) whole(ids []string) bool {
 	members := slices.Sorted(slices.Values(s.Members))
 	backups := min(s.Wanted, len(ids)-1)

@@ -12,65 +12,64 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// Config says which peers are started, and what they train.
+// Config describes the peers to start and what they train.
 type Config struct {
 	RunFile *shoal.RunFile
 	Peers   int // processes, 1 to MaxPeers
-	// Browsers is how many tabs of headless browsers there are beside them. Their numbers come after those of the processes.
+	// Browsers is the number of headless browser tabs to add. Tabs are numbered after the processes.
 	Browsers int
-	// Dist is the folder with the built peer for browsers. Empty means the one inside this program, or one that is built now.
+	// Dist is the folder with the built browser peer. If it is empty, testnet uses the embedded peer or builds one.
 	Dist string
-	// Weights is how the machine's memory is divided among the peers: each one's share of the model and of the work
-	// follows what it offers. Nil means equal parts.
+	// Weights divides the machine's memory among the peers, which sets each peer's share of the model and the work. Nil
+	// means equal shares.
 	Weights []int
-	// Cores is how many cores all peers together compute with; each gets at least one. 0 means all.
+	// Cores is the total number of cores for all peers. Each peer gets at least one. 0 means all cores.
 	Cores int
-	// Kernel is the peers' code path of the CPU. Empty means the best there is.
+	// Kernel is the CPU code path that the peers use. Empty means the best available.
 	Kernel string
-	// Device is what the processes compute with, as shoal.Config.Device, but that empty means the CPU. Devices says so of peers
-	// by number.
+	// Device is like shoal.Config.Device, except that empty means the CPU. Devices overrides it by peer number.
 	Device  string
 	Devices map[int]string
-	// Faults happen while the run goes on; bad ones are named by Validate.
+	// Faults are injected during the run. Validate rejects impossible ones.
 	Faults []Fault
-	// Slow has peers, by number, that compute so many times slower than they could.
+	// Slow maps peer numbers to slowdown factors.
 	Slow map[int]float64
-	pace float64 // the least that all are slower by, newcomers too; 0 for nothing
+	pace float64 // minimum slowdown factor for all peers, including newcomers; 0 for none
 	// Out is a folder for the trained model. Empty means that it isn't kept.
 	Out string
-	// Checkpoint is a folder for the checkpoints of all peers, which is needed if checkpoint.every of the run file is not 0.
-	// With Resume the run goes on from the newest one there.
+	// Checkpoint is the folder for all peers' checkpoints. It is required if the run file sets checkpoint.every. With
+	// Resume, the run continues from the newest checkpoint there.
 	Checkpoint string
 	Resume     bool
-	// PauseFolder, if not nil, has a run whose context is cancelled be saved before it ends, in the folder that it names.
-	// Run returns a *shoal.PausedError then.
+	// PauseFolder, if not nil, is called when the context is cancelled. Run saves a checkpoint in the folder that it
+	// names and returns a *shoal.PausedError.
 	PauseFolder func() (string, error)
-	// Program is the file of the program `shoal`. Empty means the running one.
+	// Program is the path of the `shoal` executable. Empty means the running executable.
 	Program string
-	// Timeout is how long all of it may take. 0 means for ever.
+	// Timeout limits the whole run. 0 means no limit.
 	Timeout time.Duration
 
 	// OnStart is called when a process has been started.
 	OnStart func(peer, pid int)
-	// OnWait is called as the number of peers in the run changes, Progress after each step of the first peer that is still
-	// there; all functions are called one at a time.
+	// OnWait is called when the number of peers in the run changes. Progress is called after each step of the first
+	// surviving peer. Callbacks never run concurrently.
 	OnWait   func(have, want int)
 	Progress func(shoal.Progress)
-	// OnNotice gets lines of text that a person should see. Nil means nobody.
+	// OnNotice receives messages for the user. It may be nil.
 	OnNotice func(text string)
-	// Verbose gets the log of all peers. Nil means that they log nothing.
+	// Verbose receives the logs of all peers. Nil turns logging off.
 	Verbose io.Writer
 }
 
-// MaxPeers is the most members that a run can have in this release.
+// MaxPeers is the maximum number of members in a run.
 const MaxPeers = shoal.MaxPeers
 
-// MaxSlow is the most times slower that a peer can be made.
+// MaxSlow is the largest slowdown factor.
 const MaxSlow = 1000
 
 const maxWeight = 1 << 20
 
-// Validate tells what is wrong with c, if anything: a *shoal.ConfigError.
+// Validate returns a *shoal.ConfigError if c is invalid.
 func (c *Config) Validate() error {
 	wrong := func(field, format string, args ...any) error {
 		return &shoal.ConfigError{Field: field, Err: fmt.Errorf(format, args...)}
@@ -134,20 +133,20 @@ func (c *Config) checkDevices() error {
 	return device.Check(c.Device)
 }
 
-// device is what peer i (from 0) computes with.
+// device returns the device of peer i (from 0).
 func (c *Config) device(i int) string { return cmp.Or(c.Devices[i+1], c.Device, device.CPU) }
 
-// all is how many peers the run begins with.
+// all returns the initial number of peers, including tabs.
 func (c *Config) all() int { return c.Peers + c.Browsers }
 
-// browser says whether peer i (from 0) is a tab.
+// browser reports whether peer i (from 0) is a tab.
 func (c *Config) browser(i int) bool { return i >= c.Peers && i < c.all() }
 
-// mostTabMemory is what a tab offers at most, in MiB: it takes all of it at once.
+// mostTabMemory limits a tab's offer, in MiB, because a tab allocates all of it at once.
 const mostTabMemory = 1 << 10
 
-// memory is what peer i (from 0) offers, in MiB: its part, by weight, of what all can fill with tensors. Those that
-// join later offer what the first ones do on average.
+// memory returns the MiB that peer i (from 0) offers: its weighted share of the memory available for tensors. Peers
+// that join later offer the average.
 func (c *Config) memory(i int) int64 {
 	weight, sum := 1.0, float64(c.all())
 	if len(c.Weights) > 0 {
@@ -161,13 +160,13 @@ func (c *Config) memory(i int) int64 {
 		}
 	}
 	most := sysinfo.ForTensors(c.all()) * int64(c.all()) >> 20
-	if c.Browsers > 0 { // so that the shares stay those of the weights
+	if c.Browsers > 0 { // scale every offer down, to keep the proportions
 		most = min(most, int64(mostTabMemory*sum/c.heaviest()))
 	}
 	return max(1, int64(float64(most)*weight/sum))
 }
 
-// heaviest is the largest of the weights; those of equal parts are 1.
+// heaviest returns the largest weight, or 1 if there are no weights.
 func (c *Config) heaviest() float64 {
 	heaviest := 1
 	for _, w := range c.Weights {
@@ -176,7 +175,7 @@ func (c *Config) heaviest() float64 {
 	return float64(heaviest)
 }
 
-// cores is how many cores peer i computes with: more threads than cores would only make the peers wait for one another.
+// cores returns peer i's share of the cores. With more threads than cores, the peers would only wait for each other.
 func (c *Config) cores(i int) int {
 	total := c.Cores
 	if total == 0 {

@@ -1,12 +1,12 @@
-// Package testnet runs several peers as separate processes on one machine: the first starts a run, each other one gets
-// nothing but its link. It is what `shoal testnet` calls; tests call it too.
+// Package testnet runs several peers as separate processes on one machine. The first starts a run, and the others join
+// by its link. `shoal testnet` and many tests are built on it.
 //
 //	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: 4})
 //
-// Faults happen to them on purpose (fault.go): a child waits at the named point of a step (pause.go) until its parent has
-// killed, stopped or interrupted it, and what came of it is computed from what the survivors told (measure.go). Matrix and
-// Soak do that many times over.
+// It can inject faults (fault.go). A child pauses at a given point in a step (pause.go) until the parent kills,
+// suspends or interrupts it (fault_schedule.go). The cost of each fault is computed from the survivors' events
+// (measure.go). [Matrix] and [Soak] inject many faults in a row.
 //
-// A child tells its parent how it goes by a line of JSON per event on its standard output (events.go), errors are on its
-// standard error as for everyone. A child ends when its standard input does; so it ends, too, when the parent is killed.
+// A child writes one line of JSON per event to its standard output (events.go), and errors to its standard error. It
+// exits when its standard input closes, so it also exits if the parent is killed.
 package testnet

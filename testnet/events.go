@@ -14,7 +14,7 @@ import (
 	"shoal/swarm"
 )
 
-// event is what a child tells: one of the fields.
+// event is one message from a child. Exactly one field is set.
 type event struct {
 	Self   string        `json:"self,omitempty"`
 	Link   string        `json:"link,omitempty"`
@@ -36,17 +36,17 @@ type pausedEvent struct {
 	Err   string `json:"error"`
 }
 
-// atEvent says that the child waits at a point.
+// atEvent reports that the child has paused at a point.
 type atEvent struct {
 	Point string `json:"point"` // as the parent named it
 	Step  int    `json:"step"`  // from 1
 	Phase string `json:"phase"`
 }
 
-// blameEvent says which peer ended the run, as others saw it.
+// blameEvent names the peer that, in the sender's view, ended the run.
 type blameEvent struct {
 	Peer string `json:"peer"` // its id
-	What string `json:"what"` // what became of it: "was lost"
+	What string `json:"what"` // what happened to it, such as "was lost"
 }
 
 type waitEvent struct {
@@ -63,23 +63,23 @@ type stepEvent struct {
 	Samples int64         `json:"samples"`
 	Elapsed time.Duration `json:"elapsed_ns"`
 	Peers   int           `json:"peers"`
-	Wall    int64         `json:"wall_ns"` // when it was told, in Unix time
+	Wall    int64         `json:"wall_ns"` // Unix time at which the event was sent
 }
 
-// Events writes a child's events. Its methods may be called from any goroutine. Where the parent can't be told, it is
-// gone, which the child learns by the end of its standard input.
+// Events writes a child's events. Its methods may be called from any goroutine. Most ignore write errors: a write fails
+// only if the parent is gone, and the child notices that when its standard input closes.
 type Events struct {
 	mu  sync.Mutex
 	out *json.Encoder
 }
 
-// NewEvents writes to w.
+// NewEvents returns an Events that writes to w.
 func NewEvents(w io.Writer) *Events { return &Events{out: json.NewEncoder(w)} }
 
-// Self tells the child's peer id.
+// Self sends the child's peer id.
 func (e *Events) Self(peerID string) { _ = e.tell(event{Self: peerID}) }
 
-// Failed tells who ended the run, if err says so.
+// Failed tells the parent which peer ended the run, if err names one.
 func (e *Events) Failed(err error) {
 	var stopped *swarm.StoppedError
 	if !errors.As(err, &stopped) || stopped.Peer == "" {
@@ -92,7 +92,7 @@ func (e *Events) Failed(err error) {
 	_ = e.tell(event{Blame: &blameEvent{stopped.Peer, what}})
 }
 
-// paused tells that the run was paused, before its report.
+// paused tells the parent that the run was paused. It precedes the report.
 func (e *Events) paused(p *shoal.PausedError) {
 	event := event{Paused: &pausedEvent{Step: p.Step, Steps: p.Steps, Dir: p.Dir}}
 	if p.Err != nil {
@@ -101,13 +101,13 @@ func (e *Events) paused(p *shoal.PausedError) {
 	_ = e.tell(event)
 }
 
-// Link tells the link by which others can join.
+// Link sends the link by which others can join.
 func (e *Events) Link(link string) { _ = e.tell(event{Link: link}) }
 
-// Wait tells how many peers are there.
+// Wait sends the number of peers that have joined.
 func (e *Events) Wait(have, want int) { _ = e.tell(event{Wait: &waitEvent{have, want}}) }
 
-// Progress tells of a step.
+// Progress sends the result of a step.
 func (e *Events) Progress(p shoal.Progress) {
 	s := stepEvent{Phase: p.Phase, Step: p.Step, Steps: p.Steps, Samples: p.Samples, Elapsed: p.Elapsed, Peers: p.Peers,
 		Wall: time.Now().UnixNano()}
@@ -117,18 +117,18 @@ func (e *Events) Progress(p shoal.Progress) {
 	_ = e.tell(event{Step: &s})
 }
 
-// Notice tells what a person should see.
+// Notice sends a message for the user.
 func (e *Events) Notice(text string) { _ = e.tell(event{Notice: text}) }
 
-// Standing tells what this peer is and knows at the moment.
+// Standing sends this peer's current status.
 func (e *Events) Standing(s Standing) { _ = e.tell(event{View: &s}) }
 
-// at tells that this peer waits at a point.
+// at tells the parent that this peer has paused at a point.
 func (e *Events) at(point pausePoint, step int, phase string) {
 	_ = e.tell(event{At: &atEvent{point.String(), step, phase}})
 }
 
-// Report tells the result.
+// Report sends the run's result.
 func (e *Events) Report(r *shoal.Report) error { return e.tell(event{Report: r}) }
 
 func (e *Events) tell(ev event) error {

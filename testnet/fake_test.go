@@ -15,16 +15,16 @@ import (
 	"shoal/runfile"
 )
 
-// A fake peer is a process that behaves like one of shoal as far as testnet can tell: fakes of one run share its file, and
-// the file's age says which step is committed. Nothing is computed, so nothing is lost when one is killed.
+// A fake peer is a process that looks like shoal to testnet. The fakes of a run share its run file, and the file's age
+// determines the current step. They compute nothing, so killing one loses nothing.
 
-// fakeEnv makes the tests' program a fake peer. Its value is what is wrong with it, or "good".
+// fakeEnv turns the test binary into a fake peer. Its value names the fake's defect, or is "good".
 const fakeEnv = "SHOAL_TESTNET_FAKE"
 
 // fakeStep is how long a step takes.
 const fakeStep = 2 * time.Millisecond
 
-// fakeLink stands before the number of the link's process and the path of the run file.
+// fakeLink starts a fake's link. The process id and the path of the run file follow.
 const fakeLink = "shoal:fake:"
 
 type fake struct {
@@ -118,7 +118,7 @@ func fakePeer(args []string, wrong string) int {
 
 func (f *fake) id() string { return "fake-" + strconv.Itoa(os.Getpid()) }
 
-// train commits what is due since the run began. Who joins late begins where the others are.
+// train commits each step when it is due. A late joiner starts at the current step.
 func (f *fake) train(run *runfile.Run, began time.Time, step int, wrong string) {
 	batch, err := batches(context.Background(), run)
 	if err != nil {
@@ -147,7 +147,7 @@ func (f *fake) train(run *runfile.Run, began time.Time, step int, wrong string) 
 	}
 }
 
-// standing has all fakes whose processes are there; the first of them leads. Each step's end has a fill.
+// standing lists all live fakes as members. The first is the leader.
 func (f *fake) standing() Standing {
 	files, err := filepath.Glob(filepath.Join(f.dir, "fake-*"))
 	if err != nil {
@@ -167,7 +167,7 @@ func (f *fake) standing() Standing {
 	return s
 }
 
-// gone says whether a process ends within some time.
+// gone reports whether a process exits within the given time.
 func gone(pid string, within time.Duration) bool {
 	tick := time.NewTicker(fakeStep)
 	defer tick.Stop()
@@ -179,7 +179,7 @@ func gone(pid string, within time.Duration) bool {
 	return true
 }
 
-// exists says whether there is a process that is more than a corpse.
+// exists reports whether a process exists and is not a zombie.
 func exists(pid string) bool {
 	text, err := os.ReadFile(filepath.Join("/proc", pid, "stat"))
 	return err == nil && !strings.Contains(string(text), ") Z ")

@@ -13,40 +13,43 @@ import (
 const (
 	Kill  = "kill"  // SIGKILL
 	Stop  = "stop"  // SIGSTOP, and SIGCONT later
-	Leave = "leave" // SIGINT, as Ctrl-C sends it: the peer goes politely
+	Leave = "leave" // SIGINT, like Ctrl-C: the peer leaves gracefully
 	Join  = "join"  // new processes
 )
 
-// Roles are those that a fault may name instead of a peer's number. Who plays one is known when a peer comes to the
-// named point.
+// Roles lists the roles that a fault may name instead of a peer's number. A peer checks its roles when it reaches the
+// fault's point.
 var Roles = []string{"leader", "owner", "backup", "joiner", "donor"}
 
 // Phases are the points of a step at which a fault may happen.
-var Phases = []string{"gather", "forward", "backward", "reduce", "ready", "commit", "update", "fill", "checkpoint", "evaluate"}
+var Phases = []string{
+	"gather", "forward", "backward", "reduce", "ready", "commit", "update", "fill", "checkpoint", "evaluate",
+}
 
-// afterCommit are the phases that come when a step's outcome is known.
+// afterCommit lists the phases in which a step's outcome is already known.
 var afterCommit = []string{"commit", "update", "checkpoint", "evaluate"}
 
-// defaultStop is how long a stopped process stays so, unless the fault says.
+// defaultStop is the default duration of a Stop.
 const defaultStop = 30 * time.Second
 
-// maxStop is the longest that a stop can be asked for, in seconds.
+// maxStop is the maximum duration of a Stop, in seconds.
 const maxStop = 86400
 
-// Fault is something that is done to a peer, or a join. It happens when its victim comes to the point that it names, at
-// Step or in the first later step in which somebody plays Role in Phase.
+// Fault is a kill, stop, leave or join to inject. It happens when the victim reaches Phase in Step. If no peer has the
+// Role at that point, it happens in the first later step in which one does.
 type Fault struct {
 	Kind  string
-	Peer  int    // the victim's number, from 1; 0 if Role says who
+	Peer  int    // the victim's number, from 1; 0 if Role is set
 	Role  string // one of Roles, or empty
-	Count int    // new processes, of a Join
+	Count int    // number of processes that a Join starts
 	Step  int    // from 1; a Join comes once this step is committed
 	Phase string // one of Phases; empty: the first point of the step
-	// For is how long a Stop takes; 0 means that the process never goes on.
+	// For is the duration of a Stop. 0 means that the process never resumes.
 	For time.Duration
 }
 
-// ParseFault reads what follows the flag of a kind: WHO@step:N[:PHASE], of a stop with [:SECONDS], of a join COUNT@step:N.
+// ParseFault parses the value of a fault flag, WHO@step:N[:PHASE]. A Stop may append :SECONDS. A Join has the form
+// COUNT@step:N.
 func ParseFault(kind, text string) (Fault, error) {
 	f, err := parseFault(kind, text)
 	if err != nil {
@@ -56,7 +59,9 @@ func ParseFault(kind, text string) (Fault, error) {
 }
 
 func parseFault(kind, text string) (Fault, error) {
-	form := map[string]string{Kill: "2@step:40:backward", Stop: "leader@step:40:ready:30", Leave: "2@step:40", Join: "1@step:80"}[kind]
+	form := map[string]string{
+		Kill: "2@step:40:backward", Stop: "leader@step:40:ready:30", Leave: "2@step:40", Join: "1@step:80",
+	}[kind]
 	who, at, ok := strings.Cut(text, "@")
 	fields := strings.Split(at, ":")
 	if !ok || fields[0] != "step" || len(fields) < 2 {
@@ -93,7 +98,7 @@ func parseFault(kind, text string) (Fault, error) {
 	return f, nil
 }
 
-// parseWho reads the number of a peer, a role, or how many join.
+// parseWho parses a peer's number, a role, or the number of peers that join.
 func (f *Fault) parseWho(who string) error {
 	n, err := strconv.Atoi(who)
 	switch {
@@ -117,7 +122,7 @@ func isNumber(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-// String is what ParseFault reads.
+// String returns f in the form that ParseFault accepts.
 func (f Fault) String() string {
 	if f.Kind == Join {
 		return fmt.Sprintf("%d@step:%d", f.Count, f.Step)
@@ -139,7 +144,7 @@ func (f *Fault) who() string {
 	return strconv.Itoa(f.Peer)
 }
 
-// pause is the point at which the victim waits, as a child reads it.
+// pause returns the point at which the victim must pause.
 func (f *Fault) pause() pausePoint {
 	p := pausePoint{role: f.Role, step: f.Step, phase: f.Phase}
 	if f.Role == "" {
@@ -148,13 +153,13 @@ func (f *Fault) pause() pausePoint {
 	return p
 }
 
-// together says whether two faults are meant to happen at the same moment.
+// together reports whether two faults are meant to happen at the same moment.
 func (f *Fault) together(g *Fault) bool {
 	deadly := func(k string) bool { return k == Kill || k == Stop }
 	return deadly(f.Kind) && deadly(g.Kind) && f.Step == g.Step && f.Phase == g.Phase
 }
 
-// lasting says whether the victim is lost for good.
+// lasting reports whether the victim is lost for good.
 func (f *Fault) lasting() bool {
 	return f.Kind == Kill || f.Kind == Leave || f.Kind == Stop && f.For == 0
 }

@@ -9,7 +9,7 @@ import (
 	"shoal/runfile"
 )
 
-// checkFaults says what can't be about the faults of c, as the flag's name and what is wrong.
+// checkFaults returns an error for the first impossible fault, and the name of its flag.
 func (c *Config) checkFaults() (flag string, err error) {
 	started := c.all()
 	for _, f := range c.Faults {
@@ -44,7 +44,7 @@ func (c *Config) checkFaults() (flag string, err error) {
 	return c.checkAlive()
 }
 
-// checkAlive wants somebody to be left, and each victim to be there.
+// checkAlive checks that each victim exists when its fault is due, and that some peer survives.
 func (c *Config) checkAlive() (flag string, err error) {
 	alive, started, daemons := c.all(), c.all(), c.Peers
 	gone := map[int]bool{}
@@ -74,7 +74,7 @@ func (c *Config) checkAlive() (flag string, err error) {
 	return "", nil
 }
 
-// warning says that more is done at a time than the run promises to survive. Empty if not.
+// warning returns a warning if more peers fail at once than the run promises to survive, or "".
 func (c *Config) warning() string {
 	alive, daemons := c.all(), c.Peers
 	list := bySteps(c.Faults)
@@ -106,13 +106,13 @@ func (c *Config) warning() string {
 	return ""
 }
 
-// toll is a number of peers, and how many of them are not tabs.
+// toll counts peers, and the daemons among them.
 type toll struct{ all, daemons int }
 
 func (c toll) plus(d toll) toll { return toll{c.all + d.all, c.daemons + d.daemons} }
 
-// promise is how many peers may die at the same time because of the copies that there are, and how many daemons because of
-// their votes.
+// promise returns two limits on simultaneous deaths: how many peers the backups can cover, and how many daemons the
+// quorum can spare.
 func promise(r *runfile.Run, peers, daemons int) (copies, votes int) {
 	copies = min(r.Mesh.Backups, peers-1)
 	if r.Mesh.Strategy == "ddp" {
@@ -121,7 +121,7 @@ func promise(r *runfile.Run, peers, daemons int) (copies, votes int) {
 	return copies, (voters(daemons) - 1) / 2
 }
 
-// voters is how many of the daemons have a vote on the run's log.
+// voters returns how many of the given daemons vote on the run's log.
 func voters(peers int) int {
 	switch {
 	case peers >= 5:
@@ -132,7 +132,7 @@ func voters(peers int) int {
 	return 1
 }
 
-// bySteps sorts faults by step; those of one step stay in order, joins last.
+// bySteps returns the faults sorted by step. Within a step, joins come last and the rest keep their order.
 func bySteps(list []Fault) []Fault {
 	list = slices.Clone(list)
 	last := func(f Fault) int {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// restored waits until all peers that run are in the view, the run is as safe as it can be with them, and a step has been
-// committed; or the run is over.
+// restored waits until all running peers are in the view, redundancy is restored and step is committed. It also returns
+// when the run is over.
 func (n *network) restored(ctx context.Context, step int) error {
 	ok, err := n.pumpFor(ctx, wholeWithin, func() bool { return n.whole() && n.step >= step })
 	if err != nil || ok || n.over() {
@@ -19,7 +19,7 @@ func (n *network) restored(ctx context.Context, step int) error {
 	return fmt.Errorf("testnet: redundancy is not restored after %v: %s", wholeWithin, n.describe())
 }
 
-// whole says whether every peer that runs says so of the run, and has said it since the last change.
+// whole reports whether every running peer has confirmed full membership and redundancy since the last change.
 func (n *network) whole() bool {
 	alive := n.alive()
 	var ids []string
@@ -31,7 +31,7 @@ func (n *network) whole() bool {
 		!slices.ContainsFunc(alive, func(p *peerState) bool { return p.seen.Before(n.changed) || !p.standing.whole(ids) })
 }
 
-// describe says how things stand, for an error.
+// describe summarizes the run's state for an error message.
 func (n *network) describe() string {
 	p := n.speaker()
 	if p == nil {
@@ -46,8 +46,8 @@ func (n *network) describe() string {
 	return text
 }
 
-// strike has a fault happen and waits until the others have gone on without the victim. If nobody comes to its point, the
-// victim is hit where it comes next.
+// strike injects a fault and waits until the others have continued without the victim. If the victim doesn't reach the
+// fault's phase in time, it is hit in whichever phase comes next.
 func (n *network) strike(ctx context.Context, f Fault) (*happening, error) {
 	h := n.arm(f)
 	fired, err := n.pumpFor(ctx, reachWithin, func() bool { return h.fired })
@@ -70,7 +70,7 @@ func (n *network) strike(ctx context.Context, f Fault) (*happening, error) {
 	return h, err
 }
 
-// hold has a peer wait between two steps, until it is told "go". False if it didn't come there.
+// hold pauses a peer between two steps until it is sent "go". It reports whether the peer paused in time.
 func (n *network) hold(ctx context.Context, p *peerState) (bool, error) {
 	n.holding = pausePoint{role: self, step: n.step + 1, phase: "commit"}.String()
 	p.say("pause " + n.holding)
@@ -83,19 +83,19 @@ func (n *network) hold(ctx context.Context, p *peerState) (bool, error) {
 	return held, err
 }
 
-// answered says whether the others have gone on since a fault.
+// answered reports whether the survivors have committed a step since the fault.
 func (n *network) answered(h *happening) bool {
 	_, ok := answer(h, n.peers)
 	return ok
 }
 
-// joinNow starts a peer, as a fault of its own.
+// joinNow starts a peer and records it as a Join.
 func (n *network) joinNow() error {
 	n.plan(Fault{Kind: Join, Count: 1, Step: n.step})
 	return n.joins()
 }
 
-// processes is how many there are, stopped ones included.
+// processes counts the live processes, including suspended ones.
 func (n *network) processes() (count int) {
 	for _, p := range n.peers {
 		if p.fate != killed && p.fate != ended {

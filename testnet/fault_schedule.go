@@ -6,30 +6,29 @@ import (
 	"time"
 )
 
-// How long faults of one moment wait for one another, and how long a peer that was told to leave may take.
 const (
-	gather = time.Second
-	polite = 10 * time.Second
+	groupWait = time.Second      // how long simultaneous faults wait for each other's victims
+	leaveWait = 10 * time.Second // how long a peer may take to leave
 )
 
-// happening is a fault and what came of it.
+// happening is a planned fault and its progress.
 type happening struct {
 	Fault
-	victim *peerState // that waits at the point, or was hit; of a Join the new peer
-	phase  string     // at which it was hit
+	victim *peerState // the peer that has paused or was hit; for a Join, the new peer
+	phase  string     // the phase in which it was hit
 	step   int
 	fired  bool
-	at     int64 // when, Unix time in nanoseconds
+	at     int64 // when the fault fired, in Unix nanoseconds
 }
 
-// plan adds a fault, before the processes that it may hit are started.
+// plan adds a fault. Only processes that start later learn its pause point.
 func (n *network) plan(f Fault) *happening {
 	h := &happening{Fault: f}
 	n.happenings = append(n.happenings, h)
 	return h
 }
 
-// arm adds a fault for processes that run already.
+// arm adds a fault and sends its pause point to the running processes.
 func (n *network) arm(f Fault) *happening {
 	h := n.plan(f)
 	for _, p := range n.alive() {
@@ -40,7 +39,7 @@ func (n *network) arm(f Fault) *happening {
 	return h
 }
 
-// disarm takes a fault back that has not happened.
+// disarm cancels a fault that has not fired.
 func (n *network) disarm(h *happening) {
 	n.happenings = slices.DeleteFunc(n.happenings, func(g *happening) bool { return g == h })
 	for _, p := range n.alive() {
@@ -49,12 +48,12 @@ func (n *network) disarm(h *happening) {
 	}
 }
 
-// may says whether the fault may hit a peer.
+// may reports whether the fault may hit a peer.
 func (h *happening) may(peer int) bool {
 	return h.Kind != Join && (h.Role != "" || h.Fault.Peer == peer)
 }
 
-// pauses are the points at which a peer that is started must wait.
+// pauses returns the pause points for a peer that is about to start.
 func (n *network) pauses(peer int) (points []string) {
 	for _, h := range n.happenings {
 		if h.victim == nil && h.may(peer) {
@@ -64,7 +63,7 @@ func (n *network) pauses(peer int) (points []string) {
 	return points
 }
 
-// reached takes a peer that waits at a point. If nothing is to happen to it there (any more), it goes on.
+// reached handles a peer that has paused at a point. If no fault is pending there, it lets the peer continue.
 func (n *network) reached(p *peerState, at *atEvent) error {
 	if at.Point == n.holding {
 		n.holding = ""
@@ -81,13 +80,13 @@ func (n *network) reached(p *peerState, at *atEvent) error {
 	h.victim, h.step, h.phase = p, at.Step, at.Phase
 	group := n.group(h)
 	if slices.ContainsFunc(group, func(g *happening) bool { return g.victim == nil }) {
-		n.after(gather, func() error { return n.fire(group) })
+		n.after(groupWait, func() error { return n.fire(group) })
 		return nil
 	}
 	return n.fire(group)
 }
 
-// group are the faults that are meant to happen at the same moment as h.
+// group returns the faults that are meant to happen at the same moment as h, including h.
 func (n *network) group(h *happening) (list []*happening) {
 	for _, g := range n.happenings {
 		if g == h || g.together(&h.Fault) {
@@ -97,7 +96,7 @@ func (n *network) group(h *happening) (list []*happening) {
 	return list
 }
 
-// fire has those faults happen whose victims are there.
+// fire injects those faults of the group whose victims have paused.
 func (n *network) fire(group []*happening) error {
 	for _, h := range group {
 		if h.victim == nil || h.fired {
@@ -112,7 +111,7 @@ func (n *network) fire(group []*happening) error {
 	return nil
 }
 
-// hit does to the victim what the fault says.
+// hit sends the fault's signal to the victim.
 func (n *network) hit(h *happening) error {
 	p := h.victim
 	switch h.Kind {
@@ -146,7 +145,7 @@ func (n *network) hit(h *happening) error {
 	return nil
 }
 
-// goOn lets a stopped peer go on.
+// goOn lets a suspended peer continue.
 func (n *network) goOn(p *peerState) error {
 	if p.fate != stopped {
 		return nil
@@ -166,7 +165,7 @@ func (n *network) joins() error {
 		h.fired = true
 		for i := range h.Count {
 			g := h
-			if i > 0 { // a row of its own in the report
+			if i > 0 { // each new peer gets its own row in the report
 				g = &happening{Fault: h.Fault, fired: true}
 				n.happenings = append(n.happenings, g)
 			}
@@ -180,7 +179,7 @@ func (n *network) joins() error {
 	return nil
 }
 
-// missed is the first fault that did not happen, or nil.
+// missed returns an error for the first fault that never fired, or nil.
 func (n *network) missed() error {
 	for _, h := range n.happenings {
 		if !h.fired {

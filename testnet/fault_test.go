@@ -57,7 +57,7 @@ func TestParseFaultRefuses(t *testing.T) {
 	}
 }
 
-// faults reads "kill 2@step:40" and the like.
+// faults parses strings such as "kill 2@step:40".
 func faults(t *testing.T, list ...string) (all []Fault) {
 	t.Helper()
 	for _, text := range list {
@@ -112,7 +112,7 @@ func TestWarning(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		peers    int
-		tabs     int // besides
+		tabs     int // in addition to peers
 		backups  int
 		strategy string
 		faults   []string

@@ -13,15 +13,17 @@ import (
 	"shoal/report"
 )
 
-// Cell is a fault of the matrix: one peer is killed or stopped for good, as it plays a role in a phase.
+// Cell is one fault of the matrix: a peer that has Role is killed, or stopped for good, in Phase.
 type Cell struct{ Kind, Role, Phase string }
 
 func (c Cell) String() string { return fmt.Sprintf("%s %s in %s", c.Kind, c.Role, c.Phase) }
 
 // matrixPhases are the phases of the matrix, in the order of a step.
-var matrixPhases = []string{"gather", "forward", "backward", "reduce", "ready", "commit", "update", "fill", "checkpoint"}
+var matrixPhases = []string{
+	"gather", "forward", "backward", "reduce", "ready", "commit", "update", "fill", "checkpoint",
+}
 
-// Cells are all of the matrix, those that can't be included.
+// Cells returns every cell of the matrix, including the impossible ones.
 func Cells() (all []Cell) {
 	for _, kind := range []string{Kill, Stop} {
 		for _, role := range []string{"owner", "backup", "leader", "joiner", "donor"} {
@@ -33,7 +35,7 @@ func Cells() (all []Cell) {
 	return all
 }
 
-// Impossible says why there is no such moment. Empty if there is.
+// Impossible returns the reason why the cell can never occur, or "" if it can.
 func (c Cell) Impossible() string {
 	if c.Role == "joiner" && c.Phase == "checkpoint" {
 		return "who is still being filled owns nothing that it could save"
@@ -41,7 +43,7 @@ func (c Cell) Impossible() string {
 	return ""
 }
 
-// limit is how long the others may take, without the one step that is to be committed.
+// limit returns how long the survivors may take to recover, not counting the step that they then commit.
 func (c Cell) limit() time.Duration {
 	if c.Kind == Stop {
 		return 4 * time.Second
@@ -49,47 +51,47 @@ func (c Cell) limit() time.Duration {
 	return 2 * time.Second
 }
 
-// Outcome is what came of a cell.
+// Outcome is the result of testing a cell.
 type Outcome struct {
 	Cell
 	Peer, At int           // the victim's number, and the step that it computed
 	Next     time.Duration // from the signal to the next commit on a survivor
 	Step     time.Duration // median time of a step of that run
 	Fault    report.Fault  // the row of the run's report
-	Problem  string        // what is wrong; empty if all is as promised
+	Problem  string        // which promise was broken; empty if none
 }
 
-// Limit is what Next may be.
+// Limit returns the maximum allowed value of Next.
 func (o *Outcome) Limit() time.Duration { return o.limit() + o.Step }
 
-// Matrix tries cells out, several one after the other in one run, and compares each run with an undisturbed one.
+// Matrix tests cells, several per run, and compares each run with an undisturbed one.
 type Matrix struct {
-	Program string // as Config's
+	Program string // same as Config.Program
 	Kernel  string
 	Verbose io.Writer
-	OnCell  func(Outcome) // called with each outcome. Nil means nobody
+	OnCell  func(Outcome) // called with each outcome; may be nil
 }
 
-// MatrixPeers is how many peers there are, but for the moments in which one is lost or joins.
+// MatrixPeers is the number of peers between faults.
 const MatrixPeers = 5
 
 const (
-	matrixMost  = 7   // processes at a time
-	matrixRound = 10  // cells of one run
-	matrixSteps = 120 // for each of them
-	matrixPace  = 5   // peers are slower by this, so that those steps are seconds
-	matrixEvery = 1   // steps from one checkpoint to the next, where there are any
+	matrixMost  = 7   // maximum number of processes
+	matrixRound = 10  // cells per run
+	matrixSteps = 120 // steps per cell
+	matrixPace  = 5   // slowdown factor, so that those steps take seconds
+	matrixEvery = 1   // steps between checkpoints, in runs that save any
 )
 
 // round is one run of the matrix.
 type round struct {
 	cells    []Cell // still to do
 	outcomes []*Outcome
-	hit      []*happening // by outcome
+	hit      []*happening // parallel to outcomes
 }
 
-// Run tries all cells out and returns what came of them, in their order but for those that can't be. The error says that
-// it could not go on, not that an outcome is bad.
+// Run tests the cells and returns their outcomes in the same order. It skips impossible cells. An error means that
+// testing could not continue. A broken promise is reported in Outcome.Problem instead.
 func (m *Matrix) Run(ctx context.Context, cells []Cell) (done []Outcome, err error) {
 	var plain, saving []Cell
 	for _, c := range cells {
@@ -101,7 +103,7 @@ func (m *Matrix) Run(ctx context.Context, cells []Cell) (done []Outcome, err err
 			plain = append(plain, c)
 		}
 	}
-	hashes := map[int]string{} // of runs without faults, by their steps
+	hashes := map[int]string{} // hashes of undisturbed runs, by number of steps
 	for _, left := range [][]Cell{plain, saving} {
 		for len(left) > 0 {
 			run := tiny(matrixSteps * (min(matrixRound, len(left)) + 2))
@@ -124,8 +126,10 @@ func (m *Matrix) Run(ctx context.Context, cells []Cell) (done []Outcome, err err
 	return done, nil
 }
 
-// round tries out as many of the cells as one run has room for, at least one, and returns the others.
-func (m *Matrix) round(ctx context.Context, run *shoal.RunFile, cells []Cell, want string) (done []Outcome, left []Cell, err error) {
+// round tests as many cells as fit into one run, at least one, and returns the rest as left.
+func (m *Matrix) round(
+	ctx context.Context, run *shoal.RunFile, cells []Cell, want string,
+) (done []Outcome, left []Cell, err error) {
 	now := min(matrixRound, len(cells))
 	t := &round{cells: cells[:now]}
 	cfg := Config{RunFile: run, Peers: MatrixPeers, Program: m.Program, Kernel: m.Kernel, Verbose: m.Verbose, pace: matrixPace}
@@ -158,7 +162,7 @@ func (m *Matrix) round(ctx context.Context, run *shoal.RunFile, cells []Cell, wa
 	return done, slices.Concat(again, t.cells, cells[now:]), nil
 }
 
-// drive does one cell after the other, as long as the run goes on.
+// drive tests one cell after another until the run ends.
 func (t *round) drive(ctx context.Context, n *network) error {
 	if err := n.begin(ctx); err != nil {
 		return err
@@ -182,10 +186,10 @@ func (t *round) drive(ctx context.Context, n *network) error {
 	return err
 }
 
-// errNobody says that a cell's moment did not come.
+// errNobody means that no peer reached the cell's phase in the cell's role.
 var errNobody = errors.New("nobody came there")
 
-// cell does the next one. Where the run is over before it has happened, it is still to be done.
+// cell tests the next cell. If the run ends first, the cell stays in the queue.
 func (t *round) cell(ctx context.Context, n *network) error {
 	o := &Outcome{Cell: t.cells[0], Step: medianStep(n.peers)}
 	h, err := t.strike(ctx, n, o.Cell)
@@ -205,7 +209,7 @@ func (t *round) cell(ctx context.Context, n *network) error {
 	}
 	if h.victim != nil {
 		o.Peer, o.At = h.victim.peer, h.step
-		if h.victim.fate == stopped { // it was to be silent until the others had gone on, not to come back
+		if h.victim.fate == stopped { // the others have moved on, and the victim must not come back
 			h.victim.fate = killed
 			h.victim.kill()
 		}
@@ -218,7 +222,7 @@ func (t *round) cell(ctx context.Context, n *network) error {
 	return nil
 }
 
-// strike hits the cell's victim. There is a joiner, a donor or a fill only while somebody joins.
+// strike hits the cell's victim. Joiners, donors and fills exist only during a join, so it starts a peer for those.
 func (t *round) strike(ctx context.Context, n *network, c Cell) (*happening, error) {
 	f := Fault{Kind: c.Kind, Role: c.Role, Phase: c.Phase, Step: n.step + 1}
 	h := n.arm(f)
@@ -248,8 +252,8 @@ func (t *round) strike(ctx context.Context, n *network, c Cell) (*happening, err
 	return h, err
 }
 
-// judge says what is wrong with the outcomes of a run that has ended with a report or an error. Of one that failed, the
-// fault that it failed after is to blame; those before are to be tried again, since the hash is not known.
+// judge sets each outcome's Problem after the run has ended. If the run failed, it blames the last fault and returns
+// the earlier cells for a retry, because there is no hash to check them against.
 func (t *round) judge(r *shoal.Report, failed error, want string) (again []Cell) {
 	if r == nil {
 		last := len(t.outcomes) - 1
@@ -281,7 +285,7 @@ func (t *round) judge(r *shoal.Report, failed error, want string) (again []Cell)
 	return nil
 }
 
-// problem compares an outcome with what is promised.
+// problem describes the promises that an outcome breaks, or returns "".
 func (o *Outcome) problem(counted, equal bool) string {
 	var list []error
 	if !counted {

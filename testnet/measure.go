@@ -15,7 +15,7 @@ import (
 	"shoal/runfile"
 )
 
-// needs is the first step that can't be committed without dealing with the loss of the victim, from 1.
+// needs returns the first step (from 1) that can't be committed until the loss of the victim is handled.
 func (h *happening) needs() int {
 	if slices.Contains(afterCommit, h.phase) {
 		return h.step + 1
@@ -23,8 +23,8 @@ func (h *happening) needs() int {
 	return h.step
 }
 
-// answer is the time from a fault to the first commit on a survivor that the victim had no part in; of a join, from the
-// start of the process to its own first commit. False if there was none.
+// answer returns the time from a fault until a survivor first commits a step without the victim. For a Join, it is the
+// time from the start of the process to its first commit. The bool is false if there was no such commit.
 func answer(h *happening, peers []*peerState) (time.Duration, bool) {
 	first := int64(math.MaxInt64)
 	for _, p := range peers {
@@ -42,7 +42,7 @@ func answer(h *happening, peers []*peerState) (time.Duration, bool) {
 	return time.Duration(first - h.at), first < math.MaxInt64
 }
 
-// results says what came of the faults that happened. want is how many samples a step (from 1) must have.
+// results returns a report row for each fault that fired. want gives the expected samples in a step (from 1).
 func (n *network) results(first, last int, want func(step int) int64) []report.Fault {
 	list := slices.DeleteFunc(slices.Clone(n.happenings), func(h *happening) bool { return !h.fired })
 	slices.SortStableFunc(list, func(a, b *happening) int { return cmp.Compare(a.at, b.at) })
@@ -60,8 +60,9 @@ func (n *network) results(first, last int, want func(step int) int64) []report.F
 	return rows
 }
 
-// count adds to each fault what was lost or doubled from it to the next one. What was wrong before the first is counted
-// there, too. Steps that the run went back behind were lost, though they were committed again.
+// count charges each fault with the steps and samples that were lost or doubled before the next fault. Anything before
+// the first fault is charged to the first. Steps that were rolled back count as lost, even though they were committed
+// again.
 func count(rows []report.Fault, list []*happening, peers []*peerState, first, last int, want func(step int) int64) {
 	steps := tally(peers)
 	at := list[0].at
@@ -87,23 +88,23 @@ func count(rows []report.Fault, list []*happening, peers []*peerState, first, la
 	}
 }
 
-// before is how many of the faults happened before a time.
+// before counts the faults that fired before the given time.
 func before(list []*happening, at int64) int {
 	i, _ := slices.BinarySearchFunc(list, at, func(h *happening, at int64) int { return cmp.Compare(h.at, at) })
 	return i
 }
 
-// summed is what all peers say of one step.
+// summed combines all peers' reports of one step.
 type summed struct {
-	at          int64 // when the first one knew of it
-	known       bool  // anybody knows how many samples it had
+	at          int64 // time of the earliest report
+	known       bool  // some peer knows the step's sample count
 	least, most int64
-	undone      int   // how often the run went back behind it
-	back        int64 // when it did so last
+	undone      int   // how often the step was rolled back
+	back        int64 // time of the last rollback
 }
 
-// tally puts together what the peers say of each step. A peer's samples of a step are what its count grew by; where a peer
-// came in later, or has gone back to a checkpoint, its first step only says that the step was committed.
+// tally combines the peers' reports by step. A step's sample count is the increase in a peer's running total. So a
+// peer's first step after joining or rolling back shows only that the step was committed.
 func tally(peers []*peerState) map[int]*summed {
 	steps := map[int]*summed{}
 	for _, p := range peers {
@@ -116,7 +117,7 @@ func tally(peers []*peerState) map[int]*summed {
 				steps[c.step] = s
 			}
 			s.at = min(s.at, c.wall)
-			if i > 0 && c.step <= prev.step && c.samples <= prev.samples { // those since the checkpoint are counted from 0
+			if i > 0 && c.step <= prev.step && c.samples <= prev.samples { // a rollback restarts the total at 0
 				for step := c.step; step <= prev.step; step++ {
 					if old := steps[step]; old != nil {
 						undone[step]++
@@ -143,7 +144,7 @@ func tally(peers []*peerState) map[int]*summed {
 	return steps
 }
 
-// batches says how many samples each step (from 1) of a run has.
+// batches returns a function that gives the number of samples in each step (from 1) of a run.
 func batches(ctx context.Context, r *runfile.Run) (func(step int) int64, error) {
 	n := r.Data.Samples
 	if r.Data.Files() {
@@ -169,7 +170,7 @@ func batches(ctx context.Context, r *runfile.Run) (func(step int) int64, error) 
 	}, nil
 }
 
-// medianStep is the median time from one commit to the next, on the peer that saw most of them.
+// medianStep returns the median time between commits on the peer that saw the most commits.
 func medianStep(peers []*peerState) time.Duration {
 	var most []commit
 	for _, p := range peers {
@@ -187,13 +188,13 @@ func medianStep(peers []*peerState) time.Duration {
 	return time.Duration(median.High(gaps))
 }
 
-// series are values over the faults of a soak.
+// series holds measurements y, each taken after x faults of a soak.
 type series struct{ x, y []float64 }
 
 func (s *series) add(x, y float64) { s.x, s.y = append(s.x, x), append(s.y, y) }
 
-// slope is how much the second half of a series grows per 100 of x, relative to its mean: the line of least squares. 0 if
-// there is too little of it.
+// slope fits a least-squares line to the second half of the series. It returns the growth per 100 faults relative to
+// the mean, or 0 if there are too few points.
 func (s *series) slope() float64 {
 	x, y := s.x[len(s.x)/2:], s.y[len(s.y)/2:]
 	slope, mean := fitLine(x, y)

@@ -9,10 +9,10 @@ import (
 	"shoal/runfile"
 )
 
-// ms is a time for tests.
+// ms converts milliseconds to nanoseconds.
 func ms(n int64) int64 { return n * int64(time.Millisecond) }
 
-// walked is a peer that committed steps first to last, each of 10 samples, step s at 100 s ms.
+// walked returns a peer that committed steps first to last. Each step has 10 samples and takes 100 ms.
 func walked(number, first, last int) *peerState {
 	p := &peerState{process: &process{peer: number}}
 	for s := first; s <= last; s++ {
@@ -52,7 +52,7 @@ func TestResults(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		peers func() []*peerState
-		want  []lost // of the kill at step 3 and of that at step 7
+		want  []lost // for the kills at steps 3 and 7
 	}{
 		{"all well", func() []*peerState { return []*peerState{walked(1, 1, 2), walked(2, 1, 10), walked(3, 4, 10)} }, []lost{{}, {}}},
 		{"a step that nobody has", func() []*peerState {
@@ -93,7 +93,7 @@ func TestResults(t *testing.T) {
 		}, []lost{{}, {steps: 2, samples: 20}}},
 	} {
 		n := &network{peers: tc.peers()}
-		// Out of order, and with one that did not happen.
+		// The faults are out of order, and one never fired.
 		n.happenings = []*happening{hit(Kill, n.peers[2], 7, "ready", 690), hit(Kill, n.peers[0], 3, "ready", 290), {Fault: Fault{Kind: Kill}}}
 		rows := n.results(1, 10, ten)
 		if len(rows) != 2 || rows[0].Peer != 1 || rows[0].Step != 3 || rows[1].Peer != 3 || rows[1].Phase != "ready" {
@@ -119,7 +119,7 @@ func TestResultsWithoutAnswer(t *testing.T) {
 	}
 }
 
-// A run that went on from a checkpoint has no steps before it.
+// In a resumed run, the steps before the checkpoint don't count as lost.
 func TestResultsAfterResume(t *testing.T) {
 	p := walked(1, 51, 60)
 	n := &network{peers: []*peerState{p, walked(2, 51, 60)}}

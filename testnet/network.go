@@ -15,48 +15,49 @@ import (
 	"shoal"
 )
 
-// fate is what became of a peer.
+// fate is the state of a peer's process.
 type fate int
 
 const (
 	running fate = iota
 	stopped      // by SIGSTOP
-	leaving      // was told to go
+	leaving      // was told to leave
 	killed
-	ended // by itself, after its report or because the run is over without it
+	ended // exited on its own, after its report or because the run finished without it
 )
 
-// peerState is a process and what it told.
+// peerState is a process and everything it has reported.
 type peerState struct {
 	*process
 	fate     fate
 	stops    int  // how often it was stopped
-	thaws    bool // while it is stopped: it will go on
+	thaws    bool // the current stop is temporary
 	id, link string
 	report   *shoal.Report
 	paused   *pausedEvent
 	standing Standing
-	seen     time.Time // when standing was told
+	seen     time.Time // when standing arrived
 	commits  []commit
 	began    time.Time  // when it was started
-	by       *peerState // by whose link it joined; nil for the first
-	due      time.Time  // when it must be gone; zero if never
+	by       *peerState // the peer whose link it used; nil for the first peer
+	due      time.Time  // deadline for leaving; zero if there is none
 }
 
 // commit is a step that a peer knows to be final.
 type commit struct {
 	step    int   // from 1
-	samples int64 // of this peer's steps so far
+	samples int64 // this peer's running total
 	wall    int64 // Unix time in nanoseconds
 }
 
-// told is an event of a peer.
+// told is an event and its sender.
 type told struct {
 	peer int // from 0
 	event
 }
 
-// network is the processes of one run. Only one goroutine, that of pump, touches it; the processes' readers send to it.
+// network manages the processes of one run. Only the goroutine that calls pump touches it. The goroutines that read
+// from the processes use its channels.
 type network struct {
 	cfg  Config
 	file string // run file for the first peer
@@ -70,16 +71,16 @@ type network struct {
 	later    []timed
 
 	happenings []*happening
-	holding    string       // a point at which a peer is to be held
-	blamed     []blameEvent // in the order told
-	late       error        // what a process complained of after its report
-	lost       []*peerState // that failed after the last step, while others went on to the end
-	changed    time.Time    // when something was last done to a peer
-	step       int          // the last one that anybody committed
-	shown      int          // the last one that was shown
+	holding    string       // the point that hold is waiting for a peer to reach
+	blamed     []blameEvent // in order of arrival
+	late       error        // errors from processes that had already sent their report
+	lost       []*peerState // peers that failed after the last step
+	changed    time.Time    // when a peer was last started or signalled
+	step       int          // the latest step that any peer committed
+	shown      int          // the latest step passed to cfg.Progress
 }
 
-// timed is something to do at a time.
+// timed is a scheduled action.
 type timed struct {
 	at time.Time
 	do func() error
@@ -89,7 +90,7 @@ func newNetwork(cfg Config, file string) *network {
 	return &network{cfg: cfg, file: file, events: make(chan told), gone: make(chan *process), done: make(chan struct{})}
 }
 
-// begin starts the peers that the run begins with.
+// begin starts the initial peers.
 func (n *network) begin(ctx context.Context) error {
 	up := []string{"up", n.file, "--peers", strconv.Itoa(n.cfg.all())}
 	up = append(up, "--out", cmp.Or(n.cfg.Out, "none"))
@@ -110,13 +111,13 @@ func (n *network) begin(ctx context.Context) error {
 	return nil
 }
 
-// join starts a peer that joins by the link of one that is there.
+// join starts a peer that joins by a running peer's link.
 func (n *network) join() (*peerState, error) {
 	by := cmp.Or(n.open(), n.peers[0])
 	args := []string{"join", by.link}
 	if n.cfg.browser(len(n.peers)) {
 		args[0] = "tab"
-	} else if d := n.cfg.RunFile.Data; d.Source == "images" { // it takes long to decode them: once is enough
+	} else if d := n.cfg.RunFile.Data; d.Source == "images" { // decoding images is slow, so only the first peer does it
 		args = append(args, "--cache", filepath.Join(filepath.Dir(n.file), "chunks"))
 	} else {
 		for _, path := range d.Paths() {
@@ -133,7 +134,7 @@ func (n *network) join() (*peerState, error) {
 	return p, err
 }
 
-// open is a peer whose link leads into the run, nil if there is none.
+// open returns a running peer that has a link, or nil.
 func (n *network) open() *peerState {
 	if i := slices.IndexFunc(n.peers, func(p *peerState) bool { return p.fate == running && p.link != "" }); i >= 0 {
 		return n.peers[i]
@@ -141,7 +142,7 @@ func (n *network) open() *peerState {
 	return nil
 }
 
-// joinAgain starts a peer in the place of one whose link's peer was gone before it could ask.
+// joinAgain replaces p, which could not join because the peer in its link was already gone.
 func (n *network) joinAgain(p *peerState) error {
 	p.fate = ended
 	next, err := n.join()
@@ -153,7 +154,7 @@ func (n *network) joinAgain(p *peerState) error {
 	return err
 }
 
-// start starts the next peer, by a command of the program that makes it a daemon or a tab.
+// start starts the next peer. args begins with the subcommand: up, join or tab.
 func (n *network) start(args ...string) (*peerState, error) {
 	i := len(n.peers)
 	args = append(args, "--memory", fmt.Sprintf("%dMiB", n.cfg.memory(i)), "--cores", strconv.Itoa(n.cfg.cores(i)))
@@ -203,7 +204,7 @@ func (n *network) start(args ...string) (*peerState, error) {
 	return s, nil
 }
 
-// pump takes what happens until a condition holds or all peers have ended. It is the only one that waits.
+// pump handles events until the condition holds or all peers have exited. All waiting for events happens here.
 func (n *network) pump(ctx context.Context, until func() bool) error {
 	for !until() && !n.over() {
 		if err := n.one(ctx); err != nil {
@@ -213,7 +214,7 @@ func (n *network) pump(ctx context.Context, until func() bool) error {
 	return nil
 }
 
-// pumpFor is pump for at most some time; it says whether the condition holds.
+// pumpFor is pump with a time limit. It reports whether the condition holds.
 func (n *network) pumpFor(ctx context.Context, limit time.Duration, until func() bool) (bool, error) {
 	end := time.Now().Add(limit)
 	n.after(limit, func() error { return nil })
@@ -221,7 +222,7 @@ func (n *network) pumpFor(ctx context.Context, limit time.Duration, until func()
 	return err == nil && until(), err
 }
 
-// one takes one event, end of a process, or moment.
+// one waits for one event, process exit or timer, and handles it.
 func (n *network) one(ctx context.Context) error {
 	moment := time.NewTimer(time.Hour)
 	defer moment.Stop()
@@ -247,14 +248,14 @@ func (n *network) one(ctx context.Context) error {
 	return nil
 }
 
-// after has pump do something later.
+// after schedules an action for pump to run.
 func (n *network) after(wait time.Duration, do func() error) {
 	n.later = append(n.later, timed{time.Now().Add(wait), do})
 	slices.SortStableFunc(n.later, func(a, b timed) int { return a.at.Compare(b.at) })
 }
 
-// over says whether nobody is left who could end the run. Stopped peers are waited for if the run has not ended without
-// them.
+// over reports whether no peer is left that could finish the run. A peer that is stopped temporarily still counts,
+// unless the run has finished without it.
 func (n *network) over() bool {
 	done := slices.ContainsFunc(n.peers, func(p *peerState) bool { return p.fate == ended && p.report != nil })
 	return len(n.peers) > 0 && !slices.ContainsFunc(n.peers, func(p *peerState) bool {
@@ -262,7 +263,7 @@ func (n *network) over() bool {
 	})
 }
 
-// alive are the peers that take part, or soon will.
+// alive returns the peers that are in the run or about to join it.
 func (n *network) alive() (list []*peerState) {
 	for _, p := range n.peers {
 		if p.fate == running {
@@ -272,8 +273,8 @@ func (n *network) alive() (list []*peerState) {
 	return list
 }
 
-// speaker is the peer that tells how the run goes: the first that is there, if possible one that has been all along. Nil if
-// there is none.
+// speaker returns the peer whose progress is shown: the first running peer, preferably one that was never stopped. It
+// returns nil if no peer is running.
 func (n *network) speaker() *peerState {
 	alive := n.alive()
 	if len(alive) == 0 {
@@ -282,7 +283,7 @@ func (n *network) speaker() *peerState {
 	return alive[max(0, slices.IndexFunc(alive, func(p *peerState) bool { return p.stops == 0 }))]
 }
 
-// told takes an event.
+// told handles an event.
 func (n *network) told(t told) error {
 	p := n.peers[t.peer]
 	if t.Notice != "" && n.cfg.Verbose != nil {
@@ -316,7 +317,7 @@ func (n *network) told(t told) error {
 	return nil
 }
 
-// stepped takes a peer's progress.
+// stepped records a peer's progress.
 func (n *network) stepped(p *peerState, e *stepEvent) error {
 	if e.Phase == shoal.Training {
 		p.commits = append(p.commits, commit{e.Step, e.Samples, e.Wall})
@@ -329,7 +330,7 @@ func (n *network) stepped(p *peerState, e *stepEvent) error {
 	return n.joins()
 }
 
-// exited takes the end of a process. Whoever was meant to go is not missed.
+// exited handles the exit of a process. An exit caused by an injected fault is not an error.
 func (n *network) exited(p *peerState) error {
 	was := p.fate
 	p.due = time.Time{}
@@ -358,8 +359,7 @@ func (n *network) exited(p *peerState) error {
 	return nil
 }
 
-// lose takes in that a peer has failed after the last step. That is no reason to end the others, who may come to the
-// run's end without it.
+// lose records that a peer failed after the last step. The others keep running, since they may finish without it.
 func (n *network) lose(p *peerState) error {
 	p.fate = ended
 	n.lost = append(n.lost, p)
@@ -369,17 +369,17 @@ func (n *network) lose(p *peerState) error {
 	return n.failed(n.lost[0])
 }
 
-// tellLost says who is missing where the run has come to its end.
+// tellLost sends a notice for each peer that failed after the last step.
 func (n *network) tellLost() {
 	for _, p := range n.lost {
 		n.notice("%s", strings.TrimPrefix(p.why().Error(), "testnet: "))
 	}
 }
 
-// stragglers is how long those that were stopped, or joined at the last moment, may take once the run is over.
+// stragglers is how long stopped peers and late joiners may keep running after the run is over.
 const stragglers = 15 * time.Second
 
-// endStragglers ends those that look for a run that is over.
+// endStragglers kills the peers that are still looking for the finished run.
 func (n *network) endStragglers() error {
 	for _, p := range n.peers {
 		if p.fate == running && p.report == nil && (p.stops > 0 || p.peer > n.cfg.all()) {
@@ -397,8 +397,8 @@ func (n *network) notice(format string, args ...any) {
 	}
 }
 
-// failed ends the other processes and says what went wrong. The cause is a process that died suddenly, or else the one
-// that others blame, even if they noticed it, complained and ended first.
+// failed stops all processes and returns the root cause of p's failure. A process that died suddenly is the likeliest
+// cause. Next comes the peer that the others blame, even if they exited before it did.
 func (n *network) failed(p *peerState) error {
 	n.stop()
 	cause, sudden := p.failure()
@@ -416,7 +416,7 @@ func (n *network) failed(p *peerState) error {
 	return cause
 }
 
-// why says how a process that is gone, and should not be, went wrong.
+// why returns the reason for a process's unexpected exit.
 func (p *peerState) why() error {
 	if err, _ := p.failure(); err != nil {
 		return err
@@ -424,7 +424,7 @@ func (p *peerState) why() error {
 	return fmt.Errorf("testnet: peer %d (pid %d) ended before the run was done", p.peer, p.cmd.Process.Pid)
 }
 
-// fault is what the processes say of the one that ended the run, or nil. Those that were ended by n are not meant.
+// fault returns an error for the peer that the others blame for ending the run, or nil. It skips peers that n killed.
 func (n *network) fault() error {
 	for _, b := range n.blamed {
 		i := slices.IndexFunc(n.peers, func(p *peerState) bool { return p.id == b.Peer })
@@ -446,7 +446,7 @@ func (n *network) stop() {
 	n.watchers.Wait()
 }
 
-// agreed is the report of the peer that saw most of the run, if all have the same state.
+// agreed checks that all reports have the same state hash and returns the one from the peer that ran longest.
 func (n *network) agreed() (*shoal.Report, error) {
 	var best *peerState
 	for _, p := range n.peers {

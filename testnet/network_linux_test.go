@@ -16,7 +16,7 @@ import (
 	"shoal/runfile"
 )
 
-// fakes is a configuration whose processes are fakes.
+// fakes returns a Config that starts fake peers.
 func fakes(t *testing.T, peers, steps int, wrong string) Config {
 	t.Helper()
 	self, err := os.Executable()
@@ -30,7 +30,7 @@ func fakes(t *testing.T, peers, steps int, wrong string) Config {
 	return Config{RunFile: &run, Peers: peers, Program: self, Timeout: time.Minute}
 }
 
-// checkRow looks for a fault in a report. Fakes don't wait for one another, so those of other peers may have come first.
+// checkRow finds a fault in a report and checks it. Fakes don't wait for each other, so the order of rows varies.
 func checkRow(t *testing.T, r *shoal.Report, kind string, peer int, phase string, step int) {
 	t.Helper()
 	i := slices.IndexFunc(r.Faults, func(f report.Fault) bool { return f.Kind == kind && f.Peer == peer })
@@ -49,7 +49,7 @@ func checkRow(t *testing.T, r *shoal.Report, kind string, peer int, phase string
 	}
 }
 
-// The first peer, which began the run, is killed: the others tell how it goes, and how it ended.
+// After the first peer is killed, progress and the report come from the others.
 func TestFaultsHappen(t *testing.T) {
 	cfg := fakes(t, 3, 1500, "good")
 	cfg.Faults = faults(t, "kill 1@step:400:backward", "join 2@step:450", "leave 3@step:900", "stop 2@step:940:ready:1")
@@ -79,7 +79,7 @@ func TestFaultsHappen(t *testing.T) {
 	}
 }
 
-// Who plays a role is hit, and nobody else is held up.
+// Only the peer that has the role is hit, and no other peer is held up.
 func TestFaultByRole(t *testing.T) {
 	cfg := fakes(t, 5, 1200, "good")
 	cfg.Faults = faults(t, "kill leader@step:600:ready", "kill leader@step:700:commit", "kill backup@step:800:gather", "kill owner@step:800:gather")
@@ -121,7 +121,7 @@ func TestNewcomerThatIsTooLate(t *testing.T) {
 	}
 }
 
-// A newcomer whose link's peer is killed before it could ask it is replaced by one with another link.
+// If the peer in a newcomer's link dies too early, testnet starts another newcomer with a working link.
 func TestLinkOfOneWhoIsGone(t *testing.T) {
 	cfg := fakes(t, 3, 1500, "asks late")
 	cfg.Faults = faults(t, "join 1@step:380", "kill 1@step:400")
@@ -163,7 +163,7 @@ func TestWhatGoesWrong(t *testing.T) {
 	}
 }
 
-// A peer that fails after the last step doesn't keep the others from telling how the run ended, if they can end it.
+// If a peer fails after the last step, the others still deliver the report, provided that they can finish.
 func TestLostAfterTheLastStep(t *testing.T) {
 	const reason = ": the run has ended without this peer"
 	for _, tc := range []struct {
@@ -217,7 +217,7 @@ func TestEndedByHand(t *testing.T) {
 	}
 }
 
-// Fakes don't compute, so the answers come at once; what is tried out is who is hit, and that others take their places.
+// Fakes recover at once, so this tests only the choice of victims and their replacement.
 func TestSoakOfFakes(t *testing.T) {
 	cfg := fakes(t, 5, 10, "good")
 	s := &Soak{Faults: 3, Seed: 7}

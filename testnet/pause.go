@@ -18,7 +18,7 @@ const self = "self"
 // pausePoint is where a child waits for its parent: ROLE@step:N[:PHASE].
 type pausePoint struct {
 	role  string // self, or one of Roles
-	step  int    // from 1: this one or a later one
+	step  int    // the earliest step, from 1
 	phase string // empty: any
 }
 
@@ -41,10 +41,15 @@ func parsePause(text string) (p pausePoint, err error) {
 	return p, nil
 }
 
-// Pauses is the child's side of faults: at points that the parent names, the goroutine that computes waits for the parent,
-// which kills or stops the process there, or lets it go on. On the child's standard input, "pause POINT" names another
-// point, "clear" forgets them all, and "go" ends the wait; "save FOLDER" has the run be paused; "measure" has it give
-// back what memory it can and tell its standing as of then.
+// Pauses is the child's side of fault injection. At each point that the parent names, the training goroutine waits
+// until the parent kills the process, suspends it or lets it continue. The parent sends these commands on the child's
+// standard input:
+//
+//	pause POINT   add a point
+//	clear         remove all points
+//	go            end the current wait
+//	save FOLDER   pause the run and save a checkpoint
+//	measure       release unused memory, then send the Standing
 type Pauses struct {
 	events   *Events
 	standing func() Standing
@@ -52,18 +57,18 @@ type Pauses struct {
 
 	mu     sync.Mutex
 	points []pausePoint
-	roles  Standing      // as of the attempt's points before its outcome was known
-	known  bool          // roles is of this attempt
+	roles  Standing      // the last status from before the attempt's outcome was known
+	known  bool          // roles belongs to the current attempt
 	resume chan struct{} // not nil while At waits
 	over   bool          // the parent is gone, or wants the child to end
 }
 
-// NewPauses tells of points reached by e. standing says what this peer is at the moment.
+// NewPauses returns a Pauses that reports to e whenever it reaches a point. standing returns the peer's current status.
 func NewPauses(e *Events, standing func() Standing) *Pauses {
 	return &Pauses{events: e, standing: standing}
 }
 
-// Add names a point, ROLE@step:N[:PHASE].
+// Add adds a point in the form ROLE@step:N[:PHASE].
 func (p *Pauses) Add(text string) error {
 	point, err := parsePause(text)
 	if err != nil {
@@ -75,7 +80,7 @@ func (p *Pauses) Add(text string) error {
 	return nil
 }
 
-// Serve takes the parent's words until there are no more, and then lets everything go on.
+// Serve executes the parent's commands until its input ends, then releases any pause.
 func (p *Pauses) Serve(in io.Reader) {
 	for s := bufio.NewScanner(in); s.Scan(); {
 		word, rest, _ := strings.Cut(s.Text(), " ")
@@ -89,7 +94,7 @@ func (p *Pauses) Serve(in io.Reader) {
 		case "save":
 			p.save(rest)
 		case "measure":
-			debug.FreeOSMemory() // what was kept for reuse becomes garbage
+			debug.FreeOSMemory() // twice, because pooled buffers survive one collection
 			debug.FreeOSMemory()
 			now := p.standing()
 			now.RSS -= freeHeap()
@@ -103,7 +108,7 @@ func (p *Pauses) Serve(in io.Reader) {
 	p.release(true)
 }
 
-// freeHeap is how many bytes of the heap are resident though nothing is in them: each processor keeps some pages at hand.
+// freeHeap returns the heap bytes that are resident but unused. The runtime caches some pages per processor.
 func freeHeap() int64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}}
 	metrics.Read(sample)
@@ -120,7 +125,7 @@ func (p *Pauses) release(over bool) {
 	}
 }
 
-// At is called at every point of every step (from 1). It returns at once unless the point is one to wait at.
+// At must be called in every phase of every step (from 1). It blocks only at a pause point.
 func (p *Pauses) At(step int, phase string) {
 	due := func(q pausePoint) bool { return step >= q.step }
 	p.mu.Lock()
@@ -147,8 +152,8 @@ func (p *Pauses) At(step int, phase string) {
 	<-resume
 }
 
-// attempt is what this peer is in the present attempt. A commit makes a joiner a holder, and what is done because of
-// that commit is still done as a joiner: so roles are looked at before a step's outcome is known.
+// attempt returns the status that determines this peer's roles in the current attempt. A commit turns a joiner into a
+// holder, but the phases after that commit still count as a joiner's. So they use the status from before the commit.
 func (p *Pauses) attempt(phase string) Standing {
 	late := slices.Contains(afterCommit, phase)
 	p.mu.Lock()

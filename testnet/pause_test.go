@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// child is a Pauses with a parent that the test plays.
+// child is a Pauses whose parent is the test.
 type child struct {
 	*Pauses
 	in     *io.PipeWriter
@@ -42,7 +42,7 @@ func (c *child) say(t *testing.T, line string) {
 	}
 }
 
-// waits walks through a step until a point at which it waits, has it go on, and returns the point.
+// waits runs through one step. If the child pauses, waits releases it and returns the point.
 func (c *child) waits(t *testing.T, step int) string {
 	t.Helper()
 	walked := make(chan struct{})
@@ -73,7 +73,7 @@ func TestPauses(t *testing.T) {
 	if got := c.waits(t, 2); got != "" {
 		t.Errorf("it waits too early, at %s", got)
 	}
-	if got := c.waits(t, 4); got != "ready as self@step:3:ready" { // step 3 was passed elsewhere
+	if got := c.waits(t, 4); got != "ready as self@step:3:ready" { // a point also matches later steps
 		t.Errorf("it waits at %q", got)
 	}
 	if got := c.waits(t, 6); got != "" {
@@ -88,7 +88,7 @@ func TestPauses(t *testing.T) {
 	}
 }
 
-// What a peer was when the attempt began counts until the attempt's outcome has been dealt with.
+// A peer keeps the roles it had during an attempt until it has processed the attempt's outcome.
 func TestPausesAsJoiner(t *testing.T) {
 	c := newChild(t)
 	if err := c.Add("joiner@step:1:update"); err != nil {
@@ -120,7 +120,7 @@ func TestPausesByWord(t *testing.T) {
 	c := newChild(t)
 	c.say(t, "pause self@step:1:forward")
 	c.say(t, "pause self@step:1:update")
-	c.say(t, "go") // nobody waits; and now both points are known
+	c.say(t, "go") // a no-op that ensures both points were read
 	walked := make(chan struct{})
 	go func() {
 		defer close(walked)

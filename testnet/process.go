@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// killAfter is how long a process that was told to end may take.
+// killAfter is how long a process may take to exit before it is killed.
 const killAfter = 3 * time.Second
 
-// maxSaid is the longest line of a child's standard error that is kept, in bytes.
+// maxSaid is the length in bytes at which a line of a child's standard error is truncated.
 const maxSaid = 4096
 
 // process is one peer.
@@ -25,14 +25,14 @@ type process struct {
 	stdin io.WriteCloser // closing it ends the process
 
 	said   said          // what it wrote on standard error
-	exited chan struct{} // closed once it is gone and all it said was read
+	exited chan struct{} // closed once it has exited and all its output was read
 	err    error         // how it ended; read after exited
-	broken error         // what was wrong with its events; read after exited
+	broken error         // error from decoding its events; read after exited
 	killed bool          // by stop or kill
 	frozen bool          // by SIGSTOP
 }
 
-// start runs program with args. Each event is given to tell by one goroutine.
+// start runs program with args. A single goroutine passes each event to tell.
 func start(peer int, program string, args []string, verbose io.Writer, tell func(event)) (*process, error) {
 	p := &process{peer: peer, cmd: exec.Command(program, args...), exited: make(chan struct{})}
 	p.said = said{peer: peer, copy: verbose}
@@ -50,7 +50,7 @@ func start(peer int, program string, args []string, verbose io.Writer, tell func
 	if err := p.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("testnet: start peer %d: %w", peer, err)
 	}
-	go func() { // ends with the process: stop and exited
+	go func() { // runs until the process exits; stop waits for it
 		p.broken = readEvents(stdout, tell)
 		p.err = p.cmd.Wait()
 		close(p.exited)
@@ -73,7 +73,7 @@ func readEvents(r io.Reader, tell func(event)) error {
 	}
 }
 
-// say tells the process what to do (see Pauses). One that is gone doesn't hear it.
+// say sends a command to the process (see Pauses). It does nothing if the process has exited.
 func (p *process) say(line string) { _, _ = io.WriteString(p.stdin, line+"\n") }
 
 // kill ends the process as a power cut would.
@@ -82,7 +82,7 @@ func (p *process) kill() {
 	killGroup(p.cmd)
 }
 
-// stop ends the process, politely at first unless it is stopped, and returns once it is gone.
+// stop ends the process and waits for it. It tries a graceful exit first, unless the process is suspended.
 func (p *process) stop() {
 	p.stdin.Close()
 	if p.frozen {
@@ -98,7 +98,7 @@ func (p *process) stop() {
 	}
 }
 
-// failure says how a process that is gone went wrong, or nil. sudden is true if it died before it could say so itself.
+// failure returns why an exited process failed, or nil. sudden is true if it died without reporting an error itself.
 func (p *process) failure() (err error, sudden bool) {
 	who := fmt.Sprintf("testnet: peer %d (pid %d)", p.peer, p.cmd.Process.Pid)
 	crash, last := p.said.cause()
@@ -119,13 +119,13 @@ func (p *process) failure() (err error, sudden bool) {
 	return fmt.Errorf("%s: %s", who, strings.TrimPrefix(last, "shoal: ")), false
 }
 
-// said keeps the line of a process's standard error that tells why it failed, and copies all of it to a log.
+// said receives a process's standard error. It keeps the lines that may explain a failure and copies all to a log.
 type said struct {
 	peer int
 	copy io.Writer
 
 	mu          sync.Mutex
-	part        []byte // of a line that has not ended
+	part        []byte // the unfinished line
 	last, panic string
 }
 
@@ -157,7 +157,7 @@ func (s *said) line(text string) {
 	}
 }
 
-// cause is the first line of a crash, if there was one, and the last line.
+// cause returns the first line of a crash, if there was one, and the last line written.
 func (s *said) cause() (crash, last string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

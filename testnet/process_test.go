@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The tests' own program can be a child: it then does what its last argument says, by the code below.
+// TestMain lets the test binary act as a child process: a fake peer, or one of the behaviours in asChild.
 func TestMain(m *testing.M) {
 	if what := os.Getenv(fakeEnv); what != "" && len(os.Args) > 2 && (os.Args[1] == "up" || os.Args[1] == "join") {
 		os.Exit(fakePeer(os.Args[1:], what))

@@ -5,7 +5,8 @@ import (
 	"syscall"
 )
 
-// apart keeps Ctrl-C on the terminal for the parent, which ends its children in order; a child does not outlive it.
+// apart puts the child in its own process group. Ctrl-C then reaches only the parent, which shuts its children down in
+// order. The child is killed if the parent dies.
 func apart(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,5 +4,5 @@ package testnet
 
 import "os/exec"
 
-// apart does nothing here: the children get Ctrl-C together with their parent, and end with their standard input.
+// apart does nothing here. Children receive Ctrl-C along with the parent, and exit when their standard input closes.
 func apart(*exec.Cmd) {}

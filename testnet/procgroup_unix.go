@@ -7,5 +7,6 @@ import (
 	"syscall"
 )
 
-// apart keeps Ctrl-C on the terminal for the parent, which ends its children in order.
+// apart puts the child in its own process group. Ctrl-C then reaches only the parent, which shuts its children down in
+// order.
 func apart(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

@@ -7,7 +7,7 @@ import (
 	"shoal"
 )
 
-// pause has all peers save what they hold, and waits until they have. why is what ended the run before its time.
+// pause tells all peers to save a checkpoint and waits for them. why is the error that interrupted the run.
 func (n *network) pause(why error) (*shoal.Report, error) {
 	dir, err := n.cfg.PauseFolder()
 	if err != nil {
@@ -16,7 +16,7 @@ func (n *network) pause(why error) (*shoal.Report, error) {
 	n.happenings = nil
 	for _, p := range n.peers {
 		switch p.fate {
-		case stopped: // the others go on without it
+		case stopped: // the others continue without it
 			p.fate = killed
 			p.kill()
 		case running:
@@ -33,7 +33,7 @@ func (n *network) pause(why error) (*shoal.Report, error) {
 		return nil, errors.Join(why, err)
 	}
 	for _, p := range n.peers {
-		if e := p.paused; e != nil && (e.Step == 0 || e.Dir != "" || e.Err != "") { // or others have it
+		if e := p.paused; e != nil && (e.Step == 0 || e.Dir != "" || e.Err != "") { // skip peers that left saving to others
 			paused := &shoal.PausedError{Step: e.Step, Steps: e.Steps, Dir: e.Dir}
 			if e.Err != "" {
 				paused.Err = errors.New(e.Err)
@@ -41,5 +41,5 @@ func (n *network) pause(why error) (*shoal.Report, error) {
 			return r, paused
 		}
 	}
-	return r, nil // it was done all the same
+	return r, nil // the run finished before it could pause
 }

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// canStop says whether processes can be stopped and told to go on.
+// canStop is true on systems that can suspend and resume processes.
 const canStop = false
 
 var errNoSignals = errors.New("this system has no signals for that")

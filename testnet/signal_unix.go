@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// canStop says whether processes can be stopped and told to go on.
+// canStop is true on systems that can suspend and resume processes.
 const canStop = true
 
-// Each process leads a group, see apart. A tab's browser is in it.
+// Each child leads its own process group (see apart), which includes a tab's browser.
 
 func killGroup(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 

@@ -14,32 +14,33 @@ import (
 )
 
 const (
-	// SoakPeers is how many peers a soak begins with. It has at least soakLeast that work, and at most soakMost processes.
+	// SoakPeers is the initial number of peers in a soak. Later there are at least soakLeast working peers and at most
+	// soakMost processes.
 	SoakPeers = 5
 	soakLeast = 4
 	soakMost  = 7
 
-	// MaxSoak is the most faults of a soak.
+	// MaxSoak is the maximum number of faults in a soak.
 	MaxSoak = 100_000
 
-	soakSteps = 50  // from one fault to the next, at least: the time that it takes to restore redundancy, and some
-	soakTail  = 500 // further steps, for faults that took longer
-	soakLooks = 12  // measurements before a fault, of which the least count
-	soakPace  = 40  // peers are slower by this, so that those steps are seconds
+	soakSteps = 50  // minimum steps per fault: enough to restore redundancy, with a margin
+	soakTail  = 500 // extra steps, in case some faults take longer
+	soakLooks = 12  // measurements before each fault; the smallest counts
+	soakPace  = 40  // slowdown factor, so that those steps take seconds
 
 	wholeWithin  = 2 * time.Minute  // for redundancy to be restored
-	reachWithin  = 10 * time.Second // for a victim to come to its point
-	answerWithin = time.Minute      // for the others to go on
+	reachWithin  = 10 * time.Second // for a victim to reach its point
+	answerWithin = time.Minute      // for the survivors to commit a step
 )
 
-// Soak is a run with many faults, one after the other, each once the redundancy is restored: kills, stops and polite
-// leaves, of which the seed chooses kind, victim and phase, and joins that replace who is gone.
+// Soak is a run with a long series of kills, stops and graceful leaves. Seed determines each fault's kind, victim and
+// phase. New peers replace the lost ones, and each fault waits until redundancy is restored.
 type Soak struct {
 	Faults int
 	Seed   uint64
 }
 
-// tiny is a run of a model so small that its steps take milliseconds.
+// tiny returns a run whose model is so small that a step takes milliseconds.
 func tiny(steps int) *shoal.RunFile {
 	r := runfile.Default()
 	r.Model.Dim, r.Model.Depth, r.Model.Heads = 16, 3, 2
@@ -50,15 +51,16 @@ func tiny(steps int) *shoal.RunFile {
 	return &r
 }
 
-// RunFile is what a soak trains: as long as it takes. Its microbatches are of one sample, so that the memory of a peer hardly
-// depends on how many of them it gets.
+// RunFile returns a run with enough steps for all the faults. Each microbatch has one sample, so a peer's memory use
+// hardly depends on how many microbatches it gets.
 func (s *Soak) RunFile() *shoal.RunFile {
 	r := tiny(max(1, s.Faults)*soakSteps + soakTail)
 	r.Train.Batch, r.Train.Microbatch = 8, 1
 	return r
 }
 
-// Run is Run with the soak's faults. The report says whether the run ended as one without faults, and what grew.
+// Run runs a testnet with the soak's faults. The report says whether the state hash matches an undisturbed run, and how
+// memory, streams and goroutines grew.
 func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	if s.Faults < 1 || s.Faults > MaxSoak {
 		return nil, &shoal.ConfigError{Field: "soak", Err: fmt.Errorf("%d is not allowed here, use 1 to %d", s.Faults, MaxSoak)}
@@ -90,14 +92,14 @@ func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	return r, err
 }
 
-// soaking is a soak while it lasts.
+// soaking is the state of a running soak.
 type soaking struct {
 	Soak
 	rng     *rand.Rand
 	done    int
-	witness *peerState // lives through all of it, though it may be stopped: what leaks, leaks here
+	witness *peerState // a peer that may be stopped but never exits, so leaks add up in it
 
-	rss, streams, goroutines series // the witness's, before faults at which there are as many peers as in the beginning
+	rss, streams, goroutines series // measured on the witness whenever the run has its initial size
 }
 
 func (t *soaking) drive(ctx context.Context, n *network) error {
@@ -122,7 +124,8 @@ func (t *soaking) drive(ctx context.Context, n *network) error {
 	return n.pump(ctx, func() bool { return false })
 }
 
-// measure notes what the witness uses, where that can be compared: between two steps, at which it is held meanwhile.
+// measure records the witness's resource use. To get comparable figures, it holds the witness between two steps and
+// measures only when the run has its initial size.
 func (t *soaking) measure(ctx context.Context, n *network) error {
 	if len(n.alive()) != n.cfg.Peers {
 		return nil
@@ -132,7 +135,7 @@ func (t *soaking) measure(ctx context.Context, n *network) error {
 		return err
 	}
 	defer t.witness.say("go")
-	var least Standing // what is used for a moment only is no leak
+	var least Standing // take the minimum, since a brief spike is not a leak
 	for i := range soakLooks {
 		before := t.witness.seen
 		t.witness.say("measure")
@@ -152,7 +155,7 @@ func (t *soaking) measure(ctx context.Context, n *network) error {
 	return nil
 }
 
-// fault has one happen, waits until the others have gone on, and replaces who is lost.
+// fault injects one fault, waits until the survivors continue, and replaces the lost peers.
 func (t *soaking) fault(ctx context.Context, n *network) error {
 	_, err := n.strike(ctx, t.choose(n))
 	if err != nil || n.over() {
@@ -160,7 +163,7 @@ func (t *soaking) fault(ctx context.Context, n *network) error {
 	}
 	t.done++
 	want := n.cfg.Peers
-	if t.rng.IntN(8) == 0 { // now and then there are others
+	if t.rng.IntN(8) == 0 { // vary the number of peers now and then
 		want = soakLeast + t.rng.IntN(soakMost-soakLeast)
 	}
 	for n.processes() < want {
@@ -171,7 +174,7 @@ func (t *soaking) fault(ctx context.Context, n *network) error {
 	return nil
 }
 
-// choose is the next fault. The witness is only stopped: where it leads, others lead for once.
+// choose picks the next fault. The witness is only ever stopped. If it is the leader, that lets another peer lead.
 func (t *soaking) choose(n *network) Fault {
 	alive := n.alive()
 	f := Fault{Kind: Kill, Phase: Phases[t.rng.IntN(slices.Index(Phases, "fill"))], Step: n.step + 1 + t.rng.IntN(10)}
@@ -192,12 +195,12 @@ func (t *soaking) choose(n *network) Fault {
 	return f
 }
 
-// result sums up. undisturbed is the hash of a run without faults.
+// result summarizes the soak. undisturbed is the hash of a run without faults.
 func (t *soaking) result(r *shoal.Report, undisturbed string) *report.Soak {
 	s := &report.Soak{Faults: t.done, HashEqual: r.StateHash == undisturbed, RSSSlope: report.Number(t.rss.slope()),
 		StreamsSlope: report.Number(t.streams.slope()), GoroutinesSlope: report.Number(t.goroutines.slope())}
 	for _, f := range r.Faults {
-		if f.Kind != Join && f.NextCommitMS > s.SlowestCommitMS { // not a NaN, of a run that ended first
+		if f.Kind != Join && f.NextCommitMS > s.SlowestCommitMS { // skips NaN, which means the run ended first
 			s.SlowestCommitMS = f.NextCommitMS
 		}
 	}

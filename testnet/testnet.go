@@ -18,11 +18,14 @@ import (
 // ErrTimeout is wrapped by the error of a run that took longer than Config.Timeout.
 var ErrTimeout = errors.New("took too long")
 
-// Run starts the peers, has the faults of cfg happen, waits until the run is done, and returns the report of the first
-// peer that is still there, once all agree on its state hash. If all went well but for the files in Config.Out, or a fault
-// that could not happen, there is both a report and an error. If one process fails that was not meant to, or ctx is
-// cancelled, all others are ended; none is left when Run returns. After the last step the others go on without one that
-// fails, if they can, and OnNotice tells of it.
+// Run starts the peers, injects cfg.Faults and waits for the run to finish. It checks that all surviving peers agree on
+// the state hash, and returns the report of the one that ran longest.
+//
+// Run returns both a report and an error if training succeeded but the model could not be written to Config.Out, or a
+// fault never happened.
+//
+// If a process fails unexpectedly or ctx is cancelled, Run stops all the others. The exception is a failure after the
+// last step: the others then finish if they can, and OnNotice reports it. No process outlives Run.
 func Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -41,7 +44,7 @@ func Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	})
 }
 
-// launch prepares a network for drive, which begins it and sees it through, and returns its report.
+// launch sets up a network, calls drive to start and run it, and returns the report.
 func launch(ctx context.Context, cfg Config, drive func(context.Context, *network) error) (r *shoal.Report, err error) {
 	asked := ctx
 	if cfg.Timeout > 0 {
@@ -96,8 +99,8 @@ func launch(ctx context.Context, cfg Config, drive func(context.Context, *networ
 	return r, errors.Join(n.late, n.missed(), n.written())
 }
 
-// written says that the trained model is missing since nobody was there at the end who could write it. A first peer
-// that was there has said itself what went wrong.
+// written returns an error if the trained model is missing because no peer was left to write it. If the first peer
+// survived, it reports its own errors.
 func (n *network) written() error {
 	c := n.cfg
 	if c.Out == "" || n.peers[0].report != nil {
@@ -106,7 +109,7 @@ func (n *network) written() error {
 	if _, err := os.Stat(filepath.Join(c.Out, "config.json")); err == nil {
 		return nil
 	}
-	if parts, err := filepath.Glob(filepath.Join(c.Out, "model.safetensors.part*")); err == nil { // of a killed process
+	if parts, err := filepath.Glob(filepath.Join(c.Out, "model.safetensors.part*")); err == nil { // left by a kill
 		for _, part := range parts {
 			os.Remove(part)
 		}
@@ -115,7 +118,7 @@ func (n *network) written() error {
 		"and nobody took its place", c.Out)
 }
 
-// prepare fills in what is left out, and writes the run file for the first peer.
+// prepare fills in defaults and writes the run file for the first peer.
 func (c *Config) prepare(file string) error {
 	if c.Program == "" {
 		self, err := os.Executable()
@@ -128,7 +131,7 @@ func (c *Config) prepare(file string) error {
 	paths := run.Data.Paths()
 	for i := range paths {
 		var err error
-		if paths[i], err = filepath.Abs(paths[i]); err != nil { // a run file's path is relative to its folder
+		if paths[i], err = filepath.Abs(paths[i]); err != nil { // the run file goes to another folder
 			return fmt.Errorf("testnet: %w", err)
 		}
 	}
@@ -143,7 +146,7 @@ func (c *Config) prepare(file string) error {
 	return nil
 }
 
-// lockedWriter keeps lines of several processes apart.
+// lockedWriter keeps the lines of several processes from interleaving.
 type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer

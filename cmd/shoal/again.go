@@ -13,10 +13,10 @@ import (
 	"shoal/runfile"
 )
 
-// plain are the characters that mean nothing to a shell, beside letters and digits beyond ASCII.
+// plain lists the ASCII characters that need no quoting in a shell.
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,+@%"
 
-// invoked is how the user calls this program.
+// invoked returns the command that the user typed to start this program.
 func invoked() string {
 	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
 		return "go run shoal/cmd/shoal" // from any folder of the module
@@ -24,7 +24,7 @@ func invoked() string {
 	return quote(os.Args[0])
 }
 
-// invokedAnywhere is invoked for a command that may be pasted in another folder.
+// invokedAnywhere is like invoked, but its result works from any folder.
 func invokedAnywhere() string {
 	if name := os.Args[0]; name != filepath.Base(name) && !filepath.IsAbs(name) && invoked() == quote(name) {
 		return quote(absolute(name))
@@ -32,7 +32,7 @@ func invokedAnywhere() string {
 	return invoked()
 }
 
-// absolute is a path that is the same from any folder.
+// absolute returns the absolute form of path. It returns path unchanged if it is empty or can't be resolved.
 func absolute(path string) string {
 	if abs, err := filepath.Abs(path); err == nil && path != "" {
 		return abs
@@ -40,7 +40,7 @@ func absolute(path string) string {
 	return path
 }
 
-// fromAnywhere makes a flag's value one that means the same in any folder.
+// fromAnywhere makes the path in a flag's value absolute. It leaves other values unchanged.
 func fromAnywhere(flag, value string) string {
 	switch {
 	case !slices.Contains(pathFlags, flag) || value == noOut:
@@ -58,7 +58,7 @@ func fromAnywhere(flag, value string) string {
 	}
 }
 
-// commandLine joins words so that they can be pasted into a shell. The first one is a program as invoked has it.
+// commandLine joins words into a line for a shell. The first word comes from invoked and is already quoted.
 func commandLine(words ...string) string {
 	line := slices.Clone(words)
 	for i := range line[1:] {
@@ -81,17 +81,15 @@ func quote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// onlyOnce are flags that are of no use to the command that goes on: they name what it gets anew, or faults that have
-// happened.
+// onlyOnce lists the flags that again does not copy. It sets some itself, and the rest apply to the first start only.
 var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan"}
 
-// again is the command that goes on from the checkpoint in dir, with the run file and the flags that this one had, in
-// whatever folder it is pasted. Flags that to doesn't have are left out: it is cmd, or another command that goes on in
-// its place.
+// again returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs the
+// command to, which may be cmd itself, with args and with those flags of cmd that to accepts.
 func again(cmd, to *cobra.Command, args []string, dir string) string {
 	words := append([]string{invokedAnywhere(), to.Name()}, args...)
 	f := cmd.Flags()
-	f.SortFlags = false // as the user gave them
+	f.SortFlags = false // keep the user's order
 	f.Visit(func(f *pflag.Flag) {
 		if f.Hidden || to.Flags().Lookup(f.Name) == nil && to.InheritedFlags().Lookup(f.Name) == nil || slices.Contains(onlyOnce, f.Name) {
 			return

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -18,7 +17,7 @@ func (a *app) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure how fast this machine is",
-		Long:  "Measure how fast this machine is: use it while nothing else runs.",
+		Long:  "Measure how fast this machine is. Run it on an idle machine.",
 		Example: "  shoal bench kernels\n" +
 			"  shoal bench step --run run.yaml\n" +
 			"  shoal bench wire",
@@ -36,10 +35,10 @@ func (a *app) benchKernelsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "kernels",
 		Short: "Measure each operation against this core's peak",
-		Long: "Measure each operation of a training step, at the sizes of small models. Products\n" +
-			"are compared with the fused multiply-adds that this core can do on registers,\n" +
-			"the others with a copy of so many bytes. Use it while the machine does nothing\n" +
-			"else.",
+		Long: "Measure each operation of a training step at the sizes of small models. Matrix\n" +
+			"products are compared with the core's peak rate of fused multiply-adds. Other\n" +
+			"operations are compared with a memory copy of the same size. Run it on an idle\n" +
+			"machine.",
 		Example: "  shoal bench kernels\n" +
 			"  shoal bench kernels --cores 2 --kernel avx2\n" +
 			"  shoal bench kernels --device cuda\n" +
@@ -54,7 +53,7 @@ func (a *app) benchKernelsCommand() *cobra.Command {
 				if err != nil {
 					return &shoal.ConfigError{Field: "device", Err: err}
 				}
-				if cfg.Device = d; d.Card == 0 { // auto has found no GPU
+				if cfg.Device = d; d.Card == 0 { // auto found no GPU
 					cfg.Device = nil
 					d.Close()
 				}
@@ -63,9 +62,9 @@ func (a *app) benchKernelsCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&cfg.Threads, "cores", 1, "`number` of cores that compute")
+	f.IntVar(&cfg.Threads, "cores", 1, "`number` of cores to use")
 	f.StringVar(&cfg.Path, "kernel", "", kernelUsage)
-	f.StringVar(&gpu, "device", device.CPU, "what to measure: cpu, cuda, cuda:1 for one of several GPUs, or auto")
+	f.StringVar(&gpu, "device", device.CPU, "device to measure: cpu, cuda, cuda:1 for one of several GPUs, or auto")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -76,14 +75,12 @@ func (a *app) benchKernels(ctx context.Context, cfg kernelbench.Config, asJSON b
 		return err
 	}
 	if asJSON {
-		e := json.NewEncoder(a.stdout)
-		e.SetIndent("", "  ")
-		return e.Encode(r)
+		return a.printJSON(r)
 	}
 	return printKernels(a.stdout, r)
 }
 
-// printKernels is a table, of at most 80 columns, of what the ops reach.
+// printKernels prints the speed of each op in a table of at most 80 columns.
 func printKernels(w io.Writer, r *kernelbench.Result) error {
 	var b strings.Builder
 	what := counted(r.Threads, "core") + ": a core's peak"

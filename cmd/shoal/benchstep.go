@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"runtime"
@@ -15,7 +14,7 @@ import (
 	"shoal/testnet"
 )
 
-// The steps that are timed where --steps doesn't say, and the most peers where --peers doesn't.
+// The default of --steps, and the upper limit for the default of --peers.
 const (
 	timedSteps = 30
 	timedPeers = 4
@@ -29,11 +28,10 @@ func (a *app) benchStepCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "step",
 		Short: "Measure where the time of a training step goes",
-		Long: "Train a run file for a few steps, with peers that are processes on this machine,\n" +
-			"and tell what each of them did in an average step: compute, wait for and prepare\n" +
-			"parameters, give gradients and wait for their sums, wait for the step's commit,\n" +
-			"update, and the rest. One step more is trained before them. Use it while the\n" +
-			"machine does nothing else.",
+		Long: "Train for a few steps with several peer processes on this machine, and show how\n" +
+			"each peer spends an average step: computing, gathering parameters, reducing\n" +
+			"gradients, waiting for the commit, updating, and idling. One warm-up step runs\n" +
+			"first and is not timed. Run it on an idle machine.",
 		Example: "  shoal bench step --run run.yaml\n" +
 			"  shoal bench step --run run.yaml --peers 2 --steps 100\n" +
 			"  shoal bench step --run examples/text.yaml --data text:FILE --json > step.json",
@@ -41,9 +39,9 @@ func (a *app) benchStepCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&file, "run", "", "run `file` (default: the one that shoal init prints)")
-	f.IntVar(&cfg.Peers, "peers", 0, fmt.Sprintf("number of processes (default: one for each core, at most %d)", timedPeers))
-	f.IntVar(&cfg.Cores, "cores", 0, "`number` of cores that all peers together compute with (default: all)")
-	f.IntVar(&steps, "steps", timedSteps, "`number` of steps that are timed, in place of train.steps of the run file")
+	f.IntVar(&cfg.Peers, "peers", 0, fmt.Sprintf("number of processes (default: one per core, at most %d)", timedPeers))
+	f.IntVar(&cfg.Cores, "cores", 0, "total `number` of cores for all peers (default: all)")
+	f.IntVar(&steps, "steps", timedSteps, "`number` of steps to time; overrides train.steps")
 	f.StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	o := &overrides{cmd: cmd}
@@ -67,13 +65,13 @@ func (a *app) benchStepCommand() *cobra.Command {
 	return cmd
 }
 
-// onlySteps leaves nothing of a run but so many steps after the first one.
+// onlySteps reduces r to one warm-up step plus the given steps, without evaluation or checkpoints.
 func onlySteps(r *shoal.RunFile, steps int) {
 	r.Train.Steps, r.Train.Warmup = 1+steps, min(r.Train.Warmup, 1+steps)
 	r.Data.Eval, r.Checkpoint.Every = 0, 0
 }
 
-// timedPeersOn is how many peers there are on so many cores: more would only make them wait for one another.
+// timedPeersOn returns the default number of peers. With more peers than cores, they would only wait for each other.
 func timedPeersOn(cores int) int {
 	if cores == 0 {
 		cores = runtime.GOMAXPROCS(0)
@@ -95,18 +93,16 @@ func (a *app) benchStep(ctx context.Context, cfg testnet.Config, asJSON bool) er
 	}
 	s := newStepTimes(r)
 	if asJSON {
-		e := json.NewEncoder(a.stdout)
-		e.SetIndent("", "  ")
-		return e.Encode(s)
+		return a.printJSON(s)
 	}
 	return s.print(a.stdout)
 }
 
-// stepTimes is what `shoal bench step` has measured. Its JSON is an interface.
+// stepTimes is the result of `shoal bench step`. Other programs rely on its JSON form.
 type stepTimes struct {
-	Name             string         `json:"name"`    // of the run file
-	Steps            int            `json:"steps"`   // that were timed
-	StepMS           float64        `json:"step_ms"` // of an average one
+	Name             string         `json:"name"`    // the run's name
+	Steps            int            `json:"steps"`   // number of timed steps
+	StepMS           float64        `json:"step_ms"` // duration of an average step
 	SamplesPerSecond float64        `json:"samples_per_second"`
 	Peers            []stepPeerTime `json:"peers"` // by rank
 }
@@ -114,8 +110,8 @@ type stepTimes struct {
 type stepPeerTime struct {
 	Rank    int          `json:"rank"`
 	Backend string       `json:"backend"`
-	Samples int64        `json:"samples"` // of all steps, the one before them included
-	TimeMS  report.Times `json:"time_ms"` // an average step's
+	Samples int64        `json:"samples"` // total, including the warm-up step
+	TimeMS  report.Times `json:"time_ms"` // breakdown of an average step
 }
 
 func newStepTimes(r *shoal.Report) *stepTimes {
@@ -132,7 +128,7 @@ func newStepTimes(r *shoal.Report) *stepTimes {
 	return s
 }
 
-// print is a table of at most 80 columns.
+// print writes a table of at most 80 columns.
 func (s *stepTimes) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s of %s: %.1f ms a step, %.0f samples/s\n\n", s.Name, counted(s.Steps, "step"), counted(len(s.Peers), "peer"),
@@ -154,7 +150,7 @@ func (s *stepTimes) print(w io.Writer) error {
 	return err
 }
 
-// tenths shows milliseconds in five columns, very many of them as seconds.
+// tenths formats milliseconds in five columns. It switches to seconds for large values.
 func tenths(ms float64) string {
 	switch {
 	case ms < 999.95:

@@ -28,21 +28,20 @@ func (a *app) benchWireCommand() *cobra.Command {
 	var asJSON, child bool
 	cmd := &cobra.Command{
 		Use:   "wire [ADDRESS]",
-		Short: "Measure what the link between two peers gives",
-		Long: "Measure a connection as peers have them: round trips, throughput each way and\n" +
-			"both ways at once, what that costs, and whether packing pays on it. Without an\n" +
-			"address both ends are processes on this machine. With --listen this is the other\n" +
-			"end: it prints the address to measure from another machine, and ends when that\n" +
-			"is done.",
+		Short: "Measure the network between two peers",
+		Long: "Measure a connection between two peers: round-trip time, throughput in each\n" +
+			"direction and in both at once, CPU cost, and whether packing pays off. Without\n" +
+			"an address, both ends run on this machine. With --listen, it prints an address\n" +
+			"to measure from another machine, and exits after the measurement.",
 		Example: "  shoal bench wire\n" +
 			"  shoal bench wire --listen :4001     on one machine; prints an address\n" +
 			"  shoal bench wire ADDRESS            on another one",
 		Args: func(cmd *cobra.Command, args []string) error { return takes(min(len(args), 1), "")(cmd, args) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&listen, "listen", nil, "be the other end, at this `address`: host:port or multiaddr")
+	f.StringSliceVar(&listen, "listen", nil, "wait for the other end at this `address`: host:port or multiaddr")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
-	f.BoolVar(&child, "child", false, "with --listen: end with stdin")
+	f.BoolVar(&child, "child", false, "with --listen: exit when stdin closes")
 	f.MarkHidden("child")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
@@ -59,17 +58,17 @@ func (a *app) benchWireCommand() *cobra.Command {
 	return cmd
 }
 
-// wireHost is a host as a run has it.
+// wireHost returns a host that is configured like a peer in a run.
 func (a *app) wireHost(ctx context.Context, listen []string) (*peer.Host, error) {
 	return peer.New(ctx, peer.Config{Listen: listen, Version: version.Version, Log: a.log})
 }
 
-// wireAddresses is what the end that listens prints as JSON.
+// wireAddresses is the JSON output of the listening end.
 type wireAddresses struct {
 	Addresses []string `json:"addresses"`
 }
 
-// benchWireListen is the other end until somebody has measured.
+// benchWireListen serves one measurement and returns.
 func (a *app) benchWireListen(ctx context.Context, listen []string, asJSON, child bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -91,7 +90,7 @@ func (a *app) benchWireListen(ctx context.Context, listen []string, asJSON, chil
 		return err
 	}
 	if child {
-		go func() { // ends with stdin or with the process
+		go func() { // runs until stdin closes or the process exits
 			io.Copy(io.Discard, a.stdin)
 			cancel(errInterrupted)
 		}()
@@ -104,8 +103,8 @@ func (a *app) benchWireListen(ctx context.Context, listen []string, asJSON, chil
 	}
 }
 
-// printWireAddresses prints where another machine may measure: by the transport that peers try first, and not on loopback, if
-// there is such an address. JSON has all.
+// printWireAddresses prints the addresses that another machine can dial. It prefers TCP, which peers try first, and
+// avoids loopback. The JSON form lists every address.
 func (a *app) printWireAddresses(h *peer.Host, asJSON bool) error {
 	var all wireAddresses
 	for _, addr := range h.Addrs() {
@@ -125,7 +124,7 @@ func (a *app) printWireAddresses(h *peer.Host, asJSON bool) error {
 	return err
 }
 
-// preferred are those of list that are good, or all if none is.
+// preferred returns the good entries of list, or the whole list if there are none.
 func preferred(list []string, good func(string) bool) []string {
 	some := slices.DeleteFunc(slices.Clone(list), func(s string) bool { return !good(s) })
 	if len(some) == 0 {
@@ -134,14 +133,14 @@ func preferred(list []string, good func(string) bool) []string {
 	return some
 }
 
-// benchWireHere measures against a process of its own.
+// benchWireHere starts the other end as a child process and measures the connection to it.
 func (a *app) benchWireHere(ctx context.Context, asJSON bool) (err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, self, "bench", "wire", "--listen", "/ip4/127.0.0.1/tcp/0", "--json", "--child")
-	var said bytes.Buffer // read once it has ended
+	var said bytes.Buffer // read only after the child has exited
 	cmd.Stderr = &said
 	if a.verbose {
 		cmd.Stderr = a.stderr
@@ -167,16 +166,16 @@ func (a *app) benchWireHere(ctx context.Context, asJSON bool) (err error) {
 		err = cmp.Or(end(), err)
 		return fmt.Errorf("the process at the other end did not start: %w: %s", err, text.Line(said.String()))
 	}
-	return a.benchWire(ctx, other.Addresses[0], asJSON) // it listens at one
+	return a.benchWire(ctx, other.Addresses[0], asJSON) // the child has just one address
 }
 
-// benchWire measures.
+// benchWire measures the connection to address and prints the result.
 func (a *app) benchWire(ctx context.Context, address string, asJSON bool) error {
 	addr, id, err := peer.SplitAddr(address)
 	if err != nil {
 		return wrongInput{err}
 	}
-	h, err := a.wireHost(ctx, []string{"/ip4/127.0.0.1/tcp/0"}) // nobody has to reach it
+	h, err := a.wireHost(ctx, []string{"/ip4/127.0.0.1/tcp/0"}) // this end only dials
 	if err != nil {
 		return err
 	}
@@ -191,14 +190,12 @@ func (a *app) benchWire(ctx context.Context, address string, asJSON bool) error 
 		return err
 	}
 	if asJSON {
-		e := json.NewEncoder(a.stdout)
-		e.SetIndent("", "  ")
-		return e.Encode(r)
+		return a.printJSON(r)
 	}
 	return printWire(a.stdout, r)
 }
 
-// printWire is tables of at most 80 columns.
+// printWire prints r in tables of at most 80 columns.
 func printWire(w io.Writer, r *wirebench.Result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: round trip %s, behind a bulk transfer %s\n\n", r.Connection, micros(r.RoundTrip.Idle), micros(r.RoundTrip.Behind))
@@ -221,7 +218,7 @@ func printWire(w io.Writer, r *wirebench.Result) error {
 	return err
 }
 
-// micros shows a time in microseconds, or in larger units.
+// micros formats a duration that is given in microseconds.
 func micros(us float64) string {
 	if us < 10_000 {
 		return fmt.Sprintf("%.0f us", us)

@@ -14,7 +14,7 @@ import (
 	"shoal/internal/wirebench"
 )
 
-// wire runs `shoal bench wire` with so many arguments more.
+// wire runs `shoal bench wire` with args.
 func wire(t *testing.T, args ...string) (stdout string, code int, stderr string) {
 	t.Helper()
 	var out, err bytes.Buffer
@@ -47,7 +47,7 @@ func TestBenchWire(t *testing.T) {
 	}
 }
 
-// Both ends end by themselves.
+// Both ends exit on their own after the measurement.
 func TestBenchWireTwoEnds(t *testing.T) {
 	p := startProgram(t, "bench", "wire", "--listen", "127.0.0.1:0")
 	var address string
@@ -87,7 +87,7 @@ func TestBenchWireInterrupted(t *testing.T) {
 	}
 }
 
-// An end whose parent goes away does not stay.
+// The listening end exits when its parent is gone.
 func TestBenchWireChild(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), self(t), "bench", "wire", "--listen", "127.0.0.1:0", "--child")
 	if err := cmd.Run(); err == nil || cmd.ProcessState.ExitCode() != exitInterrupted {

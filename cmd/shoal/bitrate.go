@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// bitRate is a flag's value: bits per second, as in 100Mbit, 1Gbit/s or 10MB, which are bytes.
+// bitRate is a flag value in bits per second, such as 100Mbit, 1Gbit/s or 10MB (megabytes).
 type bitRate float64
 
-// rateUnits are tried in this order: the longer suffix first. A small b alone would be read as either.
+// rateUnits are tried in order, longer suffixes first. A bare "b" is left out because it could mean bits or bytes.
 var rateUnits = []struct {
 	suffix string
 	bits   float64

@@ -13,14 +13,14 @@ import (
 	"shoal/testnet"
 )
 
-// Whoever complains first, the process at fault is named.
+// The error names the process at fault, no matter which process complains first.
 func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		signal syscall.Signal
 		want   []string
 	}{
-		{"interrupted", syscall.SIGINT, []string{"left: interrupted", ": interrupted"}}, // said by others, or by itself
+		{"interrupted", syscall.SIGINT, []string{"left: interrupted", ": interrupted"}}, // either side may report it
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -39,7 +39,7 @@ func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 	}
 }
 
-// TestNoAddress has a network namespace without any network.
+// On a machine without a network, `up` warns that other machines can't join.
 func TestNoAddress(t *testing.T) {
 	ns := namespaces(t, 1)
 	cut := startCommand(t, "ip", "-n", ns[0], "link", "del", "shoal0")

@@ -29,7 +29,7 @@ import (
 	"shoal/wasm/web"
 )
 
-// needBrowser skips a test where there is no Chromium, unless SHOAL_BROWSER is set, as CI does.
+// needBrowser skips the test if Chromium is missing. If SHOAL_BROWSER is set, as in CI, the test fails instead.
 func needBrowser(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -38,8 +38,7 @@ func needBrowser(t *testing.T) {
 	browsertest.NeedChromium(t)
 }
 
-// builtPeer has the browser's peer built once for all tests: the one inside this program may be of another source. TestMain
-// removes it.
+// builtPeer is the browser peer, built once for all tests because the embedded one may be stale. TestMain removes it.
 var builtPeer struct {
 	once sync.Once
 	dir  string
@@ -60,14 +59,14 @@ func dist(t *testing.T) string {
 	return b.dir
 }
 
-// holdingRun is a small run in which tabs hold shards and compute, however slow they are.
+// holdingRun returns a small run in which tabs hold shards and compute, however slow they are.
 func holdingRun(steps int) *shoal.RunFile {
 	r := smallRun(steps)
 	r.Mesh.Standby = "never"
 	return r
 }
 
-// tabsRun is large enough that computing takes longer than talking about it, also in a tab.
+// tabsRun returns a run in which computation takes longer than communication, even in a tab.
 func tabsRun(steps int) *shoal.RunFile {
 	r := holdingRun(steps)
 	r.Model.Patch, r.Model.Dim, r.Model.Depth, r.Model.Heads = 4, 64, 4, 4
@@ -75,7 +74,7 @@ func tabsRun(steps int) *shoal.RunFile {
 	return r
 }
 
-// gptRun is a run of a small language model.
+// gptRun returns a run of a small language model.
 func gptRun(steps int) *shoal.RunFile {
 	r := holdingRun(steps)
 	r.SetModel("gpt")
@@ -86,8 +85,8 @@ func gptRun(steps int) *shoal.RunFile {
 	return r
 }
 
-// checkTabs wants the tabs of a report to have done their part: with -long, on a machine with nothing else to do, 5% of the
-// samples each.
+// checkTabs checks that every tab did some of the work. With -long, which assumes an idle machine, each tab must
+// compute at least 5% of the samples.
 func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	t.Helper()
 	var all int64
@@ -120,7 +119,7 @@ func TestTabsEndWithOneHash(t *testing.T) {
 		name string
 		run  *shoal.RunFile
 	}{{"vit", tabsRun(60)}, {"gpt", gptRun(60)}} {
-		if !*long && m.name == "vit" { // TestTabKilled has one
+		if !*long && m.name == "vit" { // TestTabKilled covers the vision transformer
 			continue
 		}
 		want := runTestnet(t, testnet.Config{RunFile: m.run, Peers: 3}).StateHash
@@ -140,7 +139,7 @@ func TestTabsEndWithOneHash(t *testing.T) {
 	}
 }
 
-// A tab that is killed costs no step.
+// Killing a tab loses no step.
 func TestTabKilled(t *testing.T) {
 	needBrowser(t)
 	run := holdingRun(40)
@@ -187,8 +186,8 @@ func TestTabStoppedForLong(t *testing.T) {
 	tab.tabStep(t)
 }
 
-// startTab starts a headless browser whose tab joins by a link, by the program or by what is in front of it. It ends with its
-// standard input.
+// startTab starts a headless browser whose tab joins by link. front is an optional command prefix, such as `ip netns
+// exec`. The tab exits when its standard input closes.
 func startTab(t *testing.T, link string, front ...string) (tab *program) {
 	t.Helper()
 	profile, err := os.MkdirTemp("", "shoal-test-tab-")
@@ -204,7 +203,7 @@ func startTab(t *testing.T, link string, front ...string) (tab *program) {
 		if tab != nil {
 			_ = syscall.Kill(-tab.cmd.Process.Pid, syscall.SIGKILL)
 		}
-		os.RemoveAll(profile) // the browser's processes go a moment later than the tab, and may still write
+		os.RemoveAll(profile) // may fail: the browser outlives the tab briefly and may still write
 	})
 	defer in.Close()
 	line := append(front, self(t), "tab", link, "--dist", dist(t), "--memory", "256MiB", "--cores", "1", "--profile", profile)
@@ -226,7 +225,7 @@ func (p *program) tabStep(t *testing.T) int {
 	return e.Step.Step
 }
 
-// The peer runs without a page, in Node, trains, and leaves politely.
+// The browser peer also runs in Node without a page. It trains and leaves gracefully.
 func TestTabInNode(t *testing.T) {
 	needBrowser(t)
 	node := browsertest.NeedNode(t)
@@ -240,14 +239,14 @@ func TestTabInNode(t *testing.T) {
 	if code := p.end(t, patient); code != exitInterrupted {
 		t.Errorf("exit code %d, stderr %q", code, p.stderr)
 	}
-	up.line(t, "step ") // goes on
+	up.line(t, "step ") // the run continues
 	bad := startCommand(t, node, script, "shoal:nonsense")
 	if code := bad.end(t, patient); code != exitFailed || !strings.Contains(bad.stderr.String(), "not a usable link") {
 		t.Errorf("with a bad link: exit code %d, stderr %q", code, bad.stderr)
 	}
 }
 
-// nodeFolder is a folder with the script that runs the peer in Node, and all that it needs.
+// nodeFolder sets up a folder for running the peer in Node and returns the script's path.
 func nodeFolder(t *testing.T) (script string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -272,10 +271,10 @@ func nodeFolder(t *testing.T) (script string) {
 	return filepath.Join(dir, "shoal-peer.mjs")
 }
 
-// A tab is in the run within seconds, stays in it when the daemon by whose link it came dies, and when that one comes back.
+// A tab stays in the run when the daemon whose link it used dies, and when that daemon comes back.
 func TestTabOutlivesDaemon(t *testing.T) {
 	needBrowser(t)
-	dist(t) // before the clock runs
+	dist(t) // build before timing starts
 	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
 	link := up.line(t, "shoal:")
 	join := startProgram(t, "join", link, "--listen", "127.0.0.1:0")
@@ -295,7 +294,7 @@ func TestTabOutlivesDaemon(t *testing.T) {
 	}
 }
 
-// A tab whose network is cut for seconds joins again by itself.
+// A tab rejoins on its own after losing its network for a few seconds.
 func TestTabCut(t *testing.T) {
 	needBrowser(t)
 	l := newLAN(t, 3)
@@ -316,7 +315,7 @@ func TestTabCut(t *testing.T) {
 	tab.tabStep(t)
 }
 
-// Over thousands of steps, in which three tabs come and are killed, a peer's memory stays as it was in the first of them.
+// A browser peer's memory stays flat over thousands of steps, while three other tabs join and are killed.
 func TestTabMemory(t *testing.T) {
 	needBrowser(t)
 	needLong(t)
@@ -329,7 +328,7 @@ func TestTabMemory(t *testing.T) {
 	link := up.line(t, "shoal:")
 	second := startProgram(t, "join", link, "--listen", "127.0.0.1:0", "--slow", "20")
 	p := startCommand(t, node, script, link, "--cores", "1", "--memory", "256MiB", "--json")
-	// until gives the most that the peer uses, in bytes, of what it tells up to a step: at one moment of a step it is much, at another little.
+	// until reads the peer's output up to step n. It returns the peak bytes, because usage varies within a step.
 	until := func(n int) (program, tensors int64) {
 		t.Helper()
 		p.find(t, fmt.Sprintf("is step %d or later", n), func(line string) bool {
@@ -365,8 +364,8 @@ func TestTabMemory(t *testing.T) {
 	ends(t, want, up, second)
 }
 
-// up serves the page, tells its addresses with the link behind the #, and tells of the run to whoever has the secret. A program
-// without the browser's peer inside says what brings it.
+// `up` serves the page and prints its URL with the link as the fragment. Only clients with the secret can see the run.
+// If the browser peer is not embedded, the program explains how to build it.
 func TestPage(t *testing.T) {
 	file := writeRun(t, holdingRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
@@ -428,7 +427,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// A tab keeps no files: where the run is stopped and saved, it has nothing to complain of.
+// A tab stores no files, so it must not complain when the run is stopped and saved.
 func TestTabsOfStoppedRun(t *testing.T) {
 	needBrowser(t)
 	ctx, stop := context.WithCancel(t.Context())

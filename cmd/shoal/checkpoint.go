@@ -28,7 +28,7 @@ func (a *app) checkpointCommand() *cobra.Command {
 	return cmd
 }
 
-const aCheckpointFolder = "the folder of --checkpoint"
+const aCheckpointFolder = "a checkpoint folder"
 
 func (a *app) checkpointList() *cobra.Command {
 	return &cobra.Command{
@@ -58,7 +58,7 @@ func (a *app) checkpointList() *cobra.Command {
 	}
 }
 
-// checkpoints are those in dir, at least one.
+// checkpoints lists the checkpoints in dir. It fails if there are none.
 func checkpoints(dir string) ([]shoal.Checkpoint, error) {
 	list, err := shoal.Checkpoints(dir)
 	if err == nil && len(list) == 0 {
@@ -74,7 +74,7 @@ func (a *app) checkpointVerify() *cobra.Command {
 	return &cobra.Command{
 		Use:     "verify DIR",
 		Example: "  shoal checkpoint verify kept/",
-		Short:   "Compare every file of every checkpoint with its hash",
+		Short:   "Check every checkpoint file against its hash",
 		Args:    takes(1, aCheckpointFolder),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := checkpoints(args[0])
@@ -107,7 +107,7 @@ func (a *app) checkpointExport() *cobra.Command {
 		Example: "  shoal checkpoint export kept/ --out model/ --step 200",
 		Short:   "Write a checkpoint's model as model.safetensors and config.json",
 		Long: "Write a checkpoint's model as model.safetensors and config.json, as `up --out`\n" +
-			"does at the end of a run: `sample` and `eval` take it.",
+			"does at the end of a run. You can pass the result to `sample` and `eval`.",
 		Args: takes(1, aCheckpointFolder),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if out == "" {
@@ -135,11 +135,11 @@ func (a *app) checkpointExport() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "`folder` for the model")
-	cmd.Flags().StringVar(&step, "step", "", "which checkpoint, by its step (default: the newest)")
+	cmd.Flags().StringVar(&step, "step", "", "step of the checkpoint to export (default: the newest)")
 	return cmd
 }
 
-// only are the checkpoints of a step.
+// only returns the checkpoints that were taken at step.
 func only(list []shoal.Checkpoint, step int) (of []shoal.Checkpoint) {
 	for _, c := range list {
 		if c.Step == step {

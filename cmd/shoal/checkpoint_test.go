@@ -15,7 +15,7 @@ import (
 	"shoal"
 )
 
-// hashOf is the state hash of a run of file that nobody disturbs.
+// hashOf returns the state hash of an undisturbed run of file.
 func hashOf(t *testing.T, file string) string {
 	t.Helper()
 	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "1", "--json", "--checkpoint-every", "0", "--report", t.TempDir())
@@ -26,8 +26,8 @@ func hashOf(t *testing.T, file string) string {
 	return r.StateHash
 }
 
-// killedWhileSaving is a folder of checkpoints whose peers were all killed at once, by signal 9, while they were saving:
-// it has one that is whole and one that is partial.
+// killedWhileSaving kills all peers of a run while they save. It returns their checkpoint folder, which holds a
+// complete checkpoint and a partial one, and the step of the partial one.
 func killedWhileSaving(t *testing.T, file string) (dir string, partial int) {
 	t.Helper()
 	for range 10 {
@@ -54,13 +54,13 @@ func killedWhileSaving(t *testing.T, file string) (dir string, partial int) {
 		if last := list[len(list)-1]; len(list) > 1 && last.Err != nil {
 			return dir, last.Step
 		}
-		// They were done with it before they were killed.
+		// They finished saving before the kill. Try again.
 	}
 	t.Fatal("nobody was killed while saving")
 	return "", 0
 }
 
-// saving waits until there is a whole checkpoint in dir and behind it one with files but without a manifest.
+// saving waits until dir holds a complete checkpoint followed by one that has no manifest yet.
 func saving(t *testing.T, dir string) bool {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
@@ -79,8 +79,8 @@ func saving(t *testing.T, dir string) bool {
 	}
 }
 
-// TestKilledWhileSaving: when every process is killed while a checkpoint is being saved, the one before it is used, by
-// another number of processes, and what was written of the other is swept.
+// If all peers are killed while saving, a different number of peers can resume from the previous checkpoint. The
+// partial checkpoint is removed.
 func TestKilledWhileSaving(t *testing.T) {
 	r := smallRun(150)
 	r.Checkpoint.Every = 5
@@ -99,7 +99,7 @@ func TestKilledWhileSaving(t *testing.T) {
 	}
 }
 
-// TestCheckpointCommands lists, verifies and exports.
+// TestCheckpointCommands covers `checkpoint list`, `verify` and `export`.
 func TestCheckpointCommands(t *testing.T) {
 	dir, out, file := filepath.Join(t.TempDir(), "kept"), filepath.Join(t.TempDir(), "model"), writeRun(t, smallRun(20))
 	says := func(want int, args []string, parts ...string) {
@@ -143,7 +143,7 @@ func TestCheckpointCommands(t *testing.T) {
 	says(exitOK, []string{"checkpoint", "export", dir, "--out", out, "--step", "8"}, "step 8 of digits")
 }
 
-// TestGoingBackIsReported: without backups, one of four is killed; the report says how many steps that has cost.
+// When a peer is killed in a run without backups, the report says how many steps were lost.
 func TestGoingBackIsReported(t *testing.T) {
 	r := smallRun(60)
 	r.Checkpoint.Every, r.Mesh.Backups, r.Mesh.LostAfter = 20, 0, 1
@@ -162,8 +162,8 @@ func TestGoingBackIsReported(t *testing.T) {
 	}
 }
 
-// TestCheckpointsWhilePeersChange: peers are killed as they begin to save, the one that leads too, and others join. What is
-// kept is whole, and any number of peers goes on from it, to the same losses and the same hash.
+// Peers, including the leader, are killed as they start to save, and others join. The checkpoints are still complete,
+// and any number of peers can resume from them with the same losses and hash.
 func TestCheckpointsWhilePeersChange(t *testing.T) {
 	r := smallRun(50)
 	r.Checkpoint.Every = 10
@@ -202,7 +202,7 @@ func TestCheckpointsWhilePeersChange(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if err := os.RemoveAll(list[1].Path); err != nil { // there are ten steps to go then
+		if err := os.RemoveAll(list[1].Path); err != nil { // leave ten steps to train
 			t.Fatal(err)
 		}
 	}

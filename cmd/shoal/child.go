@@ -10,8 +10,8 @@ import (
 	"shoal/testnet"
 )
 
-// child takes part in a run as testnet's child: it waits where testnet wants it to, and ends when stdin does, which is
-// when testnet closes it or is gone.
+// child runs a peer under testnet's control. It pauses at the points that testnet names. It stops when stdin closes,
+// which also happens if testnet dies.
 func (a *app) child(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -22,7 +22,7 @@ func (a *app) child(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	defer c.Close()
 	finished := make(chan struct{})
 	defer close(finished)
-	go func() { // ends with stdin or with the process
+	go func() { // runs until stdin closes or the process exits
 		c.Serve(a.stdin)
 		cancel(errInterrupted)
 		select {

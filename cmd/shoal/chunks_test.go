@@ -12,7 +12,7 @@ import (
 	"shoal"
 )
 
-// Three processes join without the files that the first one has.
+// Three peers join without the data files and fetch them.
 func TestJoinWithoutData(t *testing.T) {
 	text, err := os.ReadFile("../../examples/harbour.txt")
 	if err != nil {

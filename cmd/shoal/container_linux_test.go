@@ -11,7 +11,7 @@ import (
 	"shoal"
 )
 
-// container is a control group with so many MiB of memory, as its folder. It is gone when the test ends.
+// container creates a cgroup with a memory limit and returns its folder. The cgroup is removed when the test ends.
 func container(t *testing.T, mib int) string {
 	t.Helper()
 	root, limit := "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
@@ -42,7 +42,7 @@ func runIn(t *testing.T, dir string, args ...string) (code int, output string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// TestContainer: where a container's memory isn't enough, the plan says so and the run refuses; nobody is killed.
+// If a container has too little memory, `plan` says so and `up` refuses to start instead of being killed.
 func TestContainer(t *testing.T) {
 	dir := container(t, 200)
 	for _, c := range []struct {
@@ -60,7 +60,7 @@ func TestContainer(t *testing.T) {
 			run := smallRun(2)
 			c.change(run)
 			file := writeRun(t, run)
-			if c.plan != "" { // which takes seconds
+			if c.plan != "" { // planning a run that fits would take seconds
 				if code, out := runIn(t, dir, "plan", file); !strings.Contains(out, c.plan) {
 					t.Errorf("plan: exit code %d, %s; want %q", code, out, c.plan)
 				}

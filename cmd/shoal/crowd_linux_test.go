@@ -7,8 +7,7 @@ import (
 	"shoal/internal/browsertest"
 )
 
-// A class behind one router: 23 daemons and 8 browser's peers at one address join a run at another one, which is full
-// then.
+// A classroom behind one router: 23 daemons and 8 browser peers join from one address and fill the run.
 func TestManyAtOneAddress(t *testing.T) {
 	needLong(t)
 	needBrowser(t)

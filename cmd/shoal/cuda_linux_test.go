@@ -14,7 +14,7 @@ import (
 	"shoal/testnet"
 )
 
-// A peer on a GPU and two on CPUs end with the hash of one CPU, also where the GPU has none of the shards.
+// One GPU peer and two CPU peers end with the same hash as one CPU, even if the GPU's shards are offloaded.
 func TestGPUPeer(t *testing.T) {
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
@@ -37,7 +37,7 @@ func TestGPUPeer(t *testing.T) {
 	}
 }
 
-// A peer whose GPU vanishes ends with one line that says so. The others go on, with the right numbers.
+// A peer whose GPU disappears exits with a one-line error. The others finish with the right hash.
 func TestGPUVanishes(t *testing.T) {
 	run := smallRun(100)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
@@ -60,7 +60,7 @@ func TestGPUVanishes(t *testing.T) {
 	}
 }
 
-// A GPU that is of no use is an error for who asks for it. Otherwise the processor computes, and a line says why.
+// An unusable GPU is an error with --device cuda. By default the peer falls back to the processor and says why.
 func TestUselessGPU(t *testing.T) {
 	file := writeRun(t, smallRun(2))
 	for _, c := range []struct {
@@ -91,7 +91,7 @@ func TestUselessGPU(t *testing.T) {
 	}
 }
 
-// The list has each GPU with what it can do, or why it can't be used, and where the driver is, or what is wrong with it.
+// `shoal devices` shows each GPU or why it is unusable, and the driver's path or why it failed to load.
 func TestDevicesWithGPU(t *testing.T) {
 	driver := testdriver.Build(t)
 	damaged := t.TempDir()
@@ -108,7 +108,7 @@ func TestDevicesWithGPU(t *testing.T) {
 		t.Setenv("LD_LIBRARY_PATH", c.folder)
 		t.Setenv("SHOAL_TESTDRIVER", c.settings)
 		out, err := exec.Command(self(t), "devices").CombinedOutput()
-		text := strings.Join(strings.Fields(string(out)), " ") // lines end anywhere
+		text := strings.Join(strings.Fields(string(out)), " ") // undo line wrapping
 		for _, want := range c.want {
 			if err != nil || !strings.Contains(text, strings.Join(strings.Fields(want), " ")) {
 				t.Errorf("%v, want %q in:\n%s", err, want, out)
@@ -132,10 +132,10 @@ func TestGPUOffersWhatItHas(t *testing.T) {
 	}
 }
 
-// Of several GPUs a peer takes the first good one that no other has, also where machines share a home folder.
+// A peer takes the first usable GPU that no other peer has, even if several machines share a home folder.
 func TestSeveralGPUs(t *testing.T) {
 	file := writeRun(t, smallRun(2))
-	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t)) // which is in the cache that other tests use
+	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t)) // build first, to use the shared cache
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	for _, c := range []struct{ settings, want string }{
 		{"devices=2 capability=75", "computing on GPU 1, test driver"},
@@ -143,15 +143,15 @@ func TestSeveralGPUs(t *testing.T) {
 		{"devices=2 capability=75 machine=2", "computing on GPU 1, test driver"},
 	} {
 		t.Setenv("SHOAL_TESTDRIVER", c.settings)
-		up := startProgram(t, "up", file, "--peers", "2", "--listen", "127.0.0.1:0") // which waits for another
+		up := startProgram(t, "up", file, "--peers", "2", "--listen", "127.0.0.1:0") // holds its GPU while it waits
 		if line := up.line(t, "computing on "); !strings.Contains(line, c.want) {
 			t.Errorf("%s: %q, want %q", c.settings, line, c.want)
 		}
 	}
 }
 
-// A GPU that multiplies in bf16 is let in where the run needn't be exact. It still holds the same shards as the others: they are
-// compared after each step.
+// A GPU may multiply in bf16 if the run need not be exact. Its copies of the shards must still match the other peers'
+// copies, which the audit checks after each step.
 func TestFastGPUPeer(t *testing.T) {
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10

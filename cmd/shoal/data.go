@@ -16,16 +16,17 @@ import (
 	"shoal/runfile"
 )
 
-// dataUsage explains --data where a run's files are named.
-var dataUsage = "`where` this machine has the run's files, if it learns from files: a path, or " + runfile.Places()
+// dataUsage is the help text of --data for commands that only need to locate a run's files.
+var dataUsage = "`location` of the run's data files on this machine: a path, or " + runfile.Places()
 
 // overrideData adds the flag that sets data.source and data.path.
 func overrideData(o *overrides) {
-	o.data = o.cmd.Flags().StringArray("data", nil, "what to learn from, in place of data.`source` and data.path of the run file: digits, a path, or "+
-		runfile.Places()+"; several texts are named one by one")
+	o.data = o.cmd.Flags().StringArray("data", nil,
+		"training data, overriding data.`source` and data.path: digits, a path, or "+runfile.Places()+
+			"; repeat the flag for several texts")
 }
 
-// setData has d learn from what --data names, if it names something, by a model that suits it.
+// setData applies the values of --data, if any, to d and fits the model to the data.
 func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	var kind string
 	var paths []string
@@ -44,11 +45,11 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	switch was := d.Data(); {
 	case len(data) == 0:
 		if paths = was.Paths(); was.Source == "" && len(paths) > 0 {
-			if kind, err := source.Guess(paths); err == nil { // what can't be opened is told when it is
+			if kind, err := source.Guess(paths); err == nil { // errors are reported when the run opens the files
 				d.DefaultSource(kind)
 			}
 		}
-	case kind == "" && was.Source == "tokens": // they may be numbers that look like a text
+	case kind == "" && was.Source == "tokens": // token ids may look like text, so don't guess
 		d.Set("data.path", strings.Join(paths, "\n"))
 	case kind == "":
 		kind, err := source.Guess(paths)
@@ -66,15 +67,15 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 			d.Set("data.path", strings.Join(paths, "\n"))
 		}
 	}
-	if now := d.Data(); now.Width != 8 { // any bytes
-		if fit, err := source.Fit(ctx, now.Source, paths); err == nil { // as above
+	if now := d.Data(); now.Width != 8 { // width 8 accepts any bytes
+		if fit, err := source.Fit(ctx, now.Source, paths); err == nil { // errors are reported later, as above
 			d.Fit(fit)
 		}
 	}
 	return nil
 }
 
-// expand lists the files that a pattern stands for: shells leave it alone behind text:.
+// expand expands a glob pattern, because shells don't do that after a prefix such as "text:".
 func expand(path string) []string {
 	if _, err := os.Stat(path); err != nil && strings.ContainsAny(path, "*?[") {
 		if list, err := filepath.Glob(path); err == nil && len(list) > 0 {
@@ -84,7 +85,7 @@ func expand(path string) []string {
 	return []string{path}
 }
 
-// takesMoreData takes no arguments but those that a shell makes of --data *.txt.
+// takesMoreData accepts arguments only with --data, because a shell expands --data *.txt into several words.
 func takesMoreData(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("data") {
 		return nil
@@ -92,7 +93,7 @@ func takesMoreData(cmd *cobra.Command, args []string) error {
 	return takes(0, "")(cmd, args)
 }
 
-// takesRunFile wants a run file, but not if --data says what to learn from: the rest then has its defaults.
+// takesRunFile requires a run file unless --data is given, in which case the other settings keep their defaults.
 func takesRunFile(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 && cmd.Flags().Changed("data") {
 		return nil
@@ -100,7 +101,7 @@ func takesRunFile(cmd *cobra.Command, args []string) error {
 	return takes(1, "a run file (`shoal init` prints one) or --data")(cmd, args)
 }
 
-// first is the first argument, or "".
+// first returns the first argument, or "".
 func first(args []string) string {
 	if len(args) == 0 {
 		return ""

@@ -19,7 +19,7 @@ import (
 	"shoal/runfile"
 )
 
-// Every process is told where the files are: the first by the run file, the others by --data.
+// Testnet passes the data's location to the first peer in the run file, and to the others with --data.
 func TestTestnetOnFiles(t *testing.T) {
 	var hashes []string
 	for _, args := range [][]string{
@@ -43,7 +43,7 @@ func TestTestnetOnFiles(t *testing.T) {
 	}
 }
 
-// What init prints for a text trains on it as it is, from any folder.
+// The run file that `init --data` prints works unchanged from any folder.
 func TestInitForData(t *testing.T) {
 	text := shoalOut(t, "init", "--data", "text:../../examples/harbour.txt", "--steps", "2", "--batch", "2")
 	t.Chdir(t.TempDir())
@@ -80,8 +80,8 @@ func TestInitLooksAtData(t *testing.T) {
 	}
 }
 
-// TestForms: what people have is named by its path alone, and trained on by a model that suits it. The first line says
-// what was read.
+// A path alone is enough for each kind of data: the program detects the kind and picks a suitable model. The first line
+// of output describes the data.
 func TestForms(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name string, b []byte) {
@@ -134,14 +134,14 @@ func TestForms(t *testing.T) {
 		{[]string{at("pictures")}, "pictures: 36 images of 12 x 12, evaluated on 4 others", "pictures"},
 	} {
 		peers := "1"
-		if len(c.data) > 1 || c.run == "pictures" { // all of them are told
+		if len(c.data) > 1 || c.run == "pictures" { // check that the data reaches a second peer
 			peers = "2"
 		}
 		args := []string{"testnet", "--peers", peers, "--steps", "1", "--batch", "2", "--json", "--report", t.TempDir()}
 		for _, d := range c.data {
 			args = append(args, "--data", d)
 		}
-		if c.run == "a" { // what a shell makes of --data *.txt
+		if c.run == "a" { // mimic how a shell expands --data *.txt
 			args = slices.DeleteFunc(args, func(arg string) bool { return arg == "--data" })
 			args = slices.Insert(args, len(args)-len(c.data), "--data")
 		}
@@ -173,8 +173,8 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestRelease1PackedText: a run that the first release began on a packed text, as it lies on disk, goes on with the
-// same bytes, to the hash that the first release ended with.
+// The first release trained on a compressed text without decompressing it. A run resumed from its checkpoint must use
+// the same raw bytes and end with the same hash.
 func TestRelease1PackedText(t *testing.T) {
 	const want = "6989dca1a4b0188ab59a36cd82caec2ceb31e21d0b671f8a8a891f94fa0ee00e"
 	dir := t.TempDir()
@@ -197,7 +197,7 @@ func TestRelease1PackedText(t *testing.T) {
 	}
 }
 
-// TestEvalOfOtherText: of a text that the model has not learned from, all of it is used, and not just its last tenth.
+// With a text that the model was not trained on, `eval` uses the whole text, not just the last tenth.
 func TestEvalOfOtherText(t *testing.T) {
 	text, err := os.ReadFile("../../examples/harbour.txt")
 	if err != nil {
@@ -215,7 +215,7 @@ func TestEvalOfOtherText(t *testing.T) {
 	}
 }
 
-// A run file's path is relative to its folder.
+// A data path in a run file is relative to the file's folder.
 func TestPathOfARunFile(t *testing.T) {
 	dir := t.TempDir()
 	for text, want := range map[string]string{

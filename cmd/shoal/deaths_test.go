@@ -16,8 +16,8 @@ import (
 	"shoal"
 )
 
-// processesUp starts a run in n processes of this machine and waits until it survives so many deaths. The first one has
-// started it.
+// processesUp starts a run of n processes and waits until it can survive the given number of deaths. all[0] is the
+// creator.
 func processesUp(t *testing.T, n int, run *shoal.RunFile, deaths int) (all []*program, names []string, link string) {
 	t.Helper()
 	ownCache(t)
@@ -32,7 +32,7 @@ func processesUp(t *testing.T, n int, run *shoal.RunFile, deaths int) (all []*pr
 	return all, names, link
 }
 
-// leader is the index of the program that leads, and needs a moment after a start.
+// leader returns the leader's index. The run must already have elected one.
 func leader(t *testing.T, all []*program) int {
 	t.Helper()
 	i := slices.IndexFunc(all, func(p *program) bool { s := p.status(t); return s.Leader == s.Peer })
@@ -42,7 +42,7 @@ func leader(t *testing.T, all []*program) int {
 	return i
 }
 
-// killed kills some programs at one instant, and wants the others to end with the hash.
+// killed kills the victims at the same time and checks that the others finish with hash.
 func killed(t *testing.T, hash string, all []*program, victims ...int) {
 	t.Helper()
 	for _, i := range victims {
@@ -59,8 +59,8 @@ func killed(t *testing.T, hash string, all []*program, victims ...int) {
 	ends(t, hash, others...)
 }
 
-// With two backups and five daemons any two may be killed at the same instant: by default the leader and another one, with
-// -long every two of the five by the order in which they came.
+// Five daemons with two backups survive any two simultaneous kills. By default the test kills the leader and one other
+// peer. With -long it tries every pair.
 func TestTwoOfFiveKilled(t *testing.T) {
 	const steps = 500
 	hash := undisturbed(t, steps)
@@ -85,7 +85,7 @@ func TestTwoOfFiveKilled(t *testing.T) {
 	}
 }
 
-// With three daemons any one may be killed; see TestKilledCreator for the first one.
+// Three daemons survive the kill of any one. TestKilledCreator covers the first.
 func TestOneOfThreeKilled(t *testing.T) {
 	const steps = 400
 	hash := undisturbed(t, steps)
@@ -100,7 +100,7 @@ func TestOneOfThreeKilled(t *testing.T) {
 	}
 }
 
-// With two daemons one keeps the log; the other one may be killed.
+// With two daemons, only one is a voter. The run survives the kill of the other.
 func TestWhoDoesNotVoteIsKilled(t *testing.T) {
 	const steps = 400
 	hash := undisturbed(t, steps)
@@ -121,7 +121,7 @@ func TestWhoDoesNotVoteIsKilled(t *testing.T) {
 	killed(t, hash, all, 1-voter)
 }
 
-// freeAddress is one at which nobody listens.
+// freeAddress returns a loopback address with an unused port.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -132,9 +132,9 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// When the peer that started the run is gone, whoever knows the address of another one joins through that.
+// After the run's creator is gone, a newcomer can join through another peer's address.
 func TestJoinWithoutTheCreator(t *testing.T) {
-	const steps = 2500 // seconds on any machine: who comes late must find it under way
+	const steps = 2500 // long enough that the run is still going when the newcomer arrives
 	hash := undisturbed(t, steps)
 	ownCache(t)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "3", "--listen", "127.0.0.1:0", "--cores", "1")
@@ -152,7 +152,7 @@ func TestJoinWithoutTheCreator(t *testing.T) {
 	lost.refused(t, "it has ended, or it is on another machine")
 }
 
-// interrupted wants a program to have left its run politely.
+// interrupted checks that a program left its run gracefully.
 func interrupted(t *testing.T, p *program) {
 	t.Helper()
 	p.line(t, "left the run after ")
@@ -161,7 +161,7 @@ func interrupted(t *testing.T, p *program) {
 	}
 }
 
-// Two leave at the same time: both hand over what they hold, and the others lose nothing.
+// Two peers leave at the same time. Both hand over their shards, and nothing is lost.
 func TestTwoCtrlC(t *testing.T) {
 	const steps = 500
 	hash := undisturbed(t, steps)
@@ -184,7 +184,7 @@ func TestTwoCtrlC(t *testing.T) {
 	ends(t, hash, stay...)
 }
 
-// Where all leave at the same time nobody waits for anybody to take over.
+// If all peers leave at once, none waits for another to take over.
 func TestCtrlCOfAll(t *testing.T) {
 	all, _, _ := processesUp(t, 3, smallRun(1_000_000), 0)
 	for _, p := range all {
@@ -197,7 +197,7 @@ func TestCtrlCOfAll(t *testing.T) {
 	}
 }
 
-// The last one has nobody to hand anything over to.
+// The last peer can't hand over its shards, so it saves a checkpoint.
 func TestCtrlCOfTheLast(t *testing.T) {
 	all, _, _ := processesUp(t, 2, smallRun(1_000_000), 0)
 	all[1].cmd.Process.Signal(os.Interrupt)
@@ -212,11 +212,11 @@ func TestCtrlCOfTheLast(t *testing.T) {
 	}
 }
 
-// Who presses Ctrl-C twice does not want to wait, not even for others who don't answer. The run goes on all the same.
+// A second Ctrl-C exits at once, even if the other peers don't answer. The run survives.
 func TestCtrlCTwice(t *testing.T) {
 	all, names, _ := processesUp(t, 3, smallRun(1_000_000), 1)
 	for _, p := range all[1:] {
-		p.cmd.Process.Signal(syscall.SIGSTOP) // or it would have left before the second one
+		p.cmd.Process.Signal(syscall.SIGSTOP) // otherwise all[0] would leave before the second Ctrl-C
 	}
 	impatient := all[0]
 	impatient.cmd.Process.Signal(os.Interrupt)

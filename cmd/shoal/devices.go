@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -16,11 +15,11 @@ func (a *app) devicesCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "devices",
-		Short: "List what this machine can compute with",
-		Long: "List the processor and the GPUs of this machine: their kernels, the memory that a\n" +
-			"peer offers by default, how fast they multiply matrices, and the fingerprint of\n" +
-			"what they compute, which is the same for all that may take part in one run. Where\n" +
-			"a GPU is not used, it says why.",
+		Short: "List this machine's processor and GPUs",
+		Long: "List this machine's processor and GPUs. For each, show its kernels, the memory a\n" +
+			"peer offers by default, its speed at multiplying matrices, and a fingerprint of\n" +
+			"its results. Devices with the same fingerprint can share a run. If a GPU can't\n" +
+			"be used, the list says why.",
 		Example: "  shoal devices\n" +
 			"  shoal up run.yaml --device cuda:1",
 		Args: takes(0, ""),
@@ -30,9 +29,7 @@ func (a *app) devicesCommand() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				e := json.NewEncoder(a.stdout)
-				e.SetIndent("", "  ")
-				return e.Encode(l)
+				return a.printJSON(l)
 			}
 			return printDevices(a.stdout, l)
 		},
@@ -41,7 +38,7 @@ func (a *app) devicesCommand() *cobra.Command {
 	return cmd
 }
 
-// printDevices is a table of at most 80 columns, and what there is to say below it.
+// printDevices prints a table of at most 80 columns, followed by notes.
 func printDevices(w io.Writer, l *device.List) error {
 	var b, notes strings.Builder
 	note := func(name, text string) {
@@ -70,7 +67,7 @@ func printDevices(w io.Writer, l *device.List) error {
 	return unlessGone(err)
 }
 
-// threeDigits has three digits, or all that there are before the point.
+// threeDigits formats x with three significant digits, or more if its integer part is longer.
 func threeDigits(x float64) string {
 	if x >= 100 {
 		return fmt.Sprintf("%.0f", x)
@@ -78,7 +75,7 @@ func threeDigits(x float64) string {
 	return fmt.Sprintf("%.3g", x)
 }
 
-// wrapped cuts a text between words into lines of at most so many letters, unless a word is longer.
+// wrapped breaks text into lines of at most width characters. It never splits a word.
 func wrapped(text string, width int) (lines []string) {
 	for _, word := range strings.Fields(text) {
 		if n := len(lines); n > 0 && len([]rune(lines[n-1]))+1+len([]rune(word)) <= width {

@@ -12,25 +12,25 @@ import (
 	"shoal/internal/text"
 )
 
-// The least time between two progress lines: in a pipe, and on a terminal, where eyes set the limit.
+// The minimum time between two progress lines, in a pipe and on a terminal.
 const (
 	pipePause     = 5 * time.Second
 	terminalPause = 50 * time.Millisecond
 )
 
-// display shows how a run goes: on a terminal one line that is redrawn in place, in a pipe now and then a line of its
-// own. Its methods may be called from any goroutine.
+// display shows a run's progress. On a terminal it redraws one live line in place. In a pipe it prints a new line every
+// few seconds. Its methods may be called from any goroutine.
 type display struct {
 	w     io.Writer
-	width func() int // of the terminal, 0 in a pipe
+	width func() int // terminal width, or 0 in a pipe
 	now   func() time.Time
 
 	mu       sync.Mutex
-	held     func()    // shows the peers that came before the link was shown, nil otherwise
+	held     func()    // a call of Wait that is postponed until the link is shown, or nil
 	notices  []string  // not yet shown
-	linkDue  bool      // a link will be shown, and before anything else
-	drawn    int       // columns of the live line that the cursor is on, 0 if none is
-	waiting  func()    // redraws the line that shows a growing waiting time, nil if nobody waits
+	linkDue  bool      // the link is still to come and must be the first line
+	drawn    int       // length of the live line, or 0 if there is none
+	waiting  func()    // redraws the line with the waiting time; nil when not waiting
 	since    time.Time // when the waiting began
 	lastLine time.Time // when the last progress line was shown
 	shown    shoal.Phase
@@ -79,7 +79,7 @@ func (d *display) tick() {
 	}
 }
 
-// Line prints a line that stays.
+// Line prints a permanent line.
 func (d *display) Line(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,7 +87,7 @@ func (d *display) Line(format string, args ...any) {
 	fmt.Fprintf(d.w, format+"\n", args...)
 }
 
-// Notice shows a line that a person must see, once the link was shown, or at the end.
+// Notice prints a message for the user. While the link is due, it holds the message back until Link or Close.
 func (d *display) Notice(text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,7 +105,7 @@ func (d *display) showNotices() {
 	d.notices = nil
 }
 
-// Link shows the link with which others join, and other ways. A display whose linkDue is set shows nothing before it.
+// Link prints the link and the other ways to join, followed by any output that was held back.
 func (d *display) Link(link string, otherWays ...string) {
 	d.Line("%s", link)
 	for _, w := range otherWays {
@@ -121,7 +121,7 @@ func (d *display) Link(link string, otherWays ...string) {
 	}
 }
 
-// Wait shows how many peers are there before a run begins.
+// Wait shows how many peers have joined while the run waits to start.
 func (d *display) Wait(have, want int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -149,15 +149,19 @@ func (d *display) Wait(have, want int) {
 	d.waiting()
 }
 
-// phases are what follows the last step, as people say it.
-var phases = map[shoal.Phase]string{shoal.Evaluating: "evaluating on held-out samples", shoal.Saving: "writing the model", shoal.Pausing: "saving a checkpoint"}
+// phases describes the phases that follow the last step.
+var phases = map[shoal.Phase]string{
+	shoal.Evaluating: "evaluating on held-out samples",
+	shoal.Saving:     "writing the model",
+	shoal.Pausing:    "saving a checkpoint",
+}
 
-// Progress shows a step that was committed, or what else the run is busy with.
+// Progress shows a committed step, or the phase that the run is in.
 func (d *display) Progress(p shoal.Progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if text := phases[p.Phase]; text != "" {
-		if p.Phase != d.shown { // one phase is told again
+		if p.Phase != d.shown { // a phase may be reported more than once
 			d.phase(text)
 		}
 		d.shown = p.Phase
@@ -176,7 +180,7 @@ func (d *display) Progress(p shoal.Progress) {
 	}
 }
 
-// phase begins a line for something that has no steps. On a terminal its time grows.
+// phase starts a line for a phase without steps. On a terminal the line shows the elapsed time.
 func (d *display) phase(text string) {
 	d.endLive()
 	if d.width() == 0 {

@@ -10,7 +10,7 @@ import (
 	"shoal"
 )
 
-// stopClock is a display on a terminal of the given width (0 for a pipe) whose time stands still.
+// stopClock returns a display with the given width (0 for a pipe) and a clock that the test controls.
 func stopClock(t *testing.T, width int) (d *display, out *bytes.Buffer, now *time.Time) {
 	out, now = new(bytes.Buffer), new(time.Time)
 	*now = time.Unix(1000, 0)
@@ -94,7 +94,7 @@ func TestDisplayOnTerminal(t *testing.T) {
 	*now = now.Add(3 * time.Second)
 	d.waiting()
 	d.Close()
-	// What the terminal shows at the end: each row as its last writing left it.
+	// Replay the carriage returns to get the final screen.
 	var rows []string
 	for _, row := range strings.Split(out.String(), "\n") {
 		var cells []rune

@@ -10,7 +10,7 @@ import (
 	"shoal/testnet"
 )
 
-// faultFlags are testnet's: what is done to its peers.
+// faultFlags holds the flags of `shoal testnet` that inject faults.
 type faultFlags struct {
 	list []testnet.Fault
 	slow []string
@@ -19,17 +19,18 @@ type faultFlags struct {
 func (t *faultFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	for kind, help := range map[string]string{
-		testnet.Kill:  "kill a peer at a `point`, WHO@step:N[:PHASE], as in 2@step:40:backward; WHO is a peer's number or leader, owner, backup, joiner, donor",
-		testnet.Stop:  "stop a peer at a `point` for a while, WHO@step:N[:PHASE][:SECONDS] (default: 30 seconds; 0: for ever)",
-		testnet.Leave: "have a peer leave politely at a `point`, WHO@step:N",
-		testnet.Join:  "start further peers once a step is done, as `COUNT@step:N`",
+		testnet.Kill: "kill a peer at a `point`, WHO@step:N[:PHASE], as in 2@step:40:backward; " +
+			"WHO is a peer's number or a role: leader, owner, backup, joiner or donor",
+		testnet.Stop:  "suspend a peer at a `point`, WHO@step:N[:PHASE][:SECONDS] (default: 30 seconds; 0 means forever)",
+		testnet.Leave: "make a peer leave gracefully at a `point`, WHO@step:N",
+		testnet.Join:  "start more peers after a step, `COUNT@step:N`",
 	} {
 		f.Var(&faultValue{kind, &t.list}, kind, help)
 	}
 	f.StringArrayVar(&t.slow, "slow", nil, "make a `peer` slower, PEER=FACTOR, as in 2=10")
 }
 
-// slows are the factors by peer.
+// slows parses --slow into slowdown factors by peer number.
 func (t *faultFlags) slows() (map[int]float64, error) {
 	by := map[int]float64{}
 	for _, text := range t.slow {

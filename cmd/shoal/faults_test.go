@@ -15,11 +15,11 @@ import (
 )
 
 var (
-	faultCells = flag.String("faults", "6", "how many cells of the table of faults TestFaults tries out, or all")
-	faultSeed  = flag.Uint64("faults-seed", 1, "which cells those are")
+	faultCells = flag.String("faults", "6", "number of cells of the fault matrix that TestFaults tests, or all")
+	faultSeed  = flag.Uint64("faults-seed", 1, "seed for choosing those cells")
 )
 
-// TestFaults tries out a few cells of docs/faults.md; `make faults` does all of them.
+// TestFaults tests a sample of the cells in docs/faults.md. `make measure WHAT=faults` tests them all.
 func TestFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
@@ -54,7 +54,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// faultsOf reads "kill 2@step:40" and the like.
+// faultsOf parses strings such as "kill 2@step:40".
 func faultsOf(t *testing.T, list ...string) (all []testnet.Fault) {
 	t.Helper()
 	for _, text := range list {
@@ -68,7 +68,7 @@ func faultsOf(t *testing.T, list ...string) (all []testnet.Fault) {
 	return all
 }
 
-// What happens to peers does not change what is trained.
+// Kills, stops, leaves and joins don't change the trained model.
 func TestFaultsKeepTheHash(t *testing.T) {
 	t.Parallel()
 	run := smallRun(400)
@@ -131,7 +131,7 @@ func TestWrongFaultFlags(t *testing.T) {
 	}
 }
 
-// The flags that testnet gives its children are not for people.
+// The flags that testnet passes to its children are hidden from the help.
 func TestChildFlagsAreHidden(t *testing.T) {
 	for _, command := range []string{"up", "join"} {
 		out, err := exec.Command(self(t), command, "--help").Output()

@@ -10,8 +10,8 @@ import (
 	"shoal/testnet"
 )
 
-// TestMachinesFindTheRun trains in four network namespaces. One has the run; the next ones are each told the address of
-// the one before, at which nobody listens yet; the last one knows just the run's name.
+// Four machines find one run. The first starts it. The next two each know only the previous machine's address, where a
+// peer may not be listening yet. The last knows only the run's name.
 func TestMachinesFindTheRun(t *testing.T) {
 	ns := namespaces(t, 4)
 	in := func(i int, args ...string) *program {
@@ -37,7 +37,7 @@ func TestMachinesFindTheRun(t *testing.T) {
 	}
 }
 
-// TestNobodyFindsTheRun is about what a user reads who looks in the wrong place.
+// TestNobodyFindsTheRun checks the errors for a wrong secret, name, run id and address.
 func TestNobodyFindsTheRun(t *testing.T) {
 	t.Parallel()
 	ns := namespaces(t, 1)
@@ -59,7 +59,7 @@ func TestNobodyFindsTheRun(t *testing.T) {
 				t.Errorf("said %q", line)
 			}
 		}
-		defer func() { p.refused(t, want) }() // when all have started: each one looks for a while
+		defer func() { p.refused(t, want) }() // start them all first, since each searches for a while
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"shoal"
 )
 
-// wanted says what a flag takes whose own parser speaks of Go.
+// wanted describes the valid values of each flag type whose parser reports errors in Go's terms.
 var wanted = map[string]string{
 	"int":      "a whole number",
 	"intSlice": "whole numbers separated by commas, as in 4,2,1,1",
@@ -21,7 +21,7 @@ var wanted = map[string]string{
 	"duration": "a time, as in 90s or 10m",
 }
 
-// badFlag says which flag has a wrong value, and what is wanted, or which one was meant by an unknown one.
+// badFlag rewrites an error from the flag parser. It describes the valid values, or suggests a flag for an unknown one.
 func badFlag(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
@@ -46,7 +46,7 @@ func flagError(err *shoal.ConfigError) error {
 	return fmt.Errorf("--%s: %w", err.Field, err.Err)
 }
 
-// decimal is the value of a flag for whole numbers, in which a leading zero doesn't mean octal.
+// decimal wraps an integer flag and rejects leading zeros, which pflag would read as octal.
 type decimal struct{ pflag.Value }
 
 func (d decimal) Set(text string) error {
@@ -56,7 +56,7 @@ func (d decimal) Set(text string) error {
 	return d.Value.Set(text)
 }
 
-// inDecimals has all flags for whole numbers be decimal.
+// inDecimals wraps every integer flag of cmd and its subcommands in a decimal.
 func inDecimals(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if kind := f.Value.Type(); kind == "int" || kind == "uint64" {

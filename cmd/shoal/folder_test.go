@@ -13,7 +13,7 @@ import (
 	"shoal"
 )
 
-// A folder that can't be written is noticed before anybody trains.
+// An unwritable folder is reported before training starts.
 func TestFoldersAreCheckedFirst(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -34,7 +34,7 @@ func TestFoldersAreCheckedFirst(t *testing.T) {
 	}
 }
 
-// What is in the model's way is noticed before anybody trains, and no empty folders are left.
+// A folder in place of the model file is reported before training starts, and no empty folders are left behind.
 func TestPlaceForModelIsCheckedFirst(t *testing.T) {
 	top, file := t.TempDir(), writeRun(t, smallRun(1_000_000))
 	taken := filepath.Join(top, "taken")
@@ -59,7 +59,7 @@ func TestPlaceForModelIsCheckedFirst(t *testing.T) {
 	}
 }
 
-// afterFirst is a buffer that calls f once, before it takes the first bytes.
+// afterFirst is a buffer that calls f once, before the first write.
 type afterFirst struct {
 	bytes.Buffer
 	f func()
@@ -73,9 +73,9 @@ func (a *afterFirst) Write(b []byte) (int, error) {
 	return a.Buffer.Write(b)
 }
 
-// What can't be written at the end, as on a disk that is full by then, is no reason to throw the result away.
+// The result is still printed if its files can't be written at the end, as when the disk has filled up.
 func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
-	block := func(dir, name string) string { // a folder in which no file of that name can be put
+	block := func(dir, name string) string { // creates a folder where the file should go
 		if err := os.MkdirAll(filepath.Join(dir, name, "x"), 0o700); err != nil {
 			t.Error(err)
 		}
@@ -87,7 +87,7 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 		name string
 		args []string
 		json bool
-		late string // what is blocked once the run has begun, in --out
+		late string // the file in --out to block after the run has started
 		want string
 	}{
 		{"report", []string{"--report", blocked("report.html")}, false, "", "write report: "},
@@ -102,11 +102,11 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 			}
 			code := run(t.Context(), unkept(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)), strings.NewReader(""), &out, &errOut)
 			stdout, stderr := out.String(), errOut.String()
-			errs := stderr[strings.Index(stderr, "shoal: "):] // behind the progress, which --json sends there
+			errs := stderr[strings.Index(stderr, "shoal: "):] // skip the progress lines, which --json sends to stderr
 			if code != exitFailed || !strings.Contains(errs, c.want) || strings.Count(errs, "\n") != 1 {
 				t.Errorf("exit code %d, stderr %q, want %q", code, errs, c.want)
 			}
-			if c.late != "" { // what is trained is kept elsewhere
+			if c.late != "" { // the model must be saved elsewhere
 				elsewhere := filepath.Join(c.args[len(c.args)-1], "new")
 				if m, err := shoal.OpenTrained(elsewhere); err != nil || !strings.Contains(errs, elsewhere+",") {
 					t.Errorf("no model is in %s: %v; stderr %q", elsewhere, err, errs)

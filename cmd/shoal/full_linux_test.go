@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// smallDisk is a folder that is a disk of its own, of the given size.
+// smallDisk mounts a file system of the given size and returns its folder.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -24,7 +24,7 @@ func smallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// fill leaves no room on the disk of dir.
+// fill uses up all the space on dir's disk.
 func fill(t *testing.T, dir string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
@@ -37,7 +37,7 @@ func fill(t *testing.T, dir string) {
 	}
 }
 
-// startAt starts the program in a folder, with a home and a place for temporary files of its own.
+// startAt starts the program with the given working, home and temporary folders.
 func startAt(t *testing.T, dir, home, temp string, args ...string) *program {
 	t.Helper()
 	cmd := exec.Command(self(t), args...)
@@ -45,12 +45,12 @@ func startAt(t *testing.T, dir, home, temp string, args ...string) *program {
 	return begin(t, cmd)
 }
 
-// upAndTestnet are the two ways to start a run.
+// upAndTestnet returns the arguments for both ways to start a run.
 func upAndTestnet(file string) [][]string {
 	return [][]string{{"up", file, "--listen", "127.0.0.1:0", "--slow=4"}, {"testnet", "--run", file, "--peers", "2"}}
 }
 
-// The disk fills up during training: the model is elsewhere in the end, and the program says where, and why.
+// If the disk fills up during training, the program saves the model elsewhere and says where and why.
 func TestDiskFillsUp(t *testing.T) {
 	file := writeRun(t, smallRun(200))
 	for _, args := range upAndTestnet(file) {
@@ -77,7 +77,7 @@ func TestDiskFillsUp(t *testing.T) {
 	}
 }
 
-// Where a run is stopped on a full disk, what is trained is saved elsewhere. If that is nowhere, training goes on.
+// A run that is stopped on a full disk saves its checkpoint elsewhere. If every disk is full, training continues.
 func TestStoppedOnFullDisk(t *testing.T) {
 	file := writeRun(t, smallRun(200))
 	for _, args := range upAndTestnet(file) {

@@ -14,19 +14,22 @@ import (
 	"shoal/runfile"
 )
 
-// otherFlags are names that torchrun, nanoGPT and others have for a flag. Their names for keys of the run file are in
-// package runfile.
+// otherFlags maps flag names from torchrun, nanoGPT and other tools to Shoal's flags. Package runfile has a similar
+// table for the keys of the run file.
 var otherFlags = map[string]string{
-	"nproc": "peers", "nproc_per_node": "peers", "nnodes": "peers", "num_processes": "peers", "world_size": "peers", "workers": "peers",
-	"config": "run", "config_file": "run", "run_file": "run", "yaml": "run", "link": "via", "peer": "via", "connect": "via",
-	"master_addr": "via", "rdzv_endpoint": "via", "bootstrap": "via", "output": "out", "output_dir": "out", "out_dir": "out", "save": "out", "save_dir": "out",
-	"dataset": "data", "data_dir": "data", "data_path": "data", "train_file": "data", "gpu": "device", "gpus": "device", "threads": "cores",
-	"num_threads": "cores", "cpus": "cores", "ram": "memory", "port": "listen", "host": "listen", "key": "identity", "debug": "verbose",
-	"load": "checkpoint", "ckpt": "checkpoint", "checkpoint_dir": "checkpoint", "resume_from_checkpoint": "resume", "max_new_tokens": "tokens", "name": "lan",
+	"nproc": "peers", "nproc_per_node": "peers", "nnodes": "peers", "num_processes": "peers",
+	"world_size": "peers", "workers": "peers",
+	"config": "run", "config_file": "run", "run_file": "run", "yaml": "run",
+	"link": "via", "peer": "via", "connect": "via", "master_addr": "via", "rdzv_endpoint": "via", "bootstrap": "via",
+	"output": "out", "output_dir": "out", "out_dir": "out", "save": "out", "save_dir": "out",
+	"dataset": "data", "data_dir": "data", "data_path": "data", "train_file": "data",
+	"gpu": "device", "gpus": "device", "threads": "cores", "num_threads": "cores", "cpus": "cores", "ram": "memory",
+	"port": "listen", "host": "listen", "key": "identity", "debug": "verbose",
+	"load": "checkpoint", "ckpt": "checkpoint", "checkpoint_dir": "checkpoint", "resume_from_checkpoint": "resume",
+	"max_new_tokens": "tokens", "name": "lan",
 }
 
-// unknownFlag refuses a flag and says what was meant, if that can be told: a flag of the command, or a key of the run
-// file.
+// unknownFlag extends err with the flag or run-file key that the user probably meant, if there is one.
 func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	typed := err.GetSpecifiedName()
 	if short := err.GetSpecifiedShortnames(); len(short) > 1 { // -lr
@@ -64,7 +67,7 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	return err
 }
 
-// unknownCommand says which command was meant by a word, if that can be told.
+// unknownCommand returns a hint that names the command the user probably meant, or "".
 func unknownCommand(cmd *cobra.Command, typed string) string {
 	commands := map[string]string{}
 	for _, c := range cmd.Commands() {

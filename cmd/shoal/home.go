@@ -12,13 +12,14 @@ import (
 )
 
 // pathFlags are the flags that name files or folders, in every command.
-var pathFlags = []string{"cache", "checkpoint", "data", "dist", "heir", "identity", "out", "plan", "profile", "report", "run"}
+var pathFlags = []string{
+	"cache", "checkpoint", "data", "dist", "heir", "identity", "out", "plan", "profile", "report", "run",
+}
 
-// tilde is the beginning of a path in the user's home folder, also behind the source that --data has in front.
+// tilde matches a leading ~ in a path, with an optional source prefix as in --data.
 var tilde = regexp.MustCompile(`^([a-z0-9]+:)?~([/\\]|$)`)
 
-// inHome puts the user's home folder in place of a leading ~, as shells do where they see one: not in --out=~/model,
-// and not in text:~/corpus.txt.
+// inHome expands a leading ~ to the user's home folder. Shells don't expand it in --out=~/model or text:~/corpus.txt.
 func inHome(path string) (string, error) {
 	at := tilde.FindStringSubmatch(path)
 	if at == nil || at[2] == `\` && filepath.Separator == '/' {
@@ -26,12 +27,12 @@ func inHome(path string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", wrongInput{fmt.Errorf("%s: where is the home folder? %w", path, err)}
+		return "", wrongInput{fmt.Errorf("%s: can't find the home folder: %w", path, err)}
 	}
 	return at[1] + filepath.Join(home, path[len(at[1])+1:]), nil
 }
 
-// pathsInHome does so with all arguments and flags of a command that are paths.
+// pathsInHome applies inHome to a command's arguments and path flags.
 func pathsInHome(cmd *cobra.Command, args []string) (err error) {
 	change := func(path string) string {
 		changed, wrong := inHome(path)

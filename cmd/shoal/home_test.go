@@ -31,7 +31,7 @@ func TestInHome(t *testing.T) {
 	}
 }
 
-// Every flag that a user reads as a path takes ~/, and no command makes a folder named ~.
+// Every path flag expands ~/, and no command creates a folder named ~.
 func TestPathFlags(t *testing.T) {
 	var all func(cmd *cobra.Command)
 	all = func(cmd *cobra.Command) {

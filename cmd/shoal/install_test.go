@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// What docs/install.md promises.
+// These tests check the promises in docs/install.md.
 
 func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
@@ -20,7 +20,7 @@ func TestCompletion(t *testing.T) {
 			t.Errorf("%s: exit code %d, %d bytes, stderr %q", shell, code, stdout.Len(), &stderr)
 		}
 	}
-	// What the scripts call.
+	// The completion scripts call __complete.
 	for typed, want := range map[string]string{"testn": "testnet", "up --ide": "--identity"} {
 		var stdout, stderr bytes.Buffer
 		run(t.Context(), append([]string{"__complete"}, strings.Fields(typed)...), nil, &stdout, &stderr)
@@ -30,7 +30,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// A run that was told of no file writes none.
+// A run without path flags leaves nothing in the home or temporary folder.
 func TestNothingIsWritten(t *testing.T) {
 	file := writeRun(t, smallRun(2))
 	home := t.TempDir()

@@ -14,11 +14,11 @@ func (a *app) joinCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "join LINK | RUN-ID.SECRET --via ADDRESS | --lan NAME",
 		SuggestFor: []string{"connect", "attach", "worker", "client"},
-		Short:      "Join a run by its link, through any peer, or by name nearby",
-		Long: "Join a run. A link, as `shoal up` prints it, has all that it takes. The short\n" +
-			"form RUN-ID.SECRET needs the address of a peer to ask, of this run or of any\n" +
-			"other. A run that was started with --lan is found on the local network by its\n" +
-			"name.",
+		Short:      "Join a run by its link, through any peer, or by name on a LAN",
+		Long: "Join a run. The link that `shoal up` prints is all you need. The short form\n" +
+			"RUN-ID.SECRET also needs --via with the address of a peer, which may belong to\n" +
+			"any run. If a run was started with --lan, you can join it by name on the local\n" +
+			"network.",
 		Example: "  shoal join shoal:...\n" +
 			"  shoal join shoal:... --memory 4GiB --cores 2\n" +
 			"  shoal join 5f0c...9a.c3e1...07 --via 192.0.2.10:4001\n" +
@@ -40,24 +40,25 @@ func (a *app) joinCommand() *cobra.Command {
 		},
 	}
 	n.add(cmd)
-	cmd.Flags().Lookup("out").Usage += ", or none (default: a new one with the run's name, if nobody else is left who keeps the model)"
-	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer of any run, host:port or multiaddr, that is asked for the run RUN-ID.SECRET")
+	cmd.Flags().Lookup("out").Usage += ", or none (default: a new folder named after the run, " +
+		"used only if no other peer is left to keep the model)"
+	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer to ask for the run RUN-ID.SECRET, host:port or multiaddr; it may belong to any run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` of the run on the local network, instead of a link")
-	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: they are fetched from other members)")
-	cmd.Flags().StringVar(&cache, "cache", "", "`folder` for files that are fetched, or none (default: shoal/chunks in the user's cache folder)")
+	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: fetch them from other members)")
+	cmd.Flags().StringVar(&cache, "cache", "", "`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
 	return cmd
 }
 
 var noName = wrongInput{errors.New("--lan: the name is empty, give the run one, as in --lan digits")}
 
-// takesLinkUnless wants a link, or none when the run is named by --lan.
+// takesLinkUnless requires a link, unless --lan names the run.
 func takesLinkUnless(lan *string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if *lan == "" && cmd.Flags().Changed("lan") {
 			return noName
 		}
 		if *lan == "" && len(args) > 0 {
-			return nil // several are a link with spaces inside
+			return nil // several arguments form one link with spaces in it
 		}
 		if *lan == "" {
 			return takes(1, "the link that `shoal up` printed, or --lan NAME")(cmd, args)
@@ -69,8 +70,8 @@ func takesLinkUnless(lan *string) cobra.PositionalArgs {
 	}
 }
 
-// bareLink takes off what chat programs, mails and careful people put around a link and into it, the command that it
-// was copied with, and the address of the page that has the link behind its #.
+// bareLink extracts the link from pasted text. It removes the quotes, brackets and line breaks that chat and mail
+// programs add, a leading "shoal join", and a page URL up to its #.
 func bareLink(text string) string {
 	if i := strings.LastIndex(text, "shoal join "); i >= 0 {
 		text = text[i+len("shoal join "):]

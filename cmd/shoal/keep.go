@@ -12,13 +12,13 @@ import (
 	"shoal/internal/durable"
 )
 
-// noOut is the value of --out with which the trained model isn't kept.
+// noOut is the value of --out that discards the trained model.
 const noOut = "none"
 
 const outUsage = "`folder` for the trained model: model.safetensors and config.json"
 
-// shelters are where something is kept that nobody named a folder for: the current folder or, if it can't be there, the
-// user's home or the folder for temporary files.
+// shelters returns the places to try when the user named no folder: the current folder, the home folder and the
+// temporary folder, in that order.
 func shelters() []string {
 	list := []string{""}
 	if home, err := os.UserHomeDir(); err == nil {
@@ -27,7 +27,8 @@ func shelters() []string {
 	return append(list, os.TempDir())
 }
 
-// newFolder makes a folder in the first shelter that fits. If that isn't the current folder, err says why.
+// newFolder creates a folder in the first of the shelters that fits accepts. If that is not the current folder, it also
+// returns the reason as err.
 func newFolder(name string, fits func(dir string) error) (dir string, err error) {
 	for _, place := range shelters() {
 		dir, failed := durable.NewFolder(filepath.Join(place, name))
@@ -44,15 +45,15 @@ func newFolder(name string, fits func(dir string) error) (dir string, err error)
 	return "", err
 }
 
-// spare is where a model goes that would be lost, see shoal.Config.SpareOut.
+// spare finds another folder for a model that would otherwise be lost. See shoal.Config.SpareOut.
 type spare struct {
-	run  string   // its name
-	heir string   // folder of another peer, whose place this one takes; may be empty
-	left []string // shelters that were not tried yet
-	dir  string   // the last one that was named, or empty
+	run  string   // the run's name
+	heir string   // output folder of the peer that this one would replace; may be empty
+	left []string // places not yet tried
+	dir  string   // the folder returned last, or empty
 }
 
-// spareModel has the run of cfg find other folders for the model.
+// spareModel sets cfg.SpareOut, so that the run can fall back to other folders for the model.
 func spareModel(cfg *shoal.Config, heir string) *spare {
 	s := &spare{heir: heir, left: shelters()}
 	begun := cfg.OnLive
@@ -83,8 +84,8 @@ func (s *spare) next(why error) (dir string, err error) {
 	return "", err
 }
 
-// keepModel chooses where the program that starts a run keeps the model if --out doesn't say it: in a new folder with
-// the run's name. Where none can be made the run goes on as without one, which notice tells before it begins.
+// keepModel chooses the model's folder on the peer that starts a run. Without --out, it creates a folder named after
+// the run. If that fails, it warns through notice and the run continues without a folder.
 func keepModel(out string, run *shoal.RunFile, notice func(string)) (dir string, undo func()) {
 	undo = func() {}
 	switch out {
@@ -103,10 +104,10 @@ func keepModel(out string, run *shoal.RunFile, notice func(string)) (dir string,
 	if err != nil {
 		notice(fmt.Sprintf("the trained model will be in %s, since it can't be put here: %v", dir, err))
 	}
-	return dir, func() { os.Remove(dir) } // if it is empty
+	return dir, func() { os.Remove(dir) } // removes only an empty folder
 }
 
-// folderName is a run's name as that of a folder that needs no quotes.
+// folderName turns a run's name into a folder name that needs no quoting.
 func folderName(run string) string {
 	name := strings.Map(func(r rune) rune {
 		if r < 0x80 && (!strings.ContainsRune(plain, r) || strings.ContainsRune("/:=,+@%", r)) {
@@ -120,11 +121,11 @@ func folderName(run string) string {
 	return name
 }
 
-// tellModel says where the model is and what to do with it. data is what --data needs for that, or empty.
+// tellModel prints the model's folder and a command to try it. data is that command's --data value, or empty.
 func tellModel(w io.Writer, dir, data string) {
 	t, err := shoal.OpenTrained(dir)
 	if err != nil {
-		return // which Run has told
+		return // Run has already reported the problem
 	}
 	defer t.Close()
 	fmt.Fprintf(w, "model       %s\n", dir)
@@ -139,7 +140,7 @@ func tellModel(w io.Writer, dir, data string) {
 	fmt.Fprintf(w, "try it      %s\n", commandLine(words...))
 }
 
-// dataFlag is what --data needs to find the files that a run learned from, or empty.
+// dataFlag returns the --data value that names the run's data files, or "".
 func dataFlag(cfg *shoal.Config) string {
 	if cfg.RunFile != nil && cfg.RunFile.Data.Path != "" {
 		return cfg.RunFile.Data.Source + ":" + cfg.RunFile.Data.Path

@@ -12,8 +12,7 @@ import (
 	"shoal/testnet"
 )
 
-// A model that nobody named a folder for gets one of its own, and where there can be none that is said before the run
-// begins.
+// Without --out, the model gets a new folder. If none can be created, the user is told before the run starts.
 func TestKeepModel(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir("digits", 0o700); err != nil {
@@ -61,7 +60,7 @@ func TestKeepModel(t *testing.T) {
 	}
 }
 
-// checkModel wants the model of a run that ended with a hash.
+// checkModel checks that dir holds the model with the given state hash.
 func checkModel(t *testing.T, dir, hash string) {
 	t.Helper()
 	config, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -70,7 +69,7 @@ func checkModel(t *testing.T, dir, hash string) {
 	}
 }
 
-// The program that started a run leaves, and the others go on: one of them keeps the model, unless nobody wanted it.
+// If the run's creator leaves, exactly one other peer keeps the model, unless the creator had --out none.
 func TestModelOfWhoHasLeft(t *testing.T) {
 	file := writeRun(t, smallRun(100))
 	for _, out := range []string{"", "none"} {
@@ -107,7 +106,7 @@ func TestModelOfWhoHasLeft(t *testing.T) {
 	}
 }
 
-// A testnet's model is there, too, if the first peer is killed.
+// A testnet writes its model even if the first peer is killed.
 func TestModelOfKilledPeer(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "model")
 	r := runTestnet(t, testnet.Config{RunFile: smallRun(30), Peers: 3, Out: out, Faults: faultsOf(t, "kill 1@step:10")})

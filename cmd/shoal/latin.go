@@ -7,8 +7,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// latin is a name in Latin letters without marks: Дневник becomes Dnevnik and Köln Koln. Letters of scripts that it
-// can't write so are left out.
+// latin transliterates name into Latin letters without accents: Дневник becomes Dnevnik, and Köln becomes Koln. It
+// drops the letters of scripts that it doesn't know.
 func latin(name string) string {
 	var b strings.Builder
 	for _, r := range norm.NFC.String(name) {
@@ -39,7 +39,7 @@ func inLatin(r rune) (written string, ok bool) {
 	return written, ok
 }
 
-// letters are those that aren't a Latin letter with a mark.
+// letters transliterates the letters that don't decompose into a Latin letter and an accent.
 var letters = map[rune]string{
 	'ß': "ss", 'æ': "ae", 'œ': "oe", 'ø': "o", 'ł': "l", 'đ': "d", 'ð': "d", 'þ': "th", 'ı': "i",
 

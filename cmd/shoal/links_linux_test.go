@@ -16,11 +16,11 @@ import (
 )
 
 var (
-	against = flag.String("against", "", "`program` of another release, which TestFourOnLinks runs in turn with this one")
-	turns   = flag.Int("turns", 3, "of TestFourOnLinks")
+	against = flag.String("against", "", "`program` of another release for TestFourOnLinks to compare with")
+	turns   = flag.Int("turns", 3, "number of rounds in TestFourOnLinks")
 )
 
-// limit has the cables of some machines carry rate, as in "100mbit", in each direction.
+// limit caps the given machines' links at rate, such as "100mbit", in each direction.
 func (l *lan) limit(rate string, machines ...int) {
 	l.t.Helper()
 	for _, i := range machines {
@@ -34,14 +34,14 @@ func (l *lan) limit(rate string, machines ...int) {
 	}
 }
 
-// TestFourOnLinks: four equal peers on equal links take what was planned within a quarter, and none of them stands by.
+// With four equal peers on equal links, the step time is within 25% of the plan and no peer stands by.
 func TestFourOnLinks(t *testing.T) {
 	needLong(t)
 	text, err := filepath.Abs("../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, run := range map[string]string{ // with no keys but those of the first release
+	for name, run := range map[string]string{ // use only keys that the first release knows
 		"default": "{data: {eval: 0}, train: {steps: 30}}",
 		"gpt": `{model: {type: gpt, context: 256, dim: 384, depth: 6, heads: 6}, wire: {packing: "off"},
  data: {source: text, path: "` + text + `", eval: 0}, mesh: {backups: 0, audit_every: 0},
@@ -86,7 +86,7 @@ func fourOnLinks(t *testing.T, run, rate string) {
 	}
 }
 
-// TestStandsByForItsLink: of four equal peers the one behind a slow link stands by.
+// If one of four equal peers has a slow link, it stands by.
 func TestStandsByForItsLink(t *testing.T) {
 	needLong(t)
 	l, run := newLAN(t, 4), runfile.Default()

@@ -32,7 +32,7 @@ func runLong(t *testing.T, cfg testnet.Config) *shoal.Report {
 	return r
 }
 
-// TestDefaultRun trains the default run with 4, 3 and 1 processes: one hash, and at least 95% of the held-out digits.
+// The default run ends with the same hash on 4, 1 and 3 processes, with a held-out accuracy of at least 95%.
 func TestDefaultRun(t *testing.T) {
 	needLong(t)
 	run := runfile.Default()
@@ -51,8 +51,9 @@ func TestDefaultRun(t *testing.T) {
 	}
 }
 
-// TestMemoryOf64Million trains two steps of 64 million parameters with one process and with four: each of the four has
-// at most 45% of the one's peak, and at rest a quarter of its parameters, gradient and optimizer state.
+// TestMemoryOf64Million trains 64 million parameters on one process and on four. Each of the four may use at most 45%
+// of the single process's peak memory. Between steps, each holds a quarter of the parameters, gradients and optimizer
+// state.
 func TestMemoryOf64Million(t *testing.T) {
 	needLong(t)
 	text, err := os.ReadFile("../../examples/64m.yaml")

@@ -18,16 +18,16 @@ import (
 	"shoal/peer"
 )
 
-// kept is a run whose programs keep checkpoints.
+// kept is a run whose peers save checkpoints.
 type kept struct {
-	all  []*program // the first one has started it
+	all  []*program // all[0] is the creator
 	file string
-	link string   // by way of the last one
-	dirs []string // by program
-	hash string   // when nobody disturbs it
+	link string   // the last peer's link
+	dirs []string // each peer's checkpoint folder
+	hash string   // state hash of an undisturbed run
 }
 
-// keepers are n programs of a run that save every 40 steps, into one folder or each into its own.
+// keepers starts a run of n peers that save every 40 steps. If apart is set, each has its own folder.
 func keepers(t *testing.T, n, steps, lostAfter int, apart bool) (k kept) {
 	t.Helper()
 	r := smallRun(steps)
@@ -61,7 +61,7 @@ func keepers(t *testing.T, n, steps, lostAfter int, apart bool) (k kept) {
 	return k
 }
 
-// killed kills the first of them at one instant, and returns the others once all of these know.
+// killed kills the first n peers at once. It returns the others after they have all noticed.
 func (k *kept) killed(t *testing.T, n int) (left []*program) {
 	t.Helper()
 	for _, p := range k.all[:n] {
@@ -73,8 +73,8 @@ func (k *kept) killed(t *testing.T, n int) (left []*program) {
 	return k.all[n:]
 }
 
-// TestLostShardsGoBack: when all who hold some shard are killed at once, those that are left go back to the last checkpoint by
-// themselves, and to the right hash, with one that joins late.
+// If all holders of a shard are killed at once, the survivors roll back to the last checkpoint on their own. They and a
+// late joiner end with the right hash.
 func TestLostShardsGoBack(t *testing.T) {
 	t.Parallel()
 	k := keepers(t, 5, 800, 2, false)
@@ -87,8 +87,8 @@ func TestLostShardsGoBack(t *testing.T) {
 	ends(t, k.hash, append(left, late)...)
 }
 
-// TestStoppedForTooLong: those who hold some shard were only stopped, but for longer than mesh.lost_after. The others have gone
-// back meanwhile; when they go on they are told so, and come in again.
+// If all holders of a shard are suspended for longer than mesh.lost_after, the others roll back. The suspended peers
+// rejoin as newcomers when they resume.
 func TestStoppedForTooLong(t *testing.T) {
 	t.Parallel()
 	k := keepers(t, 5, 800, 2, false)
@@ -107,7 +107,7 @@ func TestStoppedForTooLong(t *testing.T) {
 	ends(t, k.hash, k.all...)
 }
 
-// TestKilledGoingBack: one more is killed while the others go back.
+// The run survives another kill during a rollback.
 func TestKilledGoingBack(t *testing.T) {
 	t.Parallel()
 	k := keepers(t, 7, 400, 2, false)
@@ -117,8 +117,8 @@ func TestKilledGoingBack(t *testing.T) {
 	ends(t, k.hash, append(left[:1:1], left[2:]...)...)
 }
 
-// TestRecoverGoesBack: with the shards the quorum is lost, too. The one that is left waits, and goes back to the last
-// checkpoint when it is told to.
+// If the quorum is lost along with the shards, the survivor waits. `shoal recover` rolls it back to the last
+// checkpoint.
 func TestRecoverGoesBack(t *testing.T) {
 	ownCache(t)
 	k := keepers(t, 3, 400, 2, false)
@@ -135,14 +135,14 @@ func TestRecoverGoesBack(t *testing.T) {
 	ends(t, k.hash, left)
 }
 
-// TestLostShards: where nobody has all files of a checkpoint, those that are left wait for mesh.lost_after and end with one
-// line that tells how to go on; and that goes on to the right hash. With three peers the quorum is lost too.
+// If shards are lost and no peer has a complete checkpoint, the survivors wait for mesh.lost_after. Then they exit with
+// one line that explains how to resume, and resuming gives the right hash. With three peers the quorum is lost too.
 func TestLostShards(t *testing.T) {
 	t.Parallel()
 	for _, peers := range []int{3, 5} {
 		k := keepers(t, peers, 400, 2, true)
 		left := k.killed(t, 2)
-		if peers == 3 { // it still has the folder
+		if peers == 3 { // the survivor still holds the folder's lock
 			dir := k.dirs[2]
 			startProgram(t, "up", k.file, "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0").refused(t, dir+" is in use by run ")
 		}
@@ -165,7 +165,7 @@ func TestLostShards(t *testing.T) {
 	}
 }
 
-// merged is a folder with the files of several.
+// merged copies the files of dirs into a new folder and returns it.
 func merged(t *testing.T, dirs []string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "merged")
@@ -195,7 +195,7 @@ func merged(t *testing.T, dirs []string) string {
 	return to
 }
 
-// TestLostShardsComeBack: those who hold some shard were only stopped, and go on within mesh.lost_after: so does the run.
+// If all holders of a shard are suspended but resume within mesh.lost_after, the run continues.
 func TestLostShardsComeBack(t *testing.T) {
 	t.Parallel()
 	for _, peers := range []int{3, 5} {
@@ -213,7 +213,7 @@ func TestLostShardsComeBack(t *testing.T) {
 	}
 }
 
-// A run whose peers have all been killed goes on, as does one that has no checkpoint yet, which begins afresh and says so.
+// --resume continues a run whose peers were all killed. Without a checkpoint, it starts over and says so.
 func TestResumeWhenAllAreGone(t *testing.T) {
 	k := keepers(t, 2, 400, 60, false)
 	file, dir, hash := k.file, k.dirs[0], k.hash
@@ -231,8 +231,8 @@ func TestResumeWhenAllAreGone(t *testing.T) {
 	ends(t, hash, again)
 }
 
-// TestLostData: the only peer that has the run's files is killed. The others go on with what they have fetched, then wait and
-// say so; one that joins with the files lets them go on, to the right hash.
+// The only peer with the data files is killed. The others use up what they have fetched, then wait and say why. When a
+// peer joins with the files, they continue and end with the right hash.
 func TestLostData(t *testing.T) {
 	t.Parallel()
 	run, small := smallText(t)
@@ -271,7 +271,7 @@ func TestLostData(t *testing.T) {
 	ends(t, hash, first, second, with)
 }
 
-// either waits until one of two programs says a text, and returns it.
+// either waits until a or b prints text, and returns that program.
 func either(t *testing.T, text string, a, b *program) *program {
 	t.Helper()
 	timeout := time.After(patient)

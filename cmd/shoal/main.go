@@ -1,9 +1,10 @@
-// Command shoal trains one neural network on several peers. The work is in package shoal; here are flags, and what a
-// user sees.
+// Command shoal trains one neural network on several peers. Package shoal does the work. This package parses flags and
+// prints the output.
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +26,7 @@ import (
 	"shoal/peer"
 )
 
-// Exit codes. Interrupted is what shells expect after Ctrl-C.
+// Exit codes. Shells expect exitInterrupted after Ctrl-C.
 const (
 	exitOK          = 0
 	exitFailed      = 1
@@ -36,7 +37,7 @@ const (
 var errInterrupted = errors.New("interrupted")
 
 func main() {
-	runtime.MemProfileRate = 0 // what it notes of each place that allocates is never looked at, and never let go
+	runtime.MemProfileRate = 0 // nothing reads the memory profile, and its records are never freed
 	if limit := sysinfo.GoLimit(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
 	}
@@ -44,8 +45,8 @@ func main() {
 	ctx, cancel := context.WithCancelCause(context.WithValue(context.Background(), signsKey{}, signs))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
-		signal.Notify(signals, syscall.SIGHUP) // a terminal that is closed
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		signal.Notify(signals, syscall.SIGHUP) // sent when the terminal closes
 	}
 	go func() {
 		<-signals
@@ -53,11 +54,11 @@ func main() {
 		untilImpatient(signals, signs)
 		os.Exit(exitInterrupted)
 	}()
-	signal.Ignore(syscall.SIGPIPE) // a reader that goes, as head does, is no reason to stop training
+	signal.Ignore(syscall.SIGPIPE) // keep training when a reader such as head exits
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, pipe{os.Stdout}, pipe{os.Stderr}))
 }
 
-// app is what the commands share: the process's streams, and the flags of all of them.
+// app holds what all commands share: the standard streams and the global flags.
 type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -65,12 +66,20 @@ type app struct {
 	log            *slog.Logger // nil unless verbose
 }
 
-// wrongInput marks an error that the user's flags or files caused.
+// printJSON prints a command's result as indented JSON.
+func (a *app) printJSON(result any) error {
+	e := json.NewEncoder(a.stdout)
+	e.SetIndent("", "  ")
+	return e.Encode(result)
+}
+
+// wrongInput marks an error caused by the user's flags or files.
 type wrongInput struct{ error }
 
 func (e wrongInput) Unwrap() error { return e.error }
 
-// run is the whole program. An error is one line on stderr; several faults of a run file have a line each.
+// run runs the program and returns its exit code. It prints an error as one line on stderr. If a run file has several
+// problems, each gets its own line.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
 	root := a.root()
@@ -83,7 +92,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	var wrong *shoal.ConfigError
 	var paused *shoal.PausedError
 	switch {
-	case errors.As(err, &paused): // which was told
+	case errors.As(err, &paused): // endPaused has already told the user
 		return exitInterrupted
 	case errors.Is(context.Cause(ctx), errInterrupted):
 		code, err = exitInterrupted, errInterrupted
@@ -109,14 +118,14 @@ func (a *app) root() *cobra.Command {
 		Short: "Train one neural network on many devices",
 		Long: "Shoal trains one neural network on many devices, fully sharded: each peer holds\n" +
 			"a part of the model, and the result does not depend on how many peers there are.",
-		Example: "  shoal testnet                        all of it on this machine\n" +
-			"  shoal init > run.yaml                a run file to start from\n" +
-			"  shoal plan run.yaml --peers 3        what it needs, and how fast it will be\n" +
+		Example: "  shoal testnet                        try it out on this machine\n" +
+			"  shoal init > run.yaml                write a run file to start from\n" +
+			"  shoal plan run.yaml --peers 3        predict memory use and speed\n" +
 			"  shoal up run.yaml --peers 3          start a run; prints a link\n" +
 			"  shoal join LINK                      join it from another terminal or machine\n" +
-			"  shoal join LINK --memory 4GiB        its share follows its memory\n" +
-			"  shoal status                         how it goes, and what it can survive\n" +
-			"  source <(shoal completion bash)      let bash complete it; so do zsh and fish",
+			"  shoal join LINK --memory 4GiB        more memory means a larger share\n" +
+			"  shoal status                         show progress and fault tolerance\n" +
+			"  source <(shoal completion bash)      enable completion (also zsh and fish)",
 		Version:       version.Long(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -135,8 +144,9 @@ func (a *app) root() *cobra.Command {
 		a.log = a.logger()
 		return pathsInHome(cmd, args)
 	}
-	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "log what happens inside on stderr")
-	root.AddCommand(a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(), a.sampleCommand(), a.evalCommand(), a.checkpointCommand(),
+	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
+	root.AddCommand(a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
+		a.sampleCommand(), a.evalCommand(), a.checkpointCommand(),
 		a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.benchCommand(), a.tabCommand(), &cobra.Command{
 			Use:   "version",
@@ -148,7 +158,7 @@ func (a *app) root() *cobra.Command {
 	return root
 }
 
-// logger is nil unless the user wants a log. What libraries log goes the same way, in the whole process.
+// logger returns nil unless --verbose is set. It also routes or silences the libraries' logs for the whole process.
 func (a *app) logger() *slog.Logger {
 	if !a.verbose {
 		peer.LogTo(slog.DiscardHandler)
@@ -160,7 +170,7 @@ func (a *app) logger() *slog.Logger {
 	return slog.New(h)
 }
 
-// usage is the text behind a command's description: examples first.
+// usage is the help template that follows a command's description. Examples come first.
 const usage = `{{if .HasExample}}Examples:
 {{.Example}}
 
@@ -186,7 +196,7 @@ With every command:
 {{- end}}
 `
 
-// onlyCommands is RunE of a command that is nothing without one of its own commands.
+// onlyCommands is the RunE of a command that only groups subcommands.
 func onlyCommands(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		_, name, _ := strings.Cut(cmd.CommandPath(), " ")
@@ -195,7 +205,7 @@ func onlyCommands(cmd *cobra.Command, args []string) error {
 	return cmd.Help()
 }
 
-// takes refuses any other number of arguments than n.
+// takes requires exactly n arguments. what describes them in the error.
 func takes(n int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {

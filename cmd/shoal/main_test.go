@@ -147,7 +147,7 @@ func TestWrongUsage(t *testing.T) {
 	}
 }
 
-// All faults of a run file come at once, each on a line.
+// All problems in a run file are reported at once, one per line.
 func TestFaultyRunFile(t *testing.T) {
 	file := "model: {type: gpt, patch: 7}\ntrain:\n  stesp: 3\n  lr: \"\\e[31m\"\n"
 	for in, want := range map[string]string{

@@ -10,19 +10,19 @@ import (
 	"testing"
 )
 
-// lan is a network of machines, which are network namespaces: machine i is 10.77.0.1+i, and sees nothing but the others.
+// lan is an isolated network whose machines are network namespaces. Machine i has the address 10.77.0.1+i.
 type lan struct {
-	program  string // that is started; "" is this one
+	program  string // the executable to start; "" means the test binary
 	t        *testing.T
-	number   int64    // among those of this process
+	number   int64    // unique within this process
 	hub      string   // the namespace with the switches
 	machines []string // namespaces
-	caches   []string // folders by machine
+	caches   []string // each machine's cache folder
 }
 
 var lans atomic.Int64
 
-// newLAN makes n machines. They are gone when the test ends.
+// newLAN creates n machines, which are removed when the test ends.
 func newLAN(t *testing.T, n int) *lan {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -49,7 +49,7 @@ func newLAN(t *testing.T, n int) *lan {
 	return l
 }
 
-// namespaces are the machines of a network, for `ip netns exec`.
+// namespaces creates a lan and returns its machines' names for `ip netns exec`.
 func namespaces(t *testing.T, n int) []string {
 	t.Helper()
 	return newLAN(t, n).machines
@@ -63,7 +63,8 @@ func (l *lan) ip(args ...string) {
 	}
 }
 
-// namespace makes one. Its TCP has Linux's usual congestion control, whatever this machine has, or else the one that is most like it:
+// namespace creates a network namespace. It uses Linux's default congestion control, CUBIC, or else Reno, whatever the
+// host is set to. For the reason,
 // see RATIONALE.md, "Why do four peers not fill a slow link?".
 func (l *lan) namespace(name string) string {
 	l.t.Helper()
@@ -86,7 +87,7 @@ func (l *lan) namespace(name string) string {
 	return name
 }
 
-// port is the end of machine i's cable at the switch.
+// port returns the name of machine i's port on the switch.
 func port(i int) string { return fmt.Sprint("port", i) }
 
 // start starts the program on machine i, which has a cache folder of its own.
@@ -96,19 +97,19 @@ func (l *lan) start(i int, args ...string) *program {
 	return startCommand(l.t, "ip", append(there, args...)...)
 }
 
-// unplug takes machine i's cable out, plug puts it in again.
+// unplug disconnects machine i, and plug reconnects it.
 func (l *lan) unplug(i int) { l.ip("-n", l.hub, "link", "set", port(i), "down") }
 func (l *lan) plug(i int)   { l.ip("-n", l.hub, "link", "set", port(i), "up") }
 
-// move puts machines on another switch, "hub" or "far", which has no way to the first one. They don't notice: nothing
-// is refused or reset.
+// move connects machines to the switch "hub" or "far". There is no path between the two switches, and packets are
+// dropped silently.
 func (l *lan) move(to string, machines ...int) {
 	for _, i := range machines {
 		l.ip("-n", l.hub, "link", "set", port(i), "master", to)
 	}
 }
 
-// part breaks the path between two machines, or mends it. Both reach all others.
+// part breaks or repairs the path between two machines. Both can still reach all the others.
 func (l *lan) part(a, b int, broken bool) {
 	state := map[bool]string{true: "on", false: "off"}[broken]
 	for _, i := range []int{a, b} {
@@ -138,7 +139,7 @@ func TestTwoMachines(t *testing.T) {
 	}
 }
 
-// A link with private addresses leads to another machine in another network, or to the very one that joins by it.
+// In another network, a link's private address points to the wrong machine, or to the joining machine itself.
 func TestLinkOfAnotherNetwork(t *testing.T) {
 	home, away := newLAN(t, 1), newLAN(t, 2)
 	link := home.start(0, "up", writeRun(t, smallRun(6)), "--peers", "2").line(t, "shoal:")

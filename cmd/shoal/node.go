@@ -15,7 +15,7 @@ import (
 	"shoal/swarm"
 )
 
-// nodeFlags are what `up` and `join` have in common.
+// nodeFlags holds the flags that `up` and `join` share.
 type nodeFlags struct {
 	memory           byteSize
 	cores            int
@@ -33,33 +33,40 @@ type nodeFlags struct {
 	slow             float64
 	via              []string
 	lan              string
-	plan             *shoal.Plan             // of the run that it starts; nil without one
-	goOn             func(dir string) string // the command that goes on from a checkpoint
+	plan             *shoal.Plan             // read from --plan, or nil
+	goOn             func(dir string) string // returns the command that resumes from a checkpoint
 }
 
-// kernelUsage explains --kernel wherever something is computed.
-const kernelUsage = "code `path` of the CPU: avx512, avx2, neon (arm64) or generic (default: the best there is)"
+// kernelUsage is the help text of --kernel in every command.
+const kernelUsage = "CPU code `path`: avx512, avx2, neon (arm64) or generic (default: the best available)"
 
-// deviceUsage explains --device wherever something is computed.
-const deviceUsage = "what to compute with: cpu, cuda, cuda:1 for one of several GPUs, or auto (default: auto, a GPU where there is a good one)"
+// deviceUsage is the help text of --device.
+const deviceUsage = "device to compute on: cpu, cuda, cuda:1 for one of several GPUs, or auto " +
+	"(default: auto, which picks a suitable GPU if there is one)"
+
+// checkpointUsage ends the help text of --checkpoint.
+const checkpointUsage = ", saved every checkpoint.every steps and when the run is stopped " +
+	"(default: none; a stopped run is saved to a new folder)"
 
 func (n *nodeFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.Var(&n.memory, "memory", "memory to offer, as in 512MiB or 4GiB; the share of model and work follows it (default: nine tenths of the machine's or its container's, or what is free on the GPU, which is also the most there)")
+	f.Var(&n.memory, "memory",
+		"memory to offer, as in 512MiB or 4GiB; it sets this peer's share of the model and the work "+
+			"(default: 90% of the machine's or container's memory; on a GPU, its free memory, which is also the limit)")
 	f.IntVar(&n.cores, "cores", 0, "cores to compute with (default: all)")
 	f.StringVar(&n.kernel, "kernel", "", kernelUsage)
 	f.StringVar(&n.device, "device", "", deviceUsage)
 	f.StringSliceVar(&n.listen, "listen", nil, "`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
-	f.StringSliceVar(&n.announce, "announce", nil, "further `address` at which others can dial this peer, host:port")
-	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, made if missing (default: a new key)")
+	f.StringSliceVar(&n.announce, "announce", nil, "additional `address` at which others can dial this peer, host:port")
+	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
-	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's parts of checkpoints, every checkpoint.every steps and when the run is stopped (default: none; a run that is stopped gets a new one)")
-	f.StringVar(&n.metrics, "metrics", "", "`address` at which Prometheus reads metrics of this run, as in 127.0.0.1:9464 (default: none)")
-	f.StringVar(&n.page, "page", n.page, "`address` at which browsers find the page to join by, or none")
+	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's part of each checkpoint"+checkpointUsage)
+	f.StringVar(&n.metrics, "metrics", "", "`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
+	f.StringVar(&n.page, "page", n.page, "`address` to serve the join page for browsers on, or none")
 	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout, all else on stderr")
-	f.BoolVar(&n.child, "child", false, "run under testnet: events on stdout, end with stdin")
-	f.StringVar(&n.heir, "heir", "", "with --child: `folder` for the trained model if the peer that was to keep it is gone")
+	f.BoolVar(&n.child, "child", false, "run under testnet: print events on stdout, exit when stdin closes")
+	f.StringVar(&n.heir, "heir", "", "with --child: `folder` for the trained model if the peer meant to keep it is gone")
 	f.StringArrayVar(&n.pauses, "pause", nil, "with --child: wait at this `point`, ROLE@step:N[:PHASE], until the parent acts")
 	f.Float64Var(&n.slow, "slow", 0, "compute this `many` times slower, to try out unequal peers")
 	for _, name := range []string{"child", "heir", "pause", "slow"} {
@@ -76,7 +83,7 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 	}, nil
 }
 
-// otherWays says how one joins without the link.
+// otherWays returns lines that explain how to join without the link.
 func otherWays(link, lan string) (ways []string) {
 	l, err := peer.ParseLink(link)
 	if err != nil {
@@ -89,7 +96,7 @@ func otherWays(link, lan string) (ways []string) {
 	return ways
 }
 
-// node takes part in a run and shows it.
+// node runs this process's peer and shows its progress and result. Both `up` and `join` end here.
 func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if cfg.Out == noOut {
 		cfg.Out = ""
@@ -121,8 +128,8 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		lines := append(otherWays(link, cfg.LAN), pageLinks(site, link)...)
 		reach := reachOf(link)
 		if cfg.Peers > 1 && reach == thisNetwork {
-			lines = append(lines, "only machines in this network can join. For others: forward a port of the router and add --listen :PORT --announce HOST:PORT, "+
-				"or start the run on a machine that can be reached")
+			lines = append(lines, "only machines in this network can join. For others, forward a port on the router "+
+				"and add --listen :PORT --announce HOST:PORT, or start the run on a machine they can reach")
 		}
 		d.Link(link, append(lines, self)...)
 		if cfg.Peers > 1 && len(cfg.Listen)+len(cfg.Announce) == 0 && reach == thisMachine {
@@ -174,12 +181,12 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		tellModel(a.progressTo(n.json), cmp.Or(kept.dir, cfg.Out), dataFlag(&cfg))
 	}
 	if site != nil {
-		site.Linger(ctx) // pages that look on see that the run is over
+		site.Linger(ctx) // let open pages see that the run is over
 	}
 	return err
 }
 
-// progressTo is where a run is shown.
+// progressTo returns the stream for progress output. With --json, stdout is reserved for the report.
 func (a *app) progressTo(json bool) io.Writer {
 	if json {
 		return a.stderr

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// That a result depends on the peers is said once, in words, to everybody who takes part.
+// If the result depends on the set of peers, every peer says so exactly once.
 func TestResultDependsOnPeers(t *testing.T) {
 	const words = "the result depends on the peers"
 	once := func(who, text string) {

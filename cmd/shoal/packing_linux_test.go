@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// TestPackingPays: with wire.packing auto a step takes no longer than with raw bytes, in the median of nine rounds in which both
-// take turns, on links as fast as memory, of 1 Gbit/s and of 100 Mbit/s; on the last, which packing is for, it takes less.
+// With wire.packing auto, steps are no slower than without packing on unlimited and 1 Gbit/s links, and faster on 100
+// Mbit/s links. The test alternates both settings for nine rounds and takes the median.
 func TestPackingPays(t *testing.T) {
 	needLong(t)
-	const rounds = 9 // those of one kind differ by a tenth where others use the machine, too
+	const rounds = 9 // identical runs differ by 10% on a shared machine
 	links := map[string]struct {
 		lan   func(t *testing.T) *lan
 		steps int
 		most  float64
 	}{
-		"memory":  {func(t *testing.T) *lan { return newLAN(t, 2) }, 20, 1.05}, // measured with some noise
+		"memory":  {func(t *testing.T) *lan { return newLAN(t, 2) }, 20, 1.05}, // allow for noise
 		"1gbit":   {func(t *testing.T) *lan { return newSlowLAN(t, 2, "1gbit", time.Millisecond).lan }, 20, 1.05},
 		"100mbit": {func(t *testing.T) *lan { return newSlowLAN(t, 2, "100mbit", 20*time.Millisecond).lan }, 5, 0.95},
 	}

@@ -12,14 +12,14 @@ import (
 	"shoal/peer"
 )
 
-// noPage is the value of --page with which nothing is served.
+// noPage is the value of --page that turns the page off.
 const noPage = "none"
 
-// mostPageAddresses is how many addresses of the page are shown.
+// mostPageAddresses limits how many of the page's addresses are printed.
 const mostPageAddresses = 4
 
-// servePage serves the page with which browsers join the run that cfg takes part in, at the address that the flag names.
-// The run is shown there as soon as this peer is in it. Nil means that there is no page.
+// servePage serves the join page for browsers at the --page address. The page shows the run as soon as this peer has
+// joined it. The server is nil if there is no page.
 func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 	if n.page == noPage {
 		return nil, nil
@@ -44,7 +44,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 	if err != nil {
 		return nil, wrong(err)
 	}
-	var live *shoal.Live // set and read by the goroutine of Run
+	var live *shoal.Live // used only by Run's goroutine
 	begun, linked := cfg.OnLive, cfg.OnOwnLink
 	cfg.OnLive = func(l *shoal.Live) {
 		live = l
@@ -53,7 +53,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 		}
 	}
 	cfg.OnOwnLink = func(link string) {
-		if l, err := peer.ParseLink(link); err == nil { // it is the host's own
+		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
 			h.Run(func() any { return live.About() }, l.Secret)
 		}
 		if linked != nil {
@@ -63,7 +63,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 	return s, nil
 }
 
-// pageHost is where the page is served by default: where the peer listens, this machine alone or everywhere.
+// pageHost returns the page's default host: loopback if the peer listens only on loopback, otherwise all interfaces.
 func pageHost(listen []string) string {
 	alone := len(listen) > 0 && !slices.ContainsFunc(listen, func(addr string) bool {
 		host, _, err := net.SplitHostPort(addr)
@@ -76,7 +76,7 @@ func pageHost(listen []string) string {
 	return ""
 }
 
-// pageLinks are the addresses that one opens in a browser to join by a link. s may be nil.
+// pageLinks returns lines with the URLs that a browser can open to join. s may be nil.
 func pageLinks(s *page.Server, link string) (ways []string) {
 	if s == nil {
 		return nil

@@ -10,8 +10,10 @@ import (
 	"shoal"
 )
 
-// machinesUp starts a run on all machines of a network and waits until it survives so many deaths.
-func machinesUp(t *testing.T, l *lan, run *shoal.RunFile, deaths int, flags ...string) (all []*program, names []string) {
+// machinesUp starts a run on all machines of l and waits until it can survive the given number of deaths.
+func machinesUp(
+	t *testing.T, l *lan, run *shoal.RunFile, deaths int, flags ...string,
+) (all []*program, names []string) {
 	t.Helper()
 	n := len(l.machines)
 	up := l.start(0, append([]string{"up", writeRun(t, run), "--peers", strconv.Itoa(n), "--cores", "1"}, flags...)...)
@@ -25,9 +27,9 @@ func machinesUp(t *testing.T, l *lan, run *shoal.RunFile, deaths int, flags ...s
 	return all, names
 }
 
-// A network falls into two parts. The larger one goes on, the smaller one waits and says for whom; when the network is
-// whole again, its peers join again by themselves, and all end with what an undisturbed run ends with: there never were
-// two runs.
+// The network splits in two. The majority continues, while the minority waits and names the missing peers. When the
+// network heals, the minority rejoins on its own. All peers end with the hash of an undisturbed run, so the run never
+// forked.
 func TestPartition(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t, 5)
@@ -35,7 +37,7 @@ func TestPartition(t *testing.T) {
 	run.Mesh.Backups = 2
 	all, names := machinesUp(t, l, run, 2, slow)
 	leader := slices.IndexFunc(all, func(p *program) bool { s := p.status(t); return s.Leader == s.Peer })
-	few := []int{leader, (leader + 2) % 5} // the leader among them, or nobody would notice an election that is missing
+	few := []int{leader, (leader + 2) % 5} // include the leader, to force an election
 	var many []int
 	for i := range all {
 		if !slices.Contains(few, i) {
@@ -82,8 +84,7 @@ func TestPartition(t *testing.T) {
 	ends(t, hash, all...)
 }
 
-// The path between two peers breaks, without a word, and both reach the third: that one carries their streams, and nobody
-// is taken out.
+// The path between two peers fails silently. The third peer relays their streams, and no peer is removed.
 func TestBrokenPath(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -99,7 +100,7 @@ func TestBrokenPath(t *testing.T) {
 			all, _ := machinesUp(t, l, run, 1, slow)
 			before := all[0].status(t)
 			l.part(tc.a, tc.b, true)
-			const longer = 6 * time.Second // than it takes to give somebody up
+			const longer = 6 * time.Second // longer than the failure detector's timeout
 			begin := time.Now()
 			for _, p := range all {
 				s := p.until(t, "time has passed and the run goes on", func(s *shoal.Status) bool {
@@ -120,7 +121,7 @@ func TestBrokenPath(t *testing.T) {
 	}
 }
 
-// A machine is without its network for a while.
+// A machine that loses its network for a while rejoins afterwards.
 func TestUnplugged(t *testing.T) {
 	needLong(t)
 	const away = 20 * time.Second

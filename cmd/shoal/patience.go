@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// How long an interrupted process may take: to leave its run politely, and from one sign to the next that a checkpoint
-// gets on.
+// An interrupted process has patience to leave its run. While it saves a checkpoint, each sign of progress resets the
+// deadline to savePatience.
 const (
 	patience     = 4500 * time.Millisecond
 	savePatience = time.Minute
 )
 
-// sameSignal is how long a second SIGTERM belongs to the first: `timeout` sends two.
+// sameSignal is the time within which a second SIGTERM counts as a duplicate. The `timeout` command sends two.
 const sameSignal = 300 * time.Millisecond
 
 type signsKey struct{}
 
-// getsOn says that a process that is interrupted needs more time, and uses it.
+// getsOn signals that an interrupted process is making progress and needs more time.
 func getsOn(ctx context.Context) {
 	if signs, ok := ctx.Value(signsKey{}).(chan struct{}); ok {
 		select {
@@ -29,12 +29,12 @@ func getsOn(ctx context.Context) {
 	}
 }
 
-// untilImpatient returns when the user wants to wait no longer, or when nothing gets on.
+// untilImpatient returns when the user interrupts again or the deadline passes.
 func untilImpatient(signals <-chan os.Signal, signs <-chan struct{}) {
 	start, end := time.Now(), time.NewTimer(patience)
 	for {
 		select {
-		case s := <-signals: // a terminal that is closed tells it twice
+		case s := <-signals: // ignore SIGHUP: a closing terminal sends it twice
 			if s == os.Interrupt || s == syscall.SIGTERM && time.Since(start) > sameSignal {
 				return
 			}

@@ -23,8 +23,8 @@ import (
 
 const pausing = "stopping: what is trained is saved first (Ctrl-C again ends at once, without it)"
 
-// pausable has the last peer of a run that is interrupted save a checkpoint before it ends. Where others remain they
-// take over; where nothing can be saved training goes on. The run has the context that is returned.
+// pausable makes the last peer of a run save a checkpoint when it is interrupted. If other peers remain, they take over
+// instead. If there is nowhere to save, training continues. Pass the returned context to shoal.Run.
 func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (running context.Context, end func()) {
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	var live atomic.Pointer[shoal.Live]
@@ -76,7 +76,7 @@ func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (runn
 	}
 }
 
-// holdOut keeps an interrupted process from ending before its run has, however long a step takes.
+// holdOut keeps an interrupted process alive until its run ends, however long a step takes.
 func holdOut(ctx, running context.Context) {
 	t := time.NewTicker(savePatience / 4)
 	defer t.Stop()
@@ -89,14 +89,14 @@ func holdOut(ctx, running context.Context) {
 	}
 }
 
-// pauseFolders are where a checkpoint of a run that is stopped may go.
+// pauseFolders holds the candidate folders for the checkpoint of a stopped run.
 type pauseFolders struct {
-	list []string // the first one that takes it is used
-	new  []string // those of them that are made for it
-	err  error    // why it can't be elsewhere
+	list []string // in order of preference
+	new  []string // the folders in list that find created
+	err  error    // the first reason why a folder was rejected
 }
 
-// find looks for folders with room: that of --checkpoint, if it is given, or a new one beside the model's.
+// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the shelters.
 func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 	if given != "" {
 		if p.err = fits(given); p.err == nil {
@@ -118,7 +118,7 @@ func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 	}
 }
 
-// none tells the user that there is no such folder.
+// none returns the notice for the case that no folder was found.
 func (p *pauseFolders) none() string {
 	return fmt.Sprintf("nothing can be saved now, so training goes on: %v. Ctrl-C again ends it, and what is trained is lost",
 		p.err)
@@ -133,8 +133,8 @@ func (p *pauseFolders) tidy() {
 	}
 }
 
-// outlives makes l the last one of a run that waits for members that don't answer, if it holds all of the model.
-// Otherwise it says what there is to go on from.
+// outlives recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if l
+// holds the whole model. Otherwise it tells the user about the newest checkpoint.
 func outlives(ctx context.Context, l *shoal.Live, checkpoints string, notice func(string)) bool {
 	if l.Status().Stuck == "" {
 		return false
@@ -166,7 +166,7 @@ func outlives(ctx context.Context, l *shoal.Live, checkpoints string, notice fun
 // recoverWait is how long the others may take to answer before this peer saves what it holds.
 const recoverWait = 15 * time.Second
 
-// newest is the newest checkpoint in a folder that can be used, or nil.
+// newest returns the newest usable checkpoint in dir, or nil.
 func newest(dir string) *shoal.Checkpoint {
 	list, _ := shoal.Checkpoints(dir)
 	list = slices.DeleteFunc(list, func(c shoal.Checkpoint) bool { return c.Err != nil })
@@ -176,11 +176,11 @@ func newest(dir string) *shoal.Checkpoint {
 	return &list[len(list)-1]
 }
 
-// paused tells where a run that was interrupted is saved, and how it goes on.
+// paused describes where an interrupted run was saved and how to resume it.
 type paused struct {
 	*shoal.PausedError
-	checkpoint string // folder of --checkpoint
-	report     string // folder that has it, or empty
+	checkpoint string // the --checkpoint folder
+	report     string // the report's folder, or empty
 	again      func(dir string) string
 }
 
@@ -207,7 +207,7 @@ func (p paused) tell(w io.Writer) {
 	fmt.Fprintf(w, "to go on    %s\n", p.again(p.Dir))
 }
 
-// endPaused shows what a paused run has come to. Without a step there is no report.
+// endPaused writes a paused run's report and prints how to resume. r is nil if no step was committed.
 func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 	var failed error
 	if r != nil && p.report != "" {
@@ -230,8 +230,8 @@ func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 	return p.PausedError
 }
 
-// goOn is the command that goes on from a checkpoint, in place of cmd. A peer that has joined, or has read the run file
-// from stdin, has no run file: it gets one beside the checkpoint.
+// goOn returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or that read
+// the run file from stdin, has no run file on disk, so the function writes one next to the checkpoint.
 func goOn(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string) string {
 	return func(dir string) string {
 		up, files := cmd, slices.Clone(args)
@@ -261,9 +261,9 @@ func goOn(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string
 	}
 }
 
-// checkResume refuses --resume from a folder that isn't there if the run's checkpoints are in one with nearly the same
-// name, or in one of this name beside the run file. Otherwise it is the first start of a script that always says
-// --resume.
+// checkResume catches a mistyped --checkpoint folder. It fails if dir is missing but the run's checkpoints are in a
+// folder with a similar name, or in one with the same name next to the run file. Otherwise a missing folder is fine,
+// because a script may pass --resume even on its first start.
 func checkResume(dir, file string, run *shoal.RunFile) error {
 	if _, err := os.Stat(dir); dir == "" || !errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -273,15 +273,16 @@ func checkResume(dir, file string, run *shoal.RunFile) error {
 	likely := []string{filepath.Join(filepath.Dir(absolute(file)), name)}
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
-		// Those that differ by a number are of other starts.
+		// Names that differ only in their digits belong to other runs.
 		if e.IsDir() && text.Near(name, []string{e.Name()}, 2) != "" && withoutDigits(name) != withoutDigits(e.Name()) {
 			likely = append(likely, filepath.Join(parent, e.Name()))
 		}
 	}
 	for _, there := range likely {
 		if c := newest(there); c != nil && c.Name == run.Name {
-			return wrongInput{fmt.Errorf("--resume: there is no folder %s, but %s has checkpoints of this run up to step %d: "+
-				"name that one, or make a folder to begin afresh", dir, there, c.Step)}
+			return wrongInput{fmt.Errorf(
+				"--resume: there is no folder %s, but %s has checkpoints of this run up to step %d: "+
+					"use that one, or create the missing folder to start over", dir, there, c.Step)}
 		}
 	}
 	return nil

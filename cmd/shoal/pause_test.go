@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// The last peer of a run that is stopped saves what is trained, wherever that is, and prints the command that goes on:
-// pasted into a shell, it comes to the state of an undisturbed run.
+// When the last peer is stopped, it saves a checkpoint and prints a command to resume. Pasting that command into a
+// shell leads to the hash of an undisturbed run.
 func TestStoppedRunGoesOn(t *testing.T) {
 	const steps = 150
 	hash := undisturbed(t, steps)
@@ -21,8 +21,8 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	if err := os.Rename(writeRun(t, smallRun(steps)), file); err != nil {
 		t.Fatal(err)
 	}
-	closed := syscall.SIGHUP    // of a terminal
-	if signal.Ignored(closed) { // under nohup the program doesn't hear it
+	closed := syscall.SIGHUP    // sent when the terminal closes
+	if signal.Ignored(closed) { // under nohup the program would ignore it
 		closed = syscall.SIGTERM
 	}
 	for name, c := range map[string]struct {
@@ -67,7 +67,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 				t.Error("the folder of the model that isn't there yet is left")
 			}
 			again := exec.Command("sh", "-c", "exec "+quote(self(t))+command)
-			again.Dir = t.TempDir() // the command is the same in any folder
+			again.Dir = t.TempDir() // the command must work from any folder
 			next := begin(t, again)
 			if got := next.line(t, "state hash"); !strings.HasSuffix(got, hash) {
 				t.Errorf("%s: %s, want %s", command, got, hash)
@@ -80,7 +80,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	}
 }
 
-// A run without a run file goes on by its data alone, which the command names from any folder.
+// For a run without a run file, the command to resume names the data by its absolute path.
 func TestStoppedRunOfData(t *testing.T) {
 	text, err := os.ReadFile("../../examples/harbour.txt")
 	if err != nil {
@@ -104,8 +104,8 @@ func TestStoppedRunOfData(t *testing.T) {
 	}
 }
 
-// A folder to resume from that isn't there is mistyped, if one like it has the run's checkpoints. Else the run begins
-// afresh.
+// A missing --checkpoint folder counts as a typo if a similar folder has the run's checkpoints. Otherwise the run
+// starts from scratch.
 func TestResumeFromMistypedFolder(t *testing.T) {
 	run := smallRun(4)
 	run.Checkpoint.Every = 2

@@ -5,11 +5,10 @@ import (
 	"os"
 )
 
-// errReaderGone is the error of writing to a pipe that nobody reads any more. Who wants no more output is not told that
-// there is none.
+// errReaderGone means that the reader has closed the pipe. It is never printed, since the user wants no more output.
 var errReaderGone = errors.New("nobody reads the output any more")
 
-// pipe is one of the process's streams.
+// pipe wraps stdout or stderr and turns a broken pipe into errReaderGone.
 type pipe struct{ *os.File }
 
 func (p pipe) Write(b []byte) (int, error) {
@@ -20,7 +19,7 @@ func (p pipe) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// unlessGone is err, but nil if nobody reads the output any more.
+// unlessGone returns err, or nil if err is errReaderGone.
 func unlessGone(err error) error {
 	if errors.Is(err, errReaderGone) {
 		return nil

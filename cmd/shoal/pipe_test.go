@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A reader that goes after the first line, as `head -1` does, ends neither the training nor the report.
+// If the reader exits after one line, as `head -1` does, the run still finishes and writes its report.
 func TestReaderThatGoes(t *testing.T) {
 	report := filepath.Join(t.TempDir(), "report")
 	for _, args := range [][]string{

@@ -26,22 +26,24 @@ func (a *app) planCommand() *cobra.Command {
 		Use:        "plan RUN.yaml",
 		SuggestFor: []string{"estimate", "forecast", "dry-run"},
 		Short:      "Predict what a run needs, and how fast it will be",
-		Long: "Predict what a run with so many equal peers needs, before anyone joins: memory and\n" +
-			"bytes by formulas, the time of a step by computing a peer's part on this machine\n" +
-			"for some seconds. Use it while the machine does nothing else.",
+		Long: "Predict what a run of equal peers needs before anyone joins. Memory and traffic\n" +
+			"come from formulas. The step time is measured by computing one peer's share on\n" +
+			"this machine for a few seconds. Run it on an idle machine.",
 		Example: "  shoal plan run.yaml --peers 4 --link 100Mbit --latency 20ms\n" +
 			"  shoal plan run.yaml --peers 8 --memory 2GiB --cores 2\n" +
 			"  shoal plan run.yaml --peers 2 --here 2 --cores 1     # both on this machine\n" +
-			"  shoal plan run.yaml --peers 4 --json > plan.json     # up --plan compares",
+			"  shoal plan run.yaml --peers 4 --json > plan.json     # for up --plan",
 		Args: takesRunFile,
 	}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Peers, "peers", 1, "`number` of equal peers")
-	f.IntVar(&cfg.Here, "here", 1, "`number` of them that share this machine, as in a testnet")
-	f.Var(&link, "link", "bits per second that each peer can send and receive, as in 100Mbit, 1Gbit or 10MB (default: the network is left out)")
-	f.DurationVar(&cfg.Latency, "latency", 0, "`time` that a message is on its way, as in 20ms")
-	f.Var(&memory, "memory", "memory that each peer offers, as in 512MiB or 4GiB (default: what peers offer on this machine, shared by those here)")
-	f.IntVar(&cfg.Cores, "cores", 0, "cores that each peer computes with (default: all)")
+	f.IntVar(&cfg.Here, "here", 1, "`number` of peers that share this machine, as in a testnet")
+	f.Var(&link, "link", "bits per second that each peer can send and receive, as in 100Mbit, 1Gbit or 10MB "+
+		"(default: ignore the network)")
+	f.DurationVar(&cfg.Latency, "latency", 0, "one-way travel `time` of a message, as in 20ms")
+	f.Var(&memory, "memory", "memory that each peer offers, as in 512MiB or 4GiB "+
+		"(default: this machine's default offer, divided by --here)")
+	f.IntVar(&cfg.Cores, "cores", 0, "cores per peer (default: all)")
 	f.StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	f.StringVar(&cfg.Device, "device", "", deviceUsage)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
@@ -49,7 +51,7 @@ func (a *app) planCommand() *cobra.Command {
 	overrideData(o)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		for name, n := range map[string]int{"peers": cfg.Peers, "here": cfg.Here} {
-			if n <= 0 { // 0 is 1 for a program
+			if n <= 0 { // the library would treat 0 as 1
 				return wrongInput{fmt.Errorf("--%s: %d is not allowed here, use 1 or more", name, n)}
 			}
 		}
@@ -62,16 +64,14 @@ func (a *app) planCommand() *cobra.Command {
 			return err
 		}
 		if asJSON {
-			e := json.NewEncoder(a.stdout)
-			e.SetIndent("", "  ")
-			return e.Encode(p)
+			return a.printJSON(p)
 		}
 		return printPlan(a.stdout, p)
 	}
 	return cmd
 }
 
-// printPlan is a table of at most 80 columns.
+// printPlan prints p in a table of at most 80 columns.
 func printPlan(w io.Writer, p *shoal.Plan) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%s\n%s, %s, %s\n\n", p.Name, p.Model, p.Strategy, counted(p.Backups, "backup"), counted(p.Peers, "peer"))
@@ -99,28 +99,20 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	}
 	row("step", seconds(p.StepSeconds), "")
 	all, alone := p.SamplesPerSecond, p.AloneSamplesPerSecond
-	row("samples", perSecond(all), "a second, of all peers")
+	row("samples", threeDigits(all), "a second, of all peers")
 	if alone > 0 {
-		row("samples alone", perSecond(alone), "a second, of one such peer without others")
+		row("samples alone", threeDigits(alone), "a second, of one such peer without others")
 	}
 	if alone > all {
 		fmt.Fprintf(&b, "\n%d peers are slower than one: %s samples a second, and %s alone.\n"+
 			"Train alone, or take a larger train.batch: it has more work for the same bytes.\n",
-			p.Peers, perSecond(all), perSecond(alone))
+			p.Peers, threeDigits(all), threeDigits(alone))
 	}
 	_, err := io.WriteString(w, b.String())
 	return unlessGone(err)
 }
 
-// perSecond is a rate for people: three digits at least, and no exponent.
-func perSecond(n float64) string {
-	if n >= 100 {
-		return fmt.Sprintf("%.0f", n)
-	}
-	return fmt.Sprintf("%.3g", n)
-}
-
-// seconds is a time for people.
+// seconds formats a duration for display.
 func seconds(s float64) string {
 	switch {
 	case s < 0.01:
@@ -131,7 +123,8 @@ func seconds(s float64) string {
 	return fmt.Sprintf("%.2f s", s)
 }
 
-// readPlan reads a plan that `shoal plan --json` has printed for this run and so many peers. There is none in "".
+// readPlan reads the output of `shoal plan --json` and checks that it matches run and peers. It returns nil if file is
+// empty.
 func readPlan(file string, run *shoal.RunFile, peers int) (*shoal.Plan, error) {
 	if file == "" {
 		return nil, nil
@@ -154,7 +147,7 @@ func readPlan(file string, run *shoal.RunFile, peers int) (*shoal.Plan, error) {
 	return p, nil
 }
 
-// comparePlan has a run's report tell what came of the plan, if there is one.
+// comparePlan adds the plan's predictions to the report. p may be nil.
 func comparePlan(r *shoal.Report, p *shoal.Plan) {
 	if p != nil {
 		r.Planned(float64(p.RestBytes), math.Round(float64(p.RunTraffic)/float64(r.Steps)), p.StepSeconds)

@@ -12,8 +12,8 @@ import (
 	"shoal/runfile"
 )
 
-// TestPlanSpeedOfLink: on links of 100 Mbit/s, which are slower than computing, a step takes what was planned within a
-// quarter, in the median of three runs.
+// On 100 Mbit/s links, where the network is the bottleneck, the median step time of three runs is within 25% of the
+// plan.
 func TestPlanSpeedOfLink(t *testing.T) {
 	needLong(t)
 	l := newLAN(t, 2)

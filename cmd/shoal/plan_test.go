@@ -47,7 +47,7 @@ func TestBitRate(t *testing.T) {
 	}
 }
 
-// shoalOut runs the program here and returns what it printed.
+// shoalOut runs the program in this process and returns its standard output.
 func shoalOut(t *testing.T, args ...string) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -57,7 +57,7 @@ func shoalOut(t *testing.T, args ...string) string {
 	return stdout.String()
 }
 
-// inPowerShell is what Windows PowerShell 5 writes to a file that a program's output goes to: UTF-16 with a mark.
+// inPowerShell encodes text as Windows PowerShell 5 does for redirected output: UTF-16 with a byte order mark.
 func inPowerShell(text string) []byte {
 	b := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(strings.ReplaceAll(text, "\n", "\r\n"))) {
@@ -66,7 +66,7 @@ func inPowerShell(text string) []byte {
 	return b
 }
 
-// TestPlan plans a run, has it happen, and finds both in the report.
+// TestPlan plans a run, trains it, and checks that the report compares the two.
 func TestPlan(t *testing.T) {
 	dir := t.TempDir()
 	file, plan := filepath.Join(dir, "run.yaml"), filepath.Join(dir, "plan.json")
@@ -114,8 +114,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestPlanSpeed: steps of peers that share this machine's cores take what was planned within a quarter, in the median of
-// three runs. Two peers have a core each; four have half a core each.
+// For peers that share this machine, the median step time of three runs is within 25% of the plan. Two peers have one
+// core each, and four have half a core each.
 func TestPlanSpeed(t *testing.T) {
 	needLong(t)
 	if runtime.GOMAXPROCS(0) < 2 {

@@ -29,7 +29,7 @@ import (
 	"shoal/testnet"
 )
 
-// The test program is also the program itself, for the tests that start it as processes.
+// TestMain lets the test binary act as the shoal program, so that tests can start it as a process.
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		main()
@@ -47,19 +47,19 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// asProgram is an environment variable that all processes of the tests inherit: the id of the test program's process.
+// asProgram names an environment variable that every child process inherits. Its value is the test's process id.
 const asProgram = "SHOAL_TEST_AS_PROGRAM"
 
-// namespacePrefix is what the names of the network namespaces of this process's tests begin with.
+// namespacePrefix returns the prefix of the network namespaces that this process creates.
 func namespacePrefix() string { return fmt.Sprintf("shoal-%d-", os.Getpid()) }
 
-// leftBehind are the processes and network namespaces of the tests that are still there, as far as the system tells.
+// leftBehind lists the processes and network namespaces that the tests have leaked, on systems that expose them.
 func leftBehind() (list []string) {
 	mark := fmt.Appendf(nil, "%s=%d", asProgram, os.Getpid())
 	environs, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, file := range environs {
 		name, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "comm"))
-		if strings.HasPrefix(string(name), "chrome_crashpad") { // goes by itself, a moment after its browser
+		if strings.HasPrefix(string(name), "chrome_crashpad") { // exits on its own shortly after the browser
 			continue
 		}
 		text, err := os.ReadFile(file)
@@ -71,10 +71,10 @@ func leftBehind() (list []string) {
 	return append(list, names...)
 }
 
-// patient is how long a test waits for something that should take seconds, on a machine that has other things to do.
+// patient is the timeout for anything that should take seconds. It is generous because the machine may be busy.
 const patient = 4 * time.Minute
 
-// smallRun has three small blocks. A run of many steps is there to be ended.
+// smallRun returns a run with three small blocks. Tests that stop the run themselves pass a huge number of steps.
 func smallRun(steps int) *shoal.RunFile {
 	r := runfile.Default()
 	r.Model.Dim, r.Model.Depth, r.Model.Heads = 16, 3, 2
@@ -92,7 +92,7 @@ func writeRun(t *testing.T, r *shoal.RunFile) string {
 	return path
 }
 
-// program is a process of shoal.
+// program is a running shoal process.
 type program struct {
 	cmd    *exec.Cmd
 	stdout chan string // its lines
@@ -100,7 +100,7 @@ type program struct {
 	exited chan struct{}
 }
 
-// self is the file of the test program, which is also the program itself.
+// self returns the path of the test binary, which also acts as the shoal program.
 func self(t *testing.T) string {
 	t.Helper()
 	path, err := os.Executable()
@@ -125,7 +125,7 @@ func begin(t *testing.T, cmd *exec.Cmd) *program {
 	t.Helper()
 	p := &program{cmd: cmd, stdout: make(chan string, 10000), stderr: new(bytes.Buffer), exited: make(chan struct{})}
 	p.cmd.Stderr = p.stderr
-	if p.cmd.Dir == "" { // where it keeps its model, and what it has learned if it is stopped
+	if p.cmd.Dir == "" { // it may write a model or a checkpoint there
 		p.cmd.Dir = t.TempDir()
 	}
 	out, err := p.cmd.StdoutPipe()
@@ -158,7 +158,7 @@ func (p *program) line(t *testing.T, prefixes ...string) string {
 	})
 }
 
-// says waits for a line that has a text in it.
+// says waits for a line that contains text.
 func (p *program) says(t *testing.T, text string) string {
 	t.Helper()
 	return p.find(t, fmt.Sprintf("has %q in it", text), func(line string) bool { return strings.Contains(line, text) })
@@ -195,7 +195,7 @@ func (p *program) end(t *testing.T, within time.Duration) int {
 	}
 }
 
-// refused checks that the process ends by itself with a code for an error and one line that contains want.
+// refused checks that the process exits with an error code and a one-line error that contains want.
 func (p *program) refused(t *testing.T, want string) {
 	t.Helper()
 	code := p.end(t, patient)
@@ -285,7 +285,7 @@ func TestByHand(t *testing.T) {
 	}
 }
 
-// A long run whose steps are counted, so that a test can interfere once training goes on.
+// startLong starts an endless testnet and returns once it is training.
 func startLong(t *testing.T, cfg testnet.Config) (pids []int, result chan error, cancel context.CancelCauseFunc) {
 	t.Helper()
 	var mu sync.Mutex
@@ -439,7 +439,7 @@ func TestBadNetworkSettings(t *testing.T) {
 	}
 }
 
-// --verbose tells what Shoal and libp2p do, and not how libp2p is put together.
+// --verbose shows the logs of Shoal and libp2p, without the noise from libp2p's dependency injection.
 func TestVerbose(t *testing.T) {
 	up := startProgram(t, "up", writeRun(t, smallRun(2)), "--listen", "127.0.0.1:0", "--page", "none", "--verbose")
 	if code := up.end(t, patient); code != exitOK {

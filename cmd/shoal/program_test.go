@@ -16,7 +16,7 @@ import (
 	"shoal/testnet"
 )
 
-// name is the program's peer, as others call it.
+// name returns the program's short peer id.
 func (p *program) name(t *testing.T) string {
 	t.Helper()
 	return strings.TrimSpace(strings.TrimPrefix(p.line(t, "this is peer "), "this is peer "))
@@ -30,7 +30,7 @@ func (p *program) lost(t *testing.T, name string) {
 	})
 }
 
-// status is what `shoal status` tells of the program, where that one runs.
+// status runs `shoal status` for the program, in the same network namespace.
 func (p *program) status(t *testing.T) *shoal.Status {
 	t.Helper()
 	s, err := p.tryStatus(t)
@@ -55,12 +55,12 @@ func (p *program) tryStatus(t *testing.T) (*shoal.Status, error) {
 	return s, json.Unmarshal(out, s)
 }
 
-// until asks the program for its status until fits likes it.
+// until polls the program's status until fits returns true.
 func (p *program) until(t *testing.T, what string, fits func(*shoal.Status) bool) *shoal.Status {
 	t.Helper()
 	deadline := time.After(patient)
 	for {
-		s, err := p.tryStatus(t) // an error before it is in the run
+		s, err := p.tryStatus(t) // fails until the peer has joined
 		if err == nil && fits(s) {
 			return s
 		}
@@ -74,20 +74,20 @@ func (p *program) until(t *testing.T, what string, fits func(*shoal.Status) bool
 	}
 }
 
-// safe waits until so many members may die at once.
+// safe waits until the run can survive the given number of simultaneous deaths.
 func (p *program) safe(t *testing.T, deaths int) *shoal.Status {
 	t.Helper()
 	return p.until(t, fmt.Sprintf("the run survives %d deaths", deaths), func(s *shoal.Status) bool { return s.Survives >= deaths && s.Step > 0 })
 }
 
-// after waits until the program has committed so many further steps.
+// after waits until the program has committed the given number of additional steps.
 func (p *program) after(t *testing.T, steps int) *shoal.Status {
 	t.Helper()
 	first := p.status(t)
 	return p.until(t, fmt.Sprintf("%d steps more are done", steps), func(s *shoal.Status) bool { return s.Step >= first.Step+steps })
 }
 
-// said are the lines that are there already and have not been read.
+// said returns the unread lines of output without blocking.
 func (p *program) said() (lines []string) {
 	for {
 		select {
@@ -102,7 +102,7 @@ func (p *program) said() (lines []string) {
 	}
 }
 
-// paced is a run that takes n peers at least so long, on any machine, its hash, and the flag that slows them down for it.
+// paced returns a run, its hash, and a --slow flag with which n peers take at least the given time on any machine.
 func paced(t *testing.T, n int, atLeast time.Duration) (run *shoal.RunFile, hash, slow string) {
 	t.Helper()
 	run = smallRun(400)

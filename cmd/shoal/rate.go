@@ -11,16 +11,16 @@ import (
 // rateWindow is how far back a rate looks: long enough to be steady, short enough to follow a change.
 const rateWindow = 10 * time.Second
 
-// rate is the speed of a run over the last seconds.
+// rate measures a run's recent speed.
 type rate struct {
-	seen []shoal.Progress // the oldest one within the window first
+	seen []shoal.Progress // the steps within rateWindow, oldest first
 }
 
 func (r *rate) add(p shoal.Progress) {
 	if n := len(r.seen); n > 0 {
 		gap, before := p.Elapsed-r.seen[n-1].Elapsed, r.seen[n-1].Elapsed-r.seen[0].Elapsed
 		stood := n > 1 && gap > rateWindow && gap > 10*before/time.Duration(n-1)
-		if gap < 0 || stood { // this peer was away meanwhile, or the run stood still
+		if gap < 0 || stood { // this peer has rejoined, or the run had stalled
 			r.seen = nil
 		}
 	}
@@ -32,7 +32,7 @@ func (r *rate) add(p shoal.Progress) {
 	r.seen = r.seen[drop:]
 }
 
-// speed is samples and steps per second; false while there is nothing to tell it from.
+// speed returns samples and steps per second. known is false until there are two steps to compare.
 func (r *rate) speed() (samples, steps float64, known bool) {
 	if len(r.seen) < 2 {
 		return 0, 0, false
@@ -45,7 +45,7 @@ func (r *rate) speed() (samples, steps float64, known bool) {
 	return float64(b.Samples-a.Samples) / t, float64(b.Step-a.Step) / t, true
 }
 
-// progressLine is one line of less than 80 columns.
+// progressLine formats p in fewer than 80 columns.
 func progressLine(p shoal.Progress, r *rate) string {
 	loss := fmt.Sprintf("%.4f", p.Loss)
 	if math.IsNaN(p.Loss) || math.IsInf(p.Loss, 0) {
@@ -64,7 +64,7 @@ func progressLine(p shoal.Progress, r *rate) string {
 	return line
 }
 
-// counted is n of something.
+// counted returns n followed by the singular or plural of what.
 func counted(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -72,7 +72,7 @@ func counted(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// clock is a duration as 0:07, 12:34, 1:02:03 or "9 days".
+// clock formats a duration as 0:07, 12:34, 1:02:03 or "9 days".
 func clock(d time.Duration) string {
 	s := int64(d.Round(time.Second) / time.Second)
 	switch {

@@ -8,7 +8,7 @@ import (
 	"shoal"
 )
 
-// A peer that was away and has come back begins to measure anew: its clock of the run does.
+// A peer's elapsed time restarts when it rejoins, so its rate must restart too.
 func TestRateAfterComingBack(t *testing.T) {
 	var r rate
 	for n := 1; n <= 20; n++ {
@@ -26,7 +26,7 @@ func TestRateAfterComingBack(t *testing.T) {
 	}
 }
 
-// After a run has stood still for long its speed is told from the steps since then, unless its steps are as long as that.
+// After a long stall, the rate counts only the later steps. Steps that are always slow don't count as stalls.
 func TestRateAfterStandingStill(t *testing.T) {
 	at := func(n int, elapsed time.Duration) shoal.Progress {
 		return shoal.Progress{Step: n, Steps: 1000, Loss: 1.5, Samples: 64 * int64(n), Elapsed: elapsed, Peers: 4}

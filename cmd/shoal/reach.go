@@ -7,16 +7,16 @@ import (
 	"shoal/peer"
 )
 
-// reach is from where a link can be used, as far as its addresses tell.
+// reach says where a link can be used from, judging by its addresses.
 type reach int
 
 const (
-	thisMachine reach = iota // all are loopback
-	thisNetwork              // all others are private
+	thisMachine reach = iota // only loopback addresses
+	thisNetwork              // only loopback and private addresses
 	anywhere
 )
 
-// carrierNAT are the addresses that providers, and virtual private networks, give to those behind them (RFC 6598).
+// carrierNAT is the address range of carrier-grade NAT (RFC 6598). Some VPNs use it too.
 var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
 func reachOf(link string) (widest reach) {
@@ -32,7 +32,7 @@ func reachOf(link string) (widest reach) {
 	return widest
 }
 
-// reachOfHost takes a name for one that everybody knows.
+// reachOfHost classifies an IP address or host name. It assumes that names are public.
 func reachOfHost(host string) reach {
 	ip, err := netip.ParseAddr(host)
 	switch {

@@ -17,9 +17,9 @@ func (a *app) readmitCommand() *cobra.Command {
 		Use:        "readmit PEER",
 		SuggestFor: []string{"unban", "allow", "pardon", "lift"},
 		Short:      "Let a banned peer join the run again",
-		Long: "Lift the ban of a peer that was taken out for sending wrong things. Use it on\n" +
-			"the machine of any member. PEER is the peer's id, or its end as `shoal status`\n" +
-			"shows it. The peer then joins as any newcomer does.",
+		Long: "Lift the ban on a peer that was removed for sending bad data. Run this on any\n" +
+			"member's machine. PEER is the peer's id, or the short form that `shoal status`\n" +
+			"shows. The peer can then join like any newcomer.",
 		Example: "  shoal readmit s4mi2gPk\n" +
 			"  shoal readmit s4mi2gPk --pid 4242",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,7 @@ import (
 	"shoal/status"
 )
 
-// recoverTime is how long a recovery may take: others are asked what they hold.
+// recoverTime limits a recovery, which has to ask the other peers what they hold.
 const recoverTime = time.Minute
 
 func (a *app) recoverCommand() *cobra.Command {
@@ -25,11 +25,11 @@ func (a *app) recoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover [RUN-ID]",
-		Short: "Have a stuck run go on without members that are gone for good",
-		Long: "Have the run that a process of this machine is in go on, when more than half of\n" +
-			"its voters are gone for good. Voters that are stopped, asleep or cut off resume\n" +
-			"by themselves when they are back: then nothing is to be recovered. On the other\n" +
-			"side of a partition nobody may do the same, or there are two runs.",
+		Short: "Continue a stuck run without members that are gone for good",
+		Long: "Continue a run after more than half of its voters are gone for good. Run this on\n" +
+			"the machine of a surviving peer. You don't need it for voters that are only\n" +
+			"suspended, asleep or disconnected: they resume when they come back. Never\n" +
+			"recover on both sides of a network partition, or the run splits in two.",
 		Example: "  shoal recover\n" +
 			"  shoal recover --pid 4242 --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,11 +44,11 @@ func (a *app) recoverCommand() *cobra.Command {
 		},
 	}
 	c.add(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
 	return cmd
 }
 
-// recover has one process recover its run, after the user has agreed.
+// recover asks the user to confirm, then tells process p to recover its run.
 func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error {
 	asking, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -59,7 +59,7 @@ func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error 
 	if st.Stuck == "" {
 		return errors.New("the run is not stuck, there is nothing to recover: see `shoal status`")
 	}
-	if _, err := io.WriteString(a.stdout, plan(&st)); err != nil {
+	if _, err := io.WriteString(a.stdout, recoveryPlan(&st)); err != nil {
 		return unlessGone(err)
 	}
 	if !yes {
@@ -77,24 +77,25 @@ func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error 
 	return unlessGone(err)
 }
 
-// plan says what a recovery will do.
-func plan(st *status.Status) string {
-	return fmt.Sprintf("The run %s is stuck after step %d of %d:\n  %s\n", text.Line(st.Name), st.Step, st.Steps, text.Line(st.Stuck)) +
-		fmt.Sprintf("Recovering goes on from that step, or from the checkpoint if one is named above,\n"+
-			"with the members that this peer reaches and as generation %d of the log. Whoever\n"+
-			"is missing is left out, and joins as a newcomer if it comes back. Don't do it if\n"+
-			"the others may still go on somewhere: voters that sleep or are cut off resume by\n"+
-			"themselves.\n", st.Generation+1)
+// recoveryPlan describes what a recovery will do.
+func recoveryPlan(st *status.Status) string {
+	return fmt.Sprintf("The run %s is stuck after step %d of %d:\n  %s\n"+
+		"Recovery continues from that step, or from the checkpoint if one is named above.\n"+
+		"It starts generation %d of the log with the members that this peer can reach.\n"+
+		"Missing members are dropped, and join as newcomers if they come back. Don't\n"+
+		"recover if the others may still be training somewhere: voters that are asleep or\n"+
+		"disconnected resume on their own.\n",
+		text.Line(st.Name), st.Step, st.Steps, text.Line(st.Stuck), st.Generation+1)
 }
 
-// confirm waits for the user's yes, which only a terminal gives.
+// confirm asks the user to confirm. It fails if stdin is not a terminal.
 func (a *app) confirm(ctx context.Context) error {
 	if !person(a.stdin) {
 		return wrongInput{errors.New("nobody can be asked here: say --yes to recover")}
 	}
 	fmt.Fprint(a.stdout, "Recover? [y/N] ")
 	answer := make(chan string, 1)
-	go func() { // ends with the line, or with the process
+	go func() { // runs until a line arrives or the process exits
 		line, _ := bufio.NewReader(io.LimitReader(a.stdin, 64)).ReadString('\n')
 		answer <- line
 	}()
@@ -109,7 +110,7 @@ func (a *app) confirm(ctx context.Context) error {
 	}
 }
 
-// person says whether somebody may type there.
+// person reports whether r is a character device, such as a terminal.
 func person(r io.Reader) bool {
 	f, ok := r.(interface{ Stat() (fs.FileInfo, error) })
 	if !ok {

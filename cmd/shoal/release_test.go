@@ -15,10 +15,10 @@ import (
 	"shoal"
 )
 
-// release1 has what the first release wrote, and the flags that its commands took. None of it may stop working.
+// release1 holds files written by the first release, and a list of its flags. All of them must keep working.
 const release1 = "testdata/release-1"
 
-// storedReport is a report of the first release. Every field that it has is still one.
+// storedReport reads a report from the first release and checks that all its fields still exist.
 func storedReport(t *testing.T, name string) (r shoal.Report) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(release1, name))
@@ -33,8 +33,8 @@ func storedReport(t *testing.T, name string) (r shoal.Report) {
 	return r
 }
 
-// TestRelease1Resumes: the checkpoints of step 20 go on to the hash that the first release ended with after step 30,
-// with another number of peers.
+// Resuming the first release's checkpoints from step 20, with a different number of peers, gives the same hash at step
+// 30 as the first release did.
 func TestRelease1Resumes(t *testing.T) {
 	for _, c := range []struct {
 		run, kept, report string
@@ -61,7 +61,7 @@ func TestRelease1Resumes(t *testing.T) {
 	}
 }
 
-// TestRelease1Models: the models are evaluated and sampled as by the first release, whose output this is.
+// `eval` and `sample` print the same output for the stored models as the first release did.
 func TestRelease1Models(t *testing.T) {
 	gpt, text := filepath.Join(release1, "gpt-model"), "text:"+filepath.Join(release1, "text.txt")
 	for _, c := range []struct {
@@ -78,7 +78,7 @@ func TestRelease1Models(t *testing.T) {
 	}
 }
 
-// TestRelease1Plan: a run takes the plan, which names its run file by its hash, and compares itself with it.
+// A run accepts the first release's plan, which identifies its run file by hash.
 func TestRelease1Plan(t *testing.T) {
 	code, stdout, stderr := command(t, "testnet", "--run", filepath.Join(release1, "small.yaml"), "--peers", "2", "--json", "--checkpoint", t.TempDir(),
 		"--plan", filepath.Join(release1, "plan.json"), "--report", t.TempDir())

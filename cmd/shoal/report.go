@@ -10,7 +10,8 @@ import (
 	"shoal/internal/durable"
 )
 
-// makeFolder makes a folder for a report that can be written, before training begins. undo removes it if it is empty.
+// makeFolder creates the report's folder and checks that it is writable, so that a mistake shows before training
+// starts. undo removes the folder if it is empty.
 func makeFolder(folder string) (undo func(), err error) {
 	if folder == "" {
 		return func() {}, nil
@@ -21,7 +22,7 @@ func makeFolder(folder string) (undo func(), err error) {
 	return undo, nil
 }
 
-// finish writes and prints the report of a run that is done. What can't be written is no reason not to print it.
+// finish writes and prints the report of a finished run. It prints the report even if writing fails.
 func (a *app) finish(r *shoal.Report, folder string, asJSON bool) error {
 	var failed error
 	if folder != "" {
@@ -44,7 +45,7 @@ func (a *app) finish(r *shoal.Report, folder string, asJSON bool) error {
 	return errors.Join(failed, a.summary(r, folder))
 }
 
-// summary prints what people want to know of a run. folder has its report, or is empty.
+// summary prints the main results of a run. folder is where the report was written, or empty.
 func (a *app) summary(r *shoal.Report, folder string) error {
 	width := terminal(a.stdout)
 	if width == 0 {

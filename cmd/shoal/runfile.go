@@ -23,11 +23,11 @@ func (a *app) initCommand() *cobra.Command {
 		Use:        "init",
 		SuggestFor: []string{"config", "new", "template"},
 		Short:      "Print a run file with a comment on every key",
-		Long: "Print a run file with a comment on every key, to start a run from or to change.\n" +
-			"With --data it is one for these data, and trains on them as it is.",
+		Long: "Print a run file with a comment on every key. Use it as it is, or edit it first.\n" +
+			"With --data, the run file is set up to train on that data.",
 		Example: "  shoal init > run.yaml\n" +
 			"  shoal init --data my.txt > run.yaml\n" +
-			"  shoal init --model gpt > run.yaml     # up and testnet take the text by --data",
+			"  shoal init --model gpt > run.yaml     # pass --data to up or testnet later",
 		Args: takes(0, ""),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.runFile("", o)
@@ -36,8 +36,9 @@ func (a *app) initCommand() *cobra.Command {
 			}
 			paths := r.Data.Paths()
 			for i := range paths {
-				if _, err = os.Stat(paths[i]); err == nil || r.Data.Source == "mnist" { // whose path may be the beginning of files' names
-					paths[i], err = filepath.Abs(paths[i]) // the run file may go to another folder
+				// An MNIST path may be a prefix of the file names, so it need not exist.
+				if _, err = os.Stat(paths[i]); err == nil || r.Data.Source == "mnist" {
+					paths[i], err = filepath.Abs(paths[i]) // the run file may be saved in another folder
 				}
 				if err != nil {
 					return wrongInput{fmt.Errorf("--data: %w", err)}
@@ -64,8 +65,8 @@ func (a *app) initCommand() *cobra.Command {
 	return cmd
 }
 
-// nameFor is a run's name that tells what it learns from: that of the first file or folder, in characters that are
-// allowed, or the kind of data.
+// nameFor derives a run's name from its first data file or folder, using only the allowed characters. It falls back to
+// the kind of data.
 func nameFor(d *runfile.Data) string {
 	var base string
 	if paths := d.Paths(); len(paths) > 0 {
@@ -80,7 +81,7 @@ func nameFor(d *runfile.Data) string {
 	return cmp.Or(strings.Trim(name[:min(len(name), runfile.MaxName)], "-"), d.Source)
 }
 
-// runFile is the run file at path, with what the flags say in its place. "-" is stdin, and "" the default run.
+// runFile reads the run file at path and applies the flags to it. "-" means stdin, and "" means the default run.
 func (a *app) runFile(path string, o *overrides) (*shoal.RunFile, error) {
 	d := runfile.Read([]byte("{}"))
 	if path != "" {
@@ -120,7 +121,7 @@ func (a *app) readRunFile(path string) (*runfile.Draft, error) {
 	return d, err
 }
 
-// faultyFile is all that is wrong with the run file at path, and with the flags that stand for its keys.
+// faultyFile lists every problem in a run file and in the flags that override its keys.
 type faultyFile struct {
 	path string // "-" for stdin, "" for the flags alone
 	runfile.Faults
@@ -143,10 +144,10 @@ func (f faultyFile) where() string {
 	return f.path
 }
 
-// most is how many faults of a run file are shown.
+// most limits how many of a run file's problems are printed.
 const most = 20
 
-// list has a line for each of several faults.
+// list formats the problems, one per line.
 func (f faultyFile) list() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d faults in %s:\n", len(f.Faults), text.Line(f.where()))
@@ -159,10 +160,10 @@ func (f faultyFile) list() string {
 	return b.String()
 }
 
-// overrides are flags that stand for keys of the run file.
+// overrides holds the flags that override keys of the run file.
 type overrides struct {
-	set  []func(*runfile.Draft) // one for each flag but --data
-	data *[]string              // of --data; nil without
+	set  []func(*runfile.Draft) // one per flag, except --data
+	data *[]string              // the values of --data; nil if the command has no such flag
 	cmd  *cobra.Command
 }
 
@@ -180,25 +181,26 @@ func override[T any](o *overrides, name, key, help string, register func(name st
 func addOverrides(cmd *cobra.Command) *overrides {
 	o, f := &overrides{cmd: cmd}, cmd.Flags()
 	overrideData(o)
-	override(o, "model", "model.type", "model.`type` of the run file: vit or gpt", f.String)
-	override(o, "steps", "train.steps", "train.steps of the run file; a longer train.warmup is cut to it", f.Int)
-	override(o, "batch", "train.batch", "train.batch of the run file; a larger train.microbatch is cut to it", f.Int)
-	override(o, "seed", "train.seed", "train.seed of the run file", f.Uint64)
-	override(o, "strategy", "mesh.strategy", "mesh.`strategy` of the run file: fsdp, zero2, zero1 or ddp", f.String)
-	override(o, "reshard", "mesh.reshard", "mesh.`reshard` of the run file: auto, true or false", f.String)
-	override(o, "recompute", "mesh.recompute", "mesh.`recompute` of the run file: auto, always or never", f.String)
-	override(o, "packing", "wire.packing", "wire.`packing` of the run file: auto, on or off", f.String)
-	override(o, "checkpoint-every", "checkpoint.every", "checkpoint.every of the run file: `steps` from one checkpoint to the next", f.Int)
+	override(o, "model", "model.type", "override model.`type`: vit or gpt", f.String)
+	override(o, "steps", "train.steps", "override train.steps; also caps train.warmup", f.Int)
+	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)
+	override(o, "seed", "train.seed", "override train.seed", f.Uint64)
+	override(o, "strategy", "mesh.strategy", "override mesh.`strategy`: fsdp, zero2, zero1 or ddp", f.String)
+	override(o, "reshard", "mesh.reshard", "override mesh.`reshard`: auto, true or false", f.String)
+	override(o, "recompute", "mesh.recompute", "override mesh.`recompute`: auto, always or never", f.String)
+	override(o, "packing", "wire.packing", "override wire.`packing`: auto, on or off", f.String)
+	override(o, "checkpoint-every", "checkpoint.every", "override checkpoint.every: `steps` between checkpoints", f.Int)
 	return o
 }
 
-// apply is the run of the run file at path, as the flags say.
+// apply applies the flags to d, which was read from path, and returns the validated run file.
 func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error) {
 	if o.data != nil {
 		if err := setData(o.cmd.Context(), d, *o.data); err != nil {
 			return nil, err
 		}
-		// Runs that earlier releases took are named as they were, for their checkpoints.
+		// Name the run after its data. Runs that earlier releases accepted keep their names, so that their checkpoints
+		// still match.
 		if data := d.Data(); path == "" && !slices.Contains([]string{"", "digits", "mnist"}, data.Source) && !o.cmd.Flags().Changed("model") {
 			d.DefaultName(nameFor(&data))
 		}
@@ -210,14 +212,15 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	var faults runfile.Faults
 	if errors.As(err, &faults) {
 		for i := range faults {
-			if f := &faults[i]; path != "" && f.Key == "data.source" && f.Line == 0 { // of --data
+			if f := &faults[i]; path != "" && f.Key == "data.source" && f.Line == 0 { // the value came from --data
 				f.Problem += "; `shoal init --data` prints a run file for these data"
 			}
 		}
 		return nil, wrongInput{faultyFile{path, faults}}
 	}
 	if r.Model.Type == runfile.Custom {
-		return nil, wrongInput{errors.New("custom stands for the model and the data of a Go program: start the run by that program, as examples/ownmodel does")}
+		return nil, wrongInput{errors.New("custom means that a Go program supplies the model and the data: " +
+			"start the run by that program, as examples/ownmodel does")}
 	}
 	return &r, nil
 }

@@ -11,8 +11,8 @@ import (
 	"shoal/internal/version"
 )
 
-// observe lets others see the run that cfg takes part in while it lasts: this user's other processes, and whoever reads
-// metrics at the address metricsAt, unless that is empty. end must be called when the run is over.
+// observe exposes the run's status to the user's other processes. If metricsAt is not empty, it also serves metrics at
+// that address. The caller must call end when the run is over.
 func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 	notice := func(text string) {
 		if cfg.OnNotice != nil {

@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// byteSize is a flag's value: a number of bytes, as in 512MiB, 4GiB, 4G, 1.5GB or 1000000. Upper and lower case are alike.
+// byteSize is a flag value in bytes, such as 512MiB, 4GiB, 4G, 1.5GB or 1000000. Case is ignored.
 type byteSize int64
 
-// units are tried in this order: the longer suffix first. A letter alone is a power of 1024, as the memory of machines is
-// told.
+// units are tried in order, longer suffixes first. A bare K, M, G or T is a power of 1024, as is usual for memory.
 var units = []struct {
 	suffix string
 	bytes  float64

@@ -16,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// slowLAN is a network whose cables carry so many bits per second in each direction, behind a switch that keeps each frame
-// for a while. Tokens of the system's tbf make the rate. The switch is here, since many systems lack netem.
+// slowLAN is a lan with limited bandwidth and added latency. The kernel's token bucket filter (tbf) limits the rate. A
+// switch in this process delays each frame, because many systems lack netem.
 type slowLAN struct {
 	*lan
 	ports []*slowPort
 	delay time.Duration
-	homes map[[6]byte]*slowPort // by address of the machine behind it
+	homes map[[6]byte]*slowPort // by MAC address
 	stop  chan struct{}         // ends the switch
 	ended chan struct{}
 }
@@ -30,26 +30,26 @@ type slowLAN struct {
 // slowPort is the switch's end of a cable.
 type slowPort struct {
 	socket int
-	queue  []frame // on their way to it
+	queue  []frame // frames waiting for delivery
 }
 
 type frame struct {
 	due  time.Time
-	data []byte // behind a virtioHeader, with which the system says what it has left to do: checksums, cutting to size
+	data []byte // starts with a virtio header, which lists pending checksum and segmentation work
 }
 
 const (
-	// The switch looks for frames so often. Woken by each of them it took a quarter more of the processors' time, which those
-	// who are measured lack.
+	// switchTick is the switch's polling interval. Waking up for every frame costs 25% more CPU time, which the peers
+	// under test need.
 	switchTick = time.Millisecond
 
 	virtioHeader = 10
-	frameQueue   = 4096      // frames on their way to a port, more than a delay's worth
-	socketBytes  = 16 << 20  // buffers of a socket, so that a port's tbf is what is full first
-	largestFrame = 128 << 10 // of what the system has not cut to size yet
+	frameQueue   = 4096      // queue length per port; more than arrive during one delay
+	socketBytes  = 16 << 20  // socket buffer size; large enough that tbf fills up first
+	largestFrame = 128 << 10 // before segmentation
 )
 
-// newSlowLAN makes n machines whose cables carry rate, as in "100mbit". They are gone when the test ends.
+// newSlowLAN creates n machines with links of the given rate, such as "100mbit". They are removed when the test ends.
 func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN {
 	t.Helper()
 	if _, err := exec.LookPath("tc"); err != nil {
@@ -81,7 +81,7 @@ func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN 
 	return l
 }
 
-// shape limits what leaves a device.
+// shape limits a device's outgoing rate.
 func (l *slowLAN) shape(namespace, device, rate string) {
 	l.t.Helper()
 	out, err := exec.Command("tc", "-n", namespace, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "64kb", "latency", "50ms").CombinedOutput()
@@ -114,7 +114,7 @@ func inNamespace(name string, f func() error) error {
 	return err
 }
 
-// socket is all that comes out of a device of the hub, and goes into it.
+// socket opens a raw socket that sends and receives all frames on one of the hub's devices.
 func (l *slowLAN) socket(device string) (fd int, err error) {
 	err = inNamespace(l.hub, func() error {
 		dev, err := net.InterfaceByName(device)
@@ -135,8 +135,8 @@ func (l *slowLAN) socket(device string) (fd int, err error) {
 	return fd, err
 }
 
-// carry is the switch. Its thread comes before those of the machines, as long as the system allows that: a switch that waits for
-// a processor is a link whose delay changes all the time, on which TCP is slow.
+// carry runs the switch, at real-time priority if the system allows it. If the switch had to wait for a CPU, the jitter
+// would slow TCP down.
 func (l *slowLAN) carry() {
 	defer close(l.ended)
 	runtime.LockOSThread() // and never unlocked: the thread ends here
@@ -162,11 +162,11 @@ func (l *slowLAN) carry() {
 	}
 }
 
-// read takes what a machine has sent.
+// read queues the frames that a machine has sent.
 func (l *slowLAN) read(from *slowPort, now time.Time, buf []byte) {
 	for {
 		n, err := unix.Read(from.socket, buf)
-		if err != nil { // there is no more
+		if err != nil { // no more frames
 			return
 		}
 		if n < virtioHeader+14 {
@@ -174,14 +174,14 @@ func (l *slowLAN) read(from *slowPort, now time.Time, buf []byte) {
 		}
 		f := frame{now.Add(l.delay), slices.Clone(buf[:n])}
 		for _, to := range l.route(from, [6]byte(f.data[virtioHeader:]), [6]byte(f.data[virtioHeader+6:])) {
-			if len(to.queue) < frameQueue { // else it is lost, as in any switch that is full
+			if len(to.queue) < frameQueue { // a full switch drops frames
 				to.queue = append(to.queue, f)
 			}
 		}
 	}
 }
 
-// route learns where a machine is, and says which ports a frame for another goes to: all, as long as that isn't known.
+// route learns the sender's port and returns the ports to forward to. Frames for unknown addresses go to all others.
 func (l *slowLAN) route(from *slowPort, to, sender [6]byte) (list []*slowPort) {
 	l.homes[sender] = from
 	if p := l.homes[to]; p != nil {
@@ -190,15 +190,15 @@ func (l *slowLAN) route(from *slowPort, to, sender [6]byte) (list []*slowPort) {
 	return slices.DeleteFunc(slices.Clone(l.ports), func(p *slowPort) bool { return p == from })
 }
 
-// write gives a machine what is due.
+// write delivers the frames that are due.
 func (p *slowPort) write(now time.Time) {
 	for len(p.queue) > 0 && !p.queue[0].due.After(now) {
-		_, _ = unix.Write(p.socket, p.queue[0].data) // where tbf is full it is lost
+		_, _ = unix.Write(p.socket, p.queue[0].data) // dropped if tbf is full
 		p.queue = p.queue[1:]
 	}
 }
 
-// carried is how many bytes have left a device since it is there, with all headers, as its tbf counts them.
+// carried returns the total bytes that a device has sent, including headers, as counted by its tbf.
 func (l *slowLAN) carried(namespace, device string) int64 {
 	l.t.Helper()
 	text, err := exec.Command("tc", "-n", namespace, "-s", "-j", "qdisc", "show", "dev", device).Output()
@@ -212,7 +212,7 @@ func (l *slowLAN) carried(namespace, device string) int64 {
 	return list[0].Bytes
 }
 
-// traffic is how many bytes each machine has sent and has got, two figures for each.
+// traffic returns two figures per machine: bytes sent and bytes received.
 func (l *slowLAN) traffic() (list []int64) {
 	for i, machine := range l.machines {
 		list = append(list, l.carried(machine, "shoal0"), l.carried(l.hub, port(i)))
@@ -220,8 +220,7 @@ func (l *slowLAN) traffic() (list []int64) {
 	return list
 }
 
-// The links of a slow network are as slow as they are meant to be: to connect takes two delays, and what is carried takes
-// the time that the rate says.
+// TestSlowLAN tests the fixture: connecting takes two delays, and a transfer runs at the configured rate.
 func TestSlowLAN(t *testing.T) {
 	const rate, bytes, delay = 100e6, 10 << 20, 20 * time.Millisecond
 	l := newSlowLAN(t, 2, "100mbit", delay)
@@ -242,7 +241,7 @@ func TestSlowLAN(t *testing.T) {
 	if err := inNamespace(l.machines[1], dial); err != nil {
 		t.Fatal(err)
 	}
-	client.Close() // the first one has looked for the machine's address, too
+	client.Close() // the first connection includes an ARP lookup
 	begin := time.Now()
 	if err := inNamespace(l.machines[1], dial); err != nil {
 		t.Fatal(err)

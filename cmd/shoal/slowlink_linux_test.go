@@ -16,8 +16,7 @@ import (
 	"shoal/runfile"
 )
 
-// linkBound is a run whose bytes take longer than its computing on links of 100 Mbit/s, computeBound one with which it is
-// the other way round.
+// On 100 Mbit/s links, the network limits a linkBound run and the CPU limits a computeBound run.
 func linkBound() *shoal.RunFile {
 	r := runfile.Default()
 	r.Model.Dim, r.Model.Depth = 256, 12
@@ -32,13 +31,13 @@ func computeBound() *shoal.RunFile {
 	return &r
 }
 
-// reportOf starts a run on all machines of a network and returns what it reports.
+// reportOf trains a run on all machines of l and returns its report.
 func reportOf(t *testing.T, l *lan, run *shoal.RunFile) *shoal.Report {
 	t.Helper()
 	return reportAfter(t, l, writeRun(t, run), func() {})
 }
 
-// reportAfter is reportOf for a run file. It calls first once the first step is committed.
+// reportAfter is like reportOf but takes a file. It calls first after the first step is committed.
 func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report {
 	t.Helper()
 	dir := t.TempDir()
@@ -66,9 +65,9 @@ func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report 
 	return r
 }
 
-// TestSlowLink: with links of 100 Mbit/s and 20 ms each way, a step takes what its bytes take on the busiest link, or what
-// computing takes, whichever is more, and at most 15% on top, in the median of three. The first step, which is no example, is
-// left out, with its bytes. What computing takes is seen on links that are as fast as memory, in turn with the slow ones.
+// On links of 100 Mbit/s and 20 ms each way, communication overlaps computation. In the median of three rounds, a step
+// takes at most 15% longer than the slower of the two: the transfer on the busiest link, or the computation. Each round
+// measures the computation on unlimited links. The first step is atypical, so its time and bytes are excluded.
 func TestSlowLink(t *testing.T) {
 	needLong(t)
 	const bits, rounds = 100e6, 3

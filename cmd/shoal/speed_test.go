@@ -12,7 +12,7 @@ import (
 	"shoal/testnet"
 )
 
-// tenMillion is a run of a model of 10 million parameters whose steps are short.
+// tenMillion returns a run with 10 million parameters and short steps.
 func tenMillion(steps int) *shoal.RunFile {
 	r := runfile.Default()
 	r.Model.Dim, r.Model.Depth = 256, 13
@@ -21,7 +21,7 @@ func tenMillion(steps int) *shoal.RunFile {
 	return &r
 }
 
-// medianOf is the median of the times from one commit to the next, of the steps from first to last.
+// medianOf returns the median duration of steps first to last.
 func medianOf(done map[int]time.Duration, first, last int) time.Duration {
 	var gaps []time.Duration
 	for step := first; step <= last; step++ {
@@ -36,11 +36,11 @@ func medianOf(done map[int]time.Duration, first, last int) time.Duration {
 	return gaps[len(gaps)/2]
 }
 
-// TestJoinSpeed: a fifth peer joins four that train 10 million parameters. From the start of its process to the first step
-// that it is part of it takes at most 3 s; the others' steps, while it is filled with its part of the model, take at most
-// 1.2 times as long as those of the five of them afterwards (medians). What comes before, when the new process starts, is
-// not compared, nor are the steps of four: on a machine with fewer cores than peers a further process takes cores from the
-// others, filled or not.
+// A fifth peer joins four that train 10 million parameters. It must commit its first step within 3 s of starting. While
+// it receives its part of the model, the median step may take at most 1.2 times as long as afterwards.
+//
+// The steps before the join are not a fair baseline. On a machine with fewer cores than peers, any extra process slows
+// the others down.
 func TestJoinSpeed(t *testing.T) {
 	needLong(t)
 	const at = 8
@@ -78,16 +78,16 @@ func TestJoinSpeed(t *testing.T) {
 	}
 }
 
-// rateOf is how many steps a second were done from step first to last.
+// rateOf returns the steps per second between steps first and last.
 func rateOf(done map[int]time.Duration, first, last int) float64 {
 	return float64(last-first) / (done[last] - done[first]).Seconds()
 }
 
-// TestSlowPeerSpeed: a fifth peer that is ten times slower than four others leaves them nine tenths of the samples per
-// second that the four have without it. All compute four times slower than they could, and sleep meanwhile, so that five
-// processes don't compete for cores more than four; the first steps, in which it is found out who is slow, don't count. Then as
-// many count as there are from one of its trials to the next, so that they have one. The two runs are made in turn, and the
-// medians compared.
+// With a fifth peer that is ten times slower, four peers keep at least 90% of their throughput.
+//
+// All peers are slowed down four times by sleeping, so that the fifth process doesn't compete for cores. The first
+// steps, in which the slow peer is detected, don't count. The measured steps include one of its periodic trials. The
+// test alternates both runs and compares the medians.
 func TestSlowPeerSpeed(t *testing.T) {
 	needLong(t)
 	const slow, first, last = 4, 10, 10 + 256

@@ -17,7 +17,7 @@ type start struct {
 	joins []*program
 }
 
-// startAll starts runs of the same run file at once, and once all their links are known, all joins at once.
+// startAll starts several runs of the same run file. When all links are known, it starts all the joiners at once.
 func startAll(t *testing.T, runs, peers int) []*start {
 	t.Helper()
 	file := writeRun(t, smallRun(3))
@@ -37,7 +37,7 @@ func startAll(t *testing.T, runs, peers int) []*start {
 	return all
 }
 
-// end waits for the run and returns its members. All must tell of the same run, members and state.
+// end waits for the run and returns its id and members. All peers must report the same run, members and hash.
 func (s *start) end(t *testing.T, peers int) (run string, members []string) {
 	t.Helper()
 	hash := strings.Fields(s.up.line(t, "state hash"))[2]
@@ -71,7 +71,7 @@ func (s *start) end(t *testing.T, peers int) (run string, members []string) {
 	return run, members
 }
 
-// report is what a process with --json printed when it has ended.
+// report waits for a process started with --json and returns its report.
 func (p *program) report(t *testing.T) *shoal.Report {
 	t.Helper()
 	if code := p.end(t, patient); code != exitOK {
@@ -88,7 +88,7 @@ func (p *program) report(t *testing.T) *shoal.Report {
 	return r
 }
 
-// TestEightStartAtOnce lets seven processes join at the instant at which the link is known: one mesh each time.
+// Seven processes join the moment the link is known. They must form a single mesh every time.
 func TestEightStartAtOnce(t *testing.T) {
 	times := 2
 	if *long {
@@ -102,7 +102,7 @@ func TestEightStartAtOnce(t *testing.T) {
 	}
 }
 
-// TestTwoRunsStartAtOnce starts two runs of one run file, whose peers never mix.
+// Two simultaneous runs of the same run file never mix their peers.
 func TestTwoRunsStartAtOnce(t *testing.T) {
 	const peers = 4
 	all := startAll(t, 2, peers)

@@ -15,7 +15,7 @@ import (
 	"shoal/testnet"
 )
 
-// starve keeps the machine busy with four times as many programs as it has cores, until the test ends.
+// starve runs four busy loops per core until the test ends.
 func starve(t *testing.T) {
 	t.Helper()
 	for range 4 * runtime.NumCPU() {
@@ -40,9 +40,8 @@ func removals(r *shoal.Report) (reasons []string) {
 	return reasons
 }
 
-// TestStarvedMachine trains with eight peers for each core beside as many busy programs as are usual on a crowded
-// machine: the run ends, to the hash of one peer, and nobody is taken for dead who lives. A peer that is killed, or
-// stopped, is missed.
+// TestStarvedMachine trains with eight peers per core on an overloaded machine. The run must end with the right hash.
+// Killed and suspended peers must be removed, and no others.
 func TestStarvedMachine(t *testing.T) {
 	needLong(t)
 	text, err := os.ReadFile("../../examples/small.yaml")

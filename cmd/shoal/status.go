@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -14,18 +13,18 @@ import (
 	"shoal/internal/localapi"
 )
 
-// answerTime is how long a process of this machine may take to say how its run goes.
+// answerTime is how long a local process may take to report its status.
 const answerTime = 5 * time.Second
 
-// chosen says which process of this machine is meant.
+// chosen selects a local process by --pid or run id.
 type chosen struct{ pid int }
 
 func (c *chosen) add(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&c.pid, "pid", 0, "the process with this `id`, if several are in a run")
+	cmd.Flags().IntVar(&c.pid, "pid", 0, "process `id`, to choose among several local peers")
 	cmd.Args = func(cmd *cobra.Command, args []string) error { return takes(min(len(args), 1), "")(cmd, args) }
 }
 
-// find has the processes that are meant: at least one.
+// find returns the matching processes. It fails if there are none.
 func (c *chosen) find(args []string) ([]localapi.Process, error) {
 	list, err := localapi.List()
 	if err != nil {
@@ -39,11 +38,11 @@ func (a *app) statusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status [RUN-ID]",
-		Short: "Show how the run goes that a process of this machine is in",
-		Long: "Show the run that one of your processes on this machine is in: members, who\n" +
-			"owns and backs up what, how many simultaneous deaths are survivable now, what\n" +
-			"it waits for, and the last faults. If several processes are in a run, they are\n" +
-			"listed: choose one by --pid or the first characters of the run's id.",
+		Short: "Show the status of a run on this machine",
+		Long: "Show the run that one of your processes on this machine has joined: its members,\n" +
+			"what each owns and backs up, how many can die at once without stopping it, what\n" +
+			"it is waiting for, and recent faults. If there are several processes, they are\n" +
+			"listed. Choose one with --pid or with the first characters of its run id.",
 		Example: "  shoal status\n" +
 			"  shoal status 5f0c\n" +
 			"  shoal status --pid 4242 --json",
@@ -64,19 +63,15 @@ func (a *app) statusCommand() *cobra.Command {
 			if !asJSON {
 				return unlessGone(st.Write(a.stdout))
 			}
-			text, err := json.MarshalIndent(st, "", "  ")
-			if err == nil {
-				_, err = a.stdout.Write(append(text, '\n'))
-			}
-			return unlessGone(err)
+			return unlessGone(a.printJSON(st))
 		},
 	}
 	c.add(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object; docs/status.md has its fields")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object; docs/status.md describes its fields")
 	return cmd
 }
 
-// listed shows several processes, of which the user must choose one.
+// listed prints the processes that the user must choose from.
 func (a *app) listed(list []localapi.Process, asJSON bool) error {
 	if asJSON {
 		return severalError(list)
@@ -93,7 +88,7 @@ func (a *app) listed(list []localapi.Process, asJSON bool) error {
 	return unlessGone(err)
 }
 
-// severalError asks to choose.
+// severalError returns an error that asks the user to choose a process.
 func severalError(list []localapi.Process) error {
 	const most = 8
 	var pids []string

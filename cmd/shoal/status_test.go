@@ -17,7 +17,7 @@ import (
 	"shoal/status"
 )
 
-// aRun is one that is stuck until it is recovered.
+// aRun is a fake run that can be recovered once.
 type aRun struct{ st status.Status }
 
 func (r *aRun) Status() status.Status { return r.st }
@@ -35,7 +35,7 @@ func (r *aRun) Readmit(_ context.Context, peer string) error {
 	return nil
 }
 
-// ownCache gives the test a cache folder in which no process is.
+// ownCache gives the test an empty cache folder, so that `shoal status` sees no other processes.
 func ownCache(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
@@ -43,7 +43,7 @@ func ownCache(t *testing.T) {
 	}
 }
 
-// ask runs a command; all that it says on stderr is one line.
+// ask runs a command and checks its exit code, and that it prints at most one line on stderr.
 func ask(t *testing.T, wantCode int, args ...string) (stdout, stderr string) {
 	t.Helper()
 	var out, err bytes.Buffer
@@ -102,7 +102,7 @@ func TestStatusAndRecover(t *testing.T) {
 	has(t, line, "once is enough")
 }
 
-// Of several processes one is to be chosen.
+// With several processes, the user is asked to choose one.
 func TestSeveralProcesses(t *testing.T) {
 	list := []localapi.Process{{PID: 4, RunID: "5f0c", Name: "digits"}, {PID: 5, RunID: "77aa", Name: "text"}}
 	var out bytes.Buffer
@@ -127,7 +127,7 @@ func TestAgreed(t *testing.T) {
 	}
 }
 
-// An address for metrics that can't be had ends the program before it does anything.
+// An unusable --metrics address is reported before the run starts.
 func TestMetricsAddress(t *testing.T) {
 	file := writeRun(t, smallRun(2))
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -14,13 +14,13 @@ import (
 	"shoal/testnet"
 )
 
-// undisturbed is the state hash of a run on one peer.
+// undisturbed returns the state hash of smallRun(steps) on one peer.
 func undisturbed(t *testing.T, steps int) string {
 	t.Helper()
 	return runTestnet(t, testnet.Config{RunFile: smallRun(steps), Peers: 1}).StateHash
 }
 
-// ends wants the programs to finish their run with the hash.
+// ends checks that the programs finish their run with hash.
 func ends(t *testing.T, hash string, programs ...*program) {
 	t.Helper()
 	for i, p := range programs {
@@ -33,7 +33,7 @@ func ends(t *testing.T, hash string, programs ...*program) {
 	}
 }
 
-// With three daemons any one may be killed, also the one that started the run.
+// Three daemons survive the kill of the one that started the run.
 func TestKilledCreator(t *testing.T) {
 	const steps = 600
 	hash := undisturbed(t, steps)
@@ -49,7 +49,7 @@ func TestKilledCreator(t *testing.T) {
 	ends(t, hash, first, second)
 }
 
-// Whoever presses Ctrl-C hands over what is held there, though it was the only voter; the other goes on alone.
+// On Ctrl-C a peer hands over its shards, even if it is the only voter. The other peer continues alone.
 func TestCtrlC(t *testing.T) {
 	const steps = 1200
 	hash := undisturbed(t, steps)
@@ -65,7 +65,7 @@ func TestCtrlC(t *testing.T) {
 	ends(t, hash, join)
 }
 
-// A peer may come when the run has begun long ago.
+// A peer can join after training has started.
 func TestLateJoiner(t *testing.T) {
 	t.Parallel()
 	const steps = 2000
@@ -78,7 +78,7 @@ func TestLateJoiner(t *testing.T) {
 	ends(t, hash, up, join)
 }
 
-// A peer that is stopped is taken out after a while, and comes back by itself when it goes on.
+// A suspended peer is removed after a while, and rejoins on its own when it resumes.
 func TestStoppedPeer(t *testing.T) {
 	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "3", "--listen", "127.0.0.1:0")
 	link := up.line(t, "shoal:")
@@ -97,8 +97,8 @@ func TestStoppedPeer(t *testing.T) {
 	other.line(t, "step ")
 }
 
-// A peer that is stopped for half a minute was taken out long ago. When it goes on, none of what it sends is taken, since
-// the others read nothing from strangers; they tell it so, and it joins again as a newcomer. Nobody ends with other bits.
+// A peer resumes after 30 seconds, long after it was removed. The others ignore its messages and tell it that it is no
+// longer a member, so it rejoins as a newcomer. All peers end with the right hash.
 func TestStoppedForLong(t *testing.T) {
 	needLong(t)
 	const away = 30 * time.Second
@@ -125,7 +125,7 @@ func TestStoppedForLong(t *testing.T) {
 	ends(t, hash, up, other, victim)
 }
 
-// memberOf is the member with a peer id, or nil.
+// memberOf returns the member of the view with the given peer id, or nil.
 func memberOf(s *shoal.Status, id string) any {
 	for _, m := range s.Members {
 		if m.Peer == id && m.Rank >= 0 {
@@ -135,14 +135,14 @@ func memberOf(s *shoal.Status, id string) any {
 	return nil
 }
 
-// With two daemons one keeps the log. When it dies the other waits and says so, and goes on once it is told to.
+// With two daemons, only one is a voter. If it dies, the other waits and says why, until `shoal recover` is run.
 func TestRecover(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "stopped": syscall.SIGSTOP} {
 		t.Run(name, func(t *testing.T) { recovers(t, signal) })
 	}
 }
 
-// recovers has the survivor of two go on without the other, who got a signal.
+// recovers sends signal to the voter of two peers and recovers the run on the other.
 func recovers(t *testing.T, signal syscall.Signal) {
 	const steps = 1200
 	hash := undisturbed(t, steps)

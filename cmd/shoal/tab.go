@@ -10,7 +10,7 @@ import (
 	"shoal/internal/tab"
 )
 
-// tabCommand is testnet's: a peer in a tab, as its child.
+// tabCommand returns the hidden command that testnet uses to run a peer in a browser tab.
 func (a *app) tabCommand() *cobra.Command {
 	var c tab.Config
 	var memory byteSize
@@ -39,7 +39,7 @@ func (a *app) tabCommand() *cobra.Command {
 	f.IntVar(&c.Child.Cores, "cores", 0, "cores to compute with")
 	f.StringArrayVar(&c.Child.Points, "pause", nil, "wait at this `point` until the parent acts")
 	f.Float64Var(&c.Child.Slow, "slow", 0, "compute this `many` times slower")
-	f.StringVar(&dist, "dist", "", "`folder` with the built peer (default: inside this program)")
-	f.StringVar(&c.Profile, "profile", "", "`folder` for the browser's profile (default: one that goes with it)")
+	f.StringVar(&dist, "dist", "", "`folder` with the built peer (default: the one embedded in this program)")
+	f.StringVar(&c.Profile, "profile", "", "`folder` for the browser's profile (default: a temporary one)")
 	return cmd
 }

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// defaultWidth is used where a terminal doesn't tell its width, and for tables in pipes.
+// defaultWidth applies to pipes and to terminals that don't report their width.
 const defaultWidth = 80
 
 func knownWidth(reported int) int {
@@ -15,7 +15,7 @@ func knownWidth(reported int) int {
 	return reported
 }
 
-// terminal is the width of the terminal behind w, or 0 if w is none.
+// terminal returns the width of the terminal that w writes to, or 0 if w is not a terminal.
 func terminal(w io.Writer) int {
 	f, ok := w.(interface{ Fd() uintptr })
 	if !ok || os.Getenv("TERM") == "dumb" {

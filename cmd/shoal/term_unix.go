@@ -10,7 +10,7 @@ import (
 
 func brokenPipe(err error) bool { return errors.Is(err, unix.EPIPE) }
 
-// columns is the width of the terminal that fd is, or 0 if it is none.
+// columns returns the terminal's width, or 0 if fd is not a terminal.
 func columns(fd uintptr) int {
 	size, err := unix.IoctlGetWinsize(int(fd), unix.TIOCGWINSZ)
 	if err != nil {

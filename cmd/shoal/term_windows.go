@@ -10,7 +10,7 @@ func brokenPipe(err error) bool {
 	return errors.Is(err, windows.ERROR_BROKEN_PIPE) || errors.Is(err, windows.ERROR_NO_DATA)
 }
 
-// columns is the width of the terminal that fd is, or 0 if it is none.
+// columns returns the terminal's width, or 0 if fd is not a terminal.
 func columns(fd uintptr) int {
 	var info windows.ConsoleScreenBufferInfo
 	if windows.GetConsoleScreenBufferInfo(windows.Handle(fd), &info) != nil {

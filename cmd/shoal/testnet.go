@@ -25,11 +25,11 @@ func (a *app) testnetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "testnet",
 		SuggestFor: []string{"test", "local", "demo", "try", "simulate"},
-		Short:      "Start several peers as processes on this machine, and train",
-		Long: "Start several peers as separate processes on this machine; the first one starts\n" +
-			"the run, the others join it by its link. Flags that name a key of the run file\n" +
-			"override it. Faults happen to them on purpose where a flag says so: the victim\n" +
-			"waits at the named point until it is hit, and the others go on.",
+		Short:      "Train with several peer processes on this machine",
+		Long: "Train with several peer processes on this machine. The first starts the run, and\n" +
+			"the others join by its link. Some flags override keys of the run file. Others\n" +
+			"inject faults: the victim pauses at the given point until it is hit, and the\n" +
+			"remaining peers continue.",
 		Example: "  shoal testnet\n" +
 			"  shoal testnet --peers 3 --weights 4,2,1 --steps 100\n" +
 			"  shoal testnet --strategy ddp --report ddp-report\n" +
@@ -43,20 +43,20 @@ func (a *app) testnetCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.IntVar(&cfg.Peers, "peers", 4, "number of processes")
-	f.IntVar(&cfg.Browsers, "browsers", 0, "number of tabs of headless browsers beside them; their numbers come after those of the processes")
+	f.IntVar(&cfg.Browsers, "browsers", 0, "number of headless browser tabs to add, numbered after the processes")
 	f.IntSliceVar(&cfg.Weights, "weights", nil, "memory that each peer offers, relative to the others, as in `4,2,1,1`")
 	f.StringVar(&file, "run", "", "run `file` (default: the one that shoal init prints)")
 	f.StringVar(&report, "report", "shoal-report", "`folder` for the report")
 	f.StringVar(&cfg.Out, "out", "", outUsage+", or none (default: a new one with the run's name)")
-	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for the checkpoints of all peers, every checkpoint.every steps and when the run is stopped (default: none; a run that is stopped gets a new one)")
-	f.BoolVar(&cfg.Resume, "resume", false, "go on from the newest checkpoint in the folder of --checkpoint")
+	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for all peers' checkpoints"+checkpointUsage)
+	f.BoolVar(&cfg.Resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder")
 	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout, all else on stderr")
 	f.DurationVar(&cfg.Timeout, "timeout", 0, "give up after this `time`, as in 90s or 10m (default: never)")
 	f.StringVar(&kernel, "kernel", "", kernelUsage)
-	f.StringArrayVar(&devices, "device", nil, "what all peers compute with, or one of them: as --device of `up`, or PEER=DEVICE, as in 1=cuda (default: cpu)")
+	f.StringArrayVar(&devices, "device", nil, "`device` for all peers (cpu, cuda, cuda:N or auto), or PEER=DEVICE for one, as in 1=cuda (default: cpu)")
 	f.StringVar(&plan, "plan", "", "`file` with what shoal plan --json printed for this run, for the report to compare (default: none)")
 	faults.add(cmd)
-	f.IntVar(&soak, "soak", 0, "as many kills, stops, leaves and joins as this `number`, one after the other by --seed, in a run of a tiny model")
+	f.IntVar(&soak, "soak", 0, "`number` of random kills, stops and leaves to inject into a tiny run; --seed picks them")
 	o := addOverrides(cmd)
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
 		*o.data = append(*o.data, more...)
@@ -180,7 +180,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	return cmd
 }
 
-// devicesOf is what all peers compute with, and those that are named.
+// devicesOf parses the values of --device into a default for all peers and exceptions by peer number.
 func devicesOf(list []string) (all string, by map[int]string, err error) {
 	by = map[int]string{}
 	for _, text := range list {

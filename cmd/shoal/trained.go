@@ -10,7 +10,7 @@ import (
 	"shoal"
 )
 
-// openTrained opens the model in dir, or says how to get one from what is there.
+// openTrained opens the model in dir. If dir is a checkpoint folder or a file, the error says what to do instead.
 func openTrained(dir string) (*shoal.Trained, error) {
 	t, err := shoal.OpenTrained(dir)
 	if err == nil {
@@ -30,8 +30,8 @@ func (a *app) sampleCommand() *cobra.Command {
 		Use:        "sample DIR",
 		SuggestFor: []string{"generate", "chat", "complete", "infer", "predict"},
 		Short:      "Continue a text with a trained language model",
-		Long: "Continue a text with the language model of bytes that `up --out DIR`,\n" +
-			"`join --out DIR` or `testnet --out DIR` wrote. The same seed gives the same text.",
+		Long: "Continue a text with a trained byte-level language model. DIR is the --out\n" +
+			"folder of `up`, `join` or `testnet`. The same seed gives the same text.",
 		Example: "  shoal sample model/ --prompt 'To be' --tokens 200",
 		Args:    takes(1, "the folder of a trained model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,10 +49,10 @@ func (a *app) sampleCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.Prompt, "prompt", "", "text to continue (default: the beginning of a line)")
-	f.IntVar(&s.Tokens, "tokens", 200, "bytes to add")
-	f.Float64Var(&s.Temperature, "temperature", 0.8, "0 takes the likeliest byte, more is bolder")
-	f.IntVar(&s.TopK, "top-k", 0, "choose among so many of the likeliest bytes (default: all)")
-	f.Uint64Var(&s.Seed, "seed", 1, "another seed, another text")
+	f.IntVar(&s.Tokens, "tokens", 200, "number of bytes to generate")
+	f.Float64Var(&s.Temperature, "temperature", 0.8, "randomness; 0 always picks the likeliest byte")
+	f.IntVar(&s.TopK, "top-k", 0, "choose only among the k likeliest bytes (default: all)")
+	f.Uint64Var(&s.Seed, "seed", 1, "random seed")
 	return cmd
 }
 
@@ -63,7 +63,7 @@ func (a *app) evalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "eval DIR",
 		SuggestFor: []string{"evaluate", "validate", "score"},
-		Short:      "Repeat the evaluation of a trained model on held-out samples",
+		Short:      "Evaluate a trained model on held-out samples",
 		Example: "  shoal eval model/ --data text:FILE\n" +
 			"  shoal eval model/ --data text:ANOTHER --other-data",
 		Args: takes(1, "the folder of a trained model"),
@@ -88,7 +88,7 @@ func (a *app) evalCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage)
-	cmd.Flags().BoolVar(&other, "other-data", false, "evaluate also if --data has other contents than the run learned from")
+	cmd.Flags().BoolVar(&other, "other-data", false, "allow --data to differ from the training data")
 	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "cores to compute with (default: all)")
 	cmd.Flags().StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	cmd.Flags().StringVar(&cfg.Device, "device", "", deviceUsage)

@@ -23,7 +23,7 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// unkept has a run that is started in this process keep no model in this folder, unless args say where.
+// unkept adds --out none unless args has --out, so that runs don't write models into the source tree.
 func unkept(args []string) []string {
 	if (args[0] == "up" || args[0] == "testnet") && !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--out") }) {
 		return append(slices.Clone(args), "--out", "none")
@@ -31,7 +31,7 @@ func unkept(args []string) []string {
 	return args
 }
 
-// smallText is a run of a language model of bytes on a text that repeats itself.
+// smallText returns a run of a byte-level language model on a repetitive text.
 func smallText(t *testing.T) (run runfile.Run, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "text")
@@ -50,8 +50,7 @@ train: {steps: 60, batch: 16, microbatch: 4, lr: 1e-2, warmup: 5, clip: 1}
 	return r, file
 }
 
-// TestTrainedModel trains a language model with 1 and 3 processes, to the same hash and the same file, evaluates it again
-// and lets it continue a text.
+// TestTrainedModel checks that 1 and 3 processes write the same language model, then runs `eval` and `sample` on it.
 func TestTrainedModel(t *testing.T) {
 	run, file := smallText(t)
 	var models [][]byte
@@ -154,7 +153,7 @@ func TestTrainedModel(t *testing.T) {
 	}
 }
 
-// What is no folder of a model says how to come to one.
+// For a path that is not a model folder, the error says how to get one.
 func TestNoTrainedModel(t *testing.T) {
 	kept := filepath.Join(release1, "gpt-checkpoints")
 	for dir, want := range map[string]string{

@@ -17,9 +17,9 @@ func (a *app) upCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "up RUN.yaml",
 		SuggestFor: []string{"train", "run", "start", "launch", "fit", "serve", "begin", "create"},
-		Short:      "Start a run and print the link with which others join it",
-		Long: "Start the run that a run file describes (- reads it from stdin), print the link\n" +
-			"with which others join, wait for them, and train.",
+		Short:      "Start a run and print a link for others to join",
+		Long: "Start the run that RUN.yaml describes, print a link for others to join, wait for\n" +
+			"them, and train. Use - to read the run file from stdin.",
 		Example: "  shoal up run.yaml --peers 3\n" +
 			"  shoal up run.yaml --peers 2 --listen :4001 --announce example.org:4001\n" +
 			"  shoal up run.yaml --report report/ --out model/\n" +
@@ -57,11 +57,11 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().Lookup("out").Usage += ", or none (default: a new one with the run's name)"
 	o = &overrides{cmd: cmd}
 	overrideData(o)
-	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer of any run, through which others are to find this one")
-	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` by which all on the local network find this run, and may join")
-	cmd.Flags().BoolVar(&resume, "resume", false, "go on from the newest checkpoint in the folder of --checkpoint, which has the files of all peers")
+	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer, in any run, through which others can find this run")
+	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` that lets anyone on the local network find and join this run")
+	cmd.Flags().BoolVar(&resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder, which must hold all peers' files")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
-	cmd.Flags().IntVar(&peers, "peers", 1, "peers to wait for, this one included")
+	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
 	cmd.Flags().StringVar(&plan, "plan", "", "`file` with what shoal plan --json printed for this run, for the report to compare (default: none)")
 	return cmd
 }

@@ -10,7 +10,7 @@ import (
 	"shoal/peer"
 )
 
-// TestOtherProtocolVersion joins a host that speaks the next version of every protocol: one clear line.
+// Joining a host that speaks a newer protocol version fails with one clear line.
 func TestOtherProtocolVersion(t *testing.T) {
 	host, err := peer.New(t.Context(), peer.Config{Listen: []string{"127.0.0.1:0"}})
 	if err != nil {

@@ -1,4 +1,4 @@
-// Ownmodel (`go run ./examples/ownmodel`) trains a network of its own on one peer and on three, to the same parameters.
+// Ownmodel (`go run ./examples/ownmodel`) trains a custom model on one peer and on three, with the same result.
 package main
 
 import (
@@ -20,11 +20,11 @@ func main() {
 	fmt.Printf("equal: %v, accuracy: %.1f%%\n", one.StateHash == three.StateHash, 100*one.Eval.Accuracy)
 }
 
-// train runs peers in this process, connected as on several machines, and returns the first one's report.
+// train runs peers in this process, connected over the network, and returns the first peer's report.
 func train(peers int) *shoal.Report {
 	run := must(shoal.ParseRunFile(runFile))
-	cfg := shoal.Config{RunFile: &run, Peers: peers, Model: mlp{}, Data: spirals{n: 6000}, Eval: spirals{first: 6000, n: 1000},
-		Listen: []string{"127.0.0.1:0"}, Memory: 1 << 28, Cores: 1}
+	cfg := shoal.Config{RunFile: &run, Peers: peers, Listen: []string{"127.0.0.1:0"}, Memory: 1 << 28, Cores: 1,
+		Model: mlp{}, Data: spirals{n: 6000}, Eval: spirals{first: 6000, n: 1000}}
 	var others sync.WaitGroup
 	defer others.Wait()
 	cfg.OnLink = func(link string) {

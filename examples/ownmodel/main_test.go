@@ -29,7 +29,7 @@ func TestDataIsAFunctionOfTheIndex(t *testing.T) {
 	}
 }
 
-// One peer and three come to the same parameters, which have learnt the spirals.
+// One peer and three peers end with the same parameters, and the model learns the spirals.
 func TestOnePeerAndThree(t *testing.T) {
 	one, three := train(1), train(3)
 	if one.StateHash != three.StateHash {

@@ -10,7 +10,7 @@ import (
 
 const arms, width = 3, 32
 
-// mlp tells the arm of a point: (N, 2) -> dense, GELU -> (N, width) -> dense, GELU -> (N, width) -> linear -> (N, arms).
+// mlp predicts a point's spiral arm: (N, 2) -> dense -> (N, width) -> dense -> (N, width) -> classify -> (N, arms).
 type mlp struct{}
 
 func (mlp) Sample() model.Spec { return model.Spec{Floats: 2, Labels: 1} }
@@ -28,10 +28,11 @@ func (mlp) Stages() []model.Stage {
 	}
 }
 
-// linear are the parameters of y = x * weight^T + bias.
+// linear returns the parameters of y = x * weight^T + bias.
 func linear(name string, in, out int) []model.Param {
-	normal := model.Init{Kind: model.Normal, A: float32(math.Sqrt(2 / float64(in)))}
-	return []model.Param{{Name: name + ".weight", Shape: []int{out, in}, Init: normal, Decay: true}, {Name: name + ".bias", Shape: []int{out}}}
+	w := model.Param{Name: name + ".weight", Shape: []int{out, in}, Decay: true}
+	w.Init = model.Init{Kind: model.Normal, A: float32(math.Sqrt(2 / float64(in)))}
+	return []model.Param{w, {Name: name + ".bias", Shape: []int{out}}}
 }
 
 // dense: y = gelu(z), z = x * weight^T + bias.
@@ -95,7 +96,7 @@ func (s spirals) Read(indices []int, b *model.Batch) error {
 		arm, r := h%arms, 0.1+float64(h>>40)/(1<<24)                  // r from 0.1 to 1.1
 		noise := float64((float64(h>>16&0xffffff)/(1<<24) - 0.5) / 2) // +-0.25 radians
 		angle := float64(r*5) + float64(float64(arm)*(2*math.Pi/arms)) + noise
-		// ref.Cos64 has the same bits on every machine, math.Cos has not.
+		// Unlike math.Cos, ref.Cos64 gives the same bits on every machine.
 		b.Floats = append(b.Floats, float32(r*ref.Cos64(angle)), float32(r*ref.Cos64(angle-math.Pi/2)))
 		b.Labels = append(b.Labels, int32(arm))
 	}

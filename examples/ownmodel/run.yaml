@@ -1,5 +1,6 @@
-# How the spirals are learnt. Model and data are the program's own; docs/run-file.md explains every key.
+# Training settings for the spirals. The program supplies the model and the data. docs/run-file.md explains every key.
 name: spirals
 model: {type: custom}
 data: {source: custom}
-train: {steps: 300, batch: 64, microbatch: 8, lr: 1e-2, schedule: cosine, warmup: 20, weight_decay: 0.01, clip: 1.0, seed: 1}
+train: {steps: 300, batch: 64, microbatch: 8, lr: 1e-2, schedule: cosine, warmup: 20,
+        weight_decay: 0.01, clip: 1.0, seed: 1}

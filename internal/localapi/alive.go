@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// alive says whether there is a process with this id, whosever it is.
+// alive reports whether a process with this id exists, no matter who owns it.
 func alive(pid int) bool {
 	p, err := os.FindProcess(pid)
 	if err != nil {

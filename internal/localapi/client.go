@@ -16,11 +16,11 @@ import (
 
 const maxAnswer = 4 << 20 // bytes
 
-// ErrNone is wrapped by Pick when no process fits.
+// ErrNone is wrapped by Pick when no process matches.
 var ErrNone = errors.New("no process of yours on this machine is in a run")
 
-// Pick has the processes that fit: by process id if pid is not 0, and by the first characters of the run's id. At least one
-// is returned, or an error.
+// Pick returns the processes whose run id starts with run and whose process id is pid. A pid of 0 matches any process.
+// Pick fails if none matches.
 func Pick(list []Process, pid int, run string) ([]Process, error) {
 	if len(list) == 0 {
 		return nil, ErrNone
@@ -55,26 +55,26 @@ func others(list []Process) string {
 	return strings.Join(names, ", ")
 }
 
-// Status asks the process how its run goes.
+// Status returns the status of the process's run.
 func (p *Process) Status(ctx context.Context) (status.Status, error) {
 	return p.ask(ctx, http.MethodGet, statusPath)
 }
 
-// Recover has the process recover its run, and returns what came of it.
+// Recover tells the process to recover its run and returns the new status.
 func (p *Process) Recover(ctx context.Context) (status.Status, error) {
 	return p.ask(ctx, http.MethodPost, recoverPath)
 }
 
-// Readmit has the process lift a peer's ban.
+// Readmit tells the process to lift the ban on a peer.
 func (p *Process) Readmit(ctx context.Context, peer string) error {
 	_, err := p.ask(ctx, http.MethodPost, readmitPath+url.PathEscape(peer))
 	return err
 }
 
-// transport goes to the loopback interface alone, past any proxy that the environment names.
+// transport ignores proxy settings in the environment, because all requests go to loopback.
 var transport = &http.Transport{Proxy: nil, DisableKeepAlives: true}
 
-// ask is one question. Whoever holds the file chose the address, so it is looked at before the token goes there.
+// ask sends one request. The address comes from a file, so ask checks that it is local before sending the token.
 func (p *Process) ask(ctx context.Context, method, path string) (st status.Status, err error) {
 	if host, _, err := net.SplitHostPort(p.Address); err != nil || !net.ParseIP(host).IsLoopback() {
 		return st, fmt.Errorf("process %d: %.60q is no address of this machine", p.PID, p.Address)

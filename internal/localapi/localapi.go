@@ -1,10 +1,10 @@
-// Package localapi lets other processes of the same user ask a process about the run that it is in, and act on it: HTTP on
-// a port of the loopback interface, which a file with mode 0600 in the user's cache folder names, with a secret that each
-// question must have.
+// Package localapi lets a user's other processes query and control a running peer. The peer serves HTTP on a loopback
+// port. It writes the port and a secret token to a file with mode 0600 in the user's cache folder. Every request must
+// carry the token.
 //
-//	s, err := live.Serve(source)    // in the process that trains
+//	s, err := localapi.Serve(source)    // in the process that trains
 //	defer s.Close()
-//	list, err := live.List()        // in another one: who is there
+//	list, err := localapi.List()        // in another process
 //	st, err := list[0].Status(ctx)
 package localapi
 
@@ -19,14 +19,14 @@ import (
 	"shoal/status"
 )
 
-// Source is a run while it lasts.
+// Source is the running peer that a Server exposes.
 type Source interface {
 	Status() status.Status
 	Recover(ctx context.Context) error
 	Readmit(ctx context.Context, peer string) error
 }
 
-// Dir is the folder with a file per process. It may not exist.
+// Dir returns the folder that holds one file per process. The folder may not exist.
 func Dir() (string, error) {
 	base, err := os.UserCacheDir()
 	if err != nil {
@@ -35,10 +35,10 @@ func Dir() (string, error) {
 	return filepath.Join(base, folders[0], folders[1]), nil
 }
 
-// folders are below the user's cache folder.
+// folders is the path of Dir inside the user's cache folder.
 var folders = [2]string{"shoal", "running"}
 
-// put writes p's file into the folder, which is for this user alone. Another process may just be removing the folder.
+// put writes p's file into Dir, which is private to the user. It retries because another process may be removing Dir.
 func put(p *Process) (file string, err error) {
 	dir, err := Dir()
 	if err != nil {
@@ -58,7 +58,7 @@ func put(p *Process) (file string, err error) {
 
 const putTries = 3
 
-// take removes the file and the folders that are empty then: a run leaves nothing behind.
+// take removes the file and any folders that become empty, so that a run leaves nothing behind.
 func take(file string) error {
 	err := remove(file)
 	for dir := filepath.Dir(file); os.Remove(dir) == nil; dir = filepath.Dir(dir) {
@@ -69,7 +69,7 @@ func take(file string) error {
 	return err
 }
 
-// remove is os.Remove of a file that may have gone.
+// remove is like os.Remove, but a missing file is not an error.
 func remove(file string) error {
 	if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -19,13 +19,13 @@ import (
 	"shoal/status"
 )
 
-// fake is a run that says what it is told to.
+// fake is a Source with canned answers.
 type fake struct {
 	mu        sync.Mutex
 	st        status.Status
 	recovered int
 	err       error
-	wait      chan struct{} // Recover waits for it or for its context, if it isn't nil
+	wait      chan struct{} // if not nil, Recover blocks until this closes or its context ends
 	entered   chan struct{}
 }
 
@@ -57,7 +57,7 @@ func (f *fake) Recover(ctx context.Context) error {
 
 const server = "SHOAL_LIVE_TEST_SERVER"
 
-// TestMain makes the test binary a process that serves until its stdin ends, so that there are two.
+// TestMain lets the test binary act as a second process that serves until its stdin closes.
 func TestMain(m *testing.M) {
 	if run := os.Getenv(server); run != "" {
 		if _, err := Serve(&fake{st: status.Status{RunID: run, Name: "other"}}); err != nil {
@@ -65,7 +65,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Stdout.WriteString("ready\n")
 		os.Stdin.Read(make([]byte, 1))
-		os.Exit(0) // without Close, as when it is killed
+		os.Exit(0) // skip Close, as if killed
 	}
 	os.Exit(m.Run())
 }
@@ -136,7 +136,7 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// Nobody is answered without the token, and nobody else can read it.
+// Requests without the token are refused, and other users can't read the token.
 func TestToken(t *testing.T) {
 	cache(t)
 	f := &fake{}
@@ -170,7 +170,7 @@ func TestToken(t *testing.T) {
 	if f.recovered > 0 {
 		t.Error("it has recovered for a stranger")
 	}
-	// The token goes to no other machine, whatever the file says.
+	// The token is never sent to another machine, whatever the file says.
 	for _, address := range []string{"192.0.2.1:80", "example.org:80", "", "0.0.0.0:1"} {
 		p.Address = address
 		if _, err := p.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "no address of this machine") {
@@ -179,7 +179,7 @@ func TestToken(t *testing.T) {
 	}
 }
 
-// Two processes are both found; what a killed one has left goes, also when its id is another process's now.
+// List finds both processes. It removes a killed process's file, even if the process id has been reused.
 func TestTwoProcesses(t *testing.T) {
 	cache(t)
 	own := serve(t, &fake{st: status.Status{RunID: "aa11"}})
@@ -218,7 +218,7 @@ func TestTwoProcesses(t *testing.T) {
 	list(t, 1)
 }
 
-// Files that are none of ours, or of another machine, are left alone.
+// Unrelated files and files from other machines are left alone.
 func TestForeignFiles(t *testing.T) {
 	cache(t)
 	own := serve(t, &fake{})
@@ -234,7 +234,7 @@ func TestForeignFiles(t *testing.T) {
 	}
 	list(t, 1)
 	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) != 6 { // all but that of a process that there can hardly be
+	if err != nil || len(entries) != 6 { // only the file with the implausible process id is removed
 		t.Errorf("%v, %v", entries, err)
 	}
 	far.Host = hostname()
@@ -243,7 +243,7 @@ func TestForeignFiles(t *testing.T) {
 	}
 }
 
-// Close does not wait for ever for an answer, and ends what it has begun.
+// Close cancels a request that takes too long.
 func TestCloseWhileRecovering(t *testing.T) {
 	cache(t)
 	f := &fake{wait: make(chan struct{}), entered: make(chan struct{})}

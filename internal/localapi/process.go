@@ -16,12 +16,12 @@ import (
 	"shoal/internal/durable"
 )
 
-// Process is one that is in a run, as its file says.
+// Process describes a running peer. It is the content of the peer's file in Dir.
 type Process struct {
 	PID     int       `json:"pid"`
 	Host    string    `json:"host"` // a home folder may be shared by several machines
 	RunID   string    `json:"run_id"`
-	Name    string    `json:"name"` // of the run
+	Name    string    `json:"name"` // the run's name
 	Started time.Time `json:"started"`
 	Address string    `json:"address"` // on the loopback interface, host:port
 	Token   string    `json:"token"`
@@ -29,12 +29,12 @@ type Process struct {
 
 const (
 	maxFile  = 16 << 10 // bytes
-	maxFiles = 4096     // processes that are looked at
+	maxFiles = 4096     // files that List examines
 )
 
 func fileName(pid int) string { return strconv.Itoa(pid) + ".json" }
 
-// hostname is this machine's; empty if it has none.
+// hostname returns this machine's name, or "".
 func hostname() string {
 	name, err := os.Hostname()
 	if err != nil {
@@ -43,7 +43,7 @@ func hostname() string {
 	return name
 }
 
-// write makes the file, which nobody else may read and nobody sees half of.
+// write creates the file atomically and makes it readable only by the user.
 func (p *Process) write(file string) error {
 	if old, err := read(file); err == nil && old.Host != p.Host {
 		return fmt.Errorf("%s is of a process on %.60q, which shares this folder", file, old.Host)
@@ -53,7 +53,7 @@ func (p *Process) write(file string) error {
 		return err
 	}
 	half := file + ".new"
-	if err := remove(half); err != nil { // of a dead process with this id; its mode may be another
+	if err := remove(half); err != nil { // a leftover from a dead process may have the wrong mode
 		return err
 	}
 	f, err := os.OpenFile(half, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -70,7 +70,7 @@ func (p *Process) write(file string) error {
 	return err
 }
 
-// read is the process that a file tells of.
+// read parses a process's file.
 func read(file string) (p Process, err error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -87,8 +87,7 @@ func read(file string) (p Process, err error) {
 	return p, err
 }
 
-// List has the processes of this user on this machine that are in a run, the longest first. Files that dead ones have left
-// go.
+// List returns the user's running peers on this machine, oldest first. It removes the files of dead processes.
 func List() ([]Process, error) {
 	dir, err := Dir()
 	if err != nil {
@@ -97,9 +96,9 @@ func List() ([]Process, error) {
 	return sweep(dir), nil
 }
 
-// sweep removes the files of dead processes of this machine and returns the others.
+// sweep removes the files of this machine's dead processes and returns the live processes.
 func sweep(dir string) (living []Process) {
-	entries, _ := os.ReadDir(dir) // without a folder there is nobody
+	entries, _ := os.ReadDir(dir) // no folder means no processes
 	here := hostname()
 	for _, e := range entries[:min(len(entries), maxFiles)] {
 		pid, err := strconv.Atoi(strings.TrimSuffix(e.Name(), ".json"))
@@ -111,7 +110,7 @@ func sweep(dir string) (living []Process) {
 		switch {
 		case err == nil && p.Host != here:
 		case !alive(pid) || err == nil && !listening(p.Address):
-			remove(file) // it goes the next time if it doesn't now
+			remove(file) // if this fails, the next sweep tries again
 		case err == nil:
 			living = append(living, p)
 		}
@@ -120,8 +119,8 @@ func sweep(dir string) (living []Process) {
 	return living
 }
 
-// listening says whether somebody listens there: a process id may be that of another process by now. A process that is
-// stopped does, too.
+// listening reports whether something listens at address, which detects a reused process id. A suspended process counts
+// as listening.
 func listening(address string) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {

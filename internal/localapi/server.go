@@ -16,20 +16,20 @@ import (
 const (
 	statusPath  = "/status"
 	recoverPath = "/recover"
-	readmitPath = "/readmit/" // and the peer
+	readmitPath = "/readmit/" // followed by the peer id
 
-	headerTime = 5 * time.Second // for a client to say what it wants
-	closeTime  = time.Second     // for answers that are under way when the server closes
+	headerTime = 5 * time.Second // for a client to send its request
+	closeTime  = time.Second     // for requests in flight when the server closes
 )
 
-// Server answers for this process. Its file goes with it.
+// Server serves the API for this process and owns the process's file.
 type Server struct {
 	file   string
 	source Source
 	http   http.Server
-	ctx    context.Context // ends when Close has waited long enough
+	ctx    context.Context // cancelled when Close stops waiting
 	stop   context.CancelFunc
-	served sync.WaitGroup // the listener and the answers; Add only by begin
+	served sync.WaitGroup // the listener and the handlers; handlers register through begin
 
 	mu     sync.Mutex
 	closed bool
@@ -40,9 +40,9 @@ type failure struct {
 	Error string `json:"error"`
 }
 
-// Serve begins to answer for source, the only one of this process. Files that dead processes have left go.
+// Serve starts serving source and removes the files of dead processes. A process can have only one Server.
 func Serve(source Source) (*Server, error) {
-	if _, err := List(); err != nil { // which sweeps
+	if _, err := List(); err != nil { // List removes stale files
 		return nil, err
 	}
 	listener, err := loopback()
@@ -76,7 +76,7 @@ func loopback() (net.Listener, error) {
 	return nil, fmt.Errorf("no port of the loopback interface: %w", err)
 }
 
-// Close ends the answers and removes the file.
+// Close stops the server and removes its file.
 func (s *Server) Close() error {
 	err := take(s.file)
 	s.mu.Lock()
@@ -86,14 +86,14 @@ func (s *Server) Close() error {
 	defer cancel()
 	shut := s.http.Shutdown(ctx)
 	s.stop()
-	if shut != nil { // something was still being answered
+	if shut != nil { // a request was still in flight
 		s.http.Close()
 	}
 	s.served.Wait()
 	return err
 }
 
-// begin adds an answer to those that Close waits for, unless Close has begun.
+// begin registers a request for Close to wait for. It returns false if Close has been called.
 func (s *Server) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +103,7 @@ func (s *Server) begin() bool {
 	return !s.closed
 }
 
-// guard lets nobody in who doesn't know the token.
+// guard rejects requests that lack the token.
 func (s *Server) guard(token string, next http.Handler) http.Handler {
 	want := []byte("Bearer " + token)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -132,7 +132,7 @@ func (s *Server) handler() http.Handler {
 		answer(w, http.StatusOK, s.source.Status())
 	}
 	mux.HandleFunc("POST "+recoverPath, func(w http.ResponseWriter, _ *http.Request) {
-		// Not the question's context: whoever has asked may go, but a recovery is not to end half way.
+		// Don't use the request's context: a recovery must finish even if the client disconnects.
 		done(w, s.source.Recover(s.ctx))
 	})
 	mux.HandleFunc("POST "+readmitPath+"{peer}", func(w http.ResponseWriter, r *http.Request) {
@@ -148,5 +148,5 @@ func answer(w http.ResponseWriter, code int, what any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	w.Write(append(text, '\n')) // who has gone gets nothing
+	w.Write(append(text, '\n')) // fails only if the client is gone
 }

@@ -15,12 +15,12 @@ type metric struct {
 
 var (
 	runInfo = describe("shoal_run_info", "1, with the run and this peer as labels.", "run_id", "name", "peer")
-	// A counter of its own, since a status has the last faults only.
+	// This counter keeps its own total, because a status lists only recent faults.
 	faultsTotal = describe("shoal_faults_total", "Peers that were taken out of the run, as far as this peer knows.")
 	bytesTotal  = describe("shoal_bytes_total", "Bytes on the network since this peer is there.", "class", "codec", "direction")
 )
 
-// fromStatus are the metrics that are one number. A value that is no number is left out.
+// fromStatus lists the metrics that have no labels. NaN values are not exported.
 var fromStatus = []metric{
 	gauge("shoal_step", "Step that was committed last, from 1.", func(s *status.Status) float64 { return float64(s.Step) }),
 	gauge("shoal_steps", "Steps of the whole run.", func(s *status.Status) float64 { return float64(s.Steps) }),
@@ -67,7 +67,7 @@ func counter(name, help string, value func(*status.Status) float64) metric {
 	return metric{describe(name, help), prometheus.CounterValue, value}
 }
 
-// own is this peer's row; zero before it is a member.
+// own returns this peer's entry in s.Members, or the zero value if it has not joined yet.
 func own(s *status.Status) status.Member {
 	for _, m := range s.Members {
 		if m.Peer == s.Peer {

@@ -1,4 +1,4 @@
-// Package metrics shows a run to Prometheus. docs/status.md has every metric.
+// Package metrics exports a run's status to Prometheus. docs/status.md describes every metric.
 package metrics
 
 import (
@@ -30,7 +30,7 @@ type Exporter struct {
 	served   sync.WaitGroup
 
 	mu     sync.Mutex
-	source func() status.Status // nil until the run is there
+	source func() status.Status // nil until Run is called
 	faults faultCounter
 }
 
@@ -63,35 +63,35 @@ func newExporter(version string) *Exporter {
 	return e
 }
 
-// URL is where the metrics are.
+// URL returns the URL of the metrics.
 func (e *Exporter) URL() string { return fmt.Sprintf("http://%s%s", e.listener.Addr(), path) }
 
-// Run begins to show the run that source tells of.
+// Run starts exporting the status that source returns.
 func (e *Exporter) Run(source func() status.Status) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.source = source
 }
 
-// Phase takes note of how long a unit was in a phase.
+// Phase records how long a unit spent in a phase.
 func (e *Exporter) Phase(name string, d time.Duration) {
 	e.phases.WithLabelValues(name).Observe(d.Seconds())
 }
 
-// Close ends the listener. What is being read is cut short.
+// Close stops the server and aborts any scrape in progress.
 func (e *Exporter) Close() error {
 	err := e.http.Close()
 	e.served.Wait()
 	return err
 }
 
-// faultCounter counts faults, of which a status has only the last ones.
+// faultCounter keeps a running total of faults, because a status lists only the recent ones.
 type faultCounter struct {
 	total int
-	last  uint64 // fence of the newest one that was counted
+	last  uint64 // fence of the newest fault counted
 }
 
-// add counts those that are new. Faults of one fence are there together or not at all.
+// add counts the new faults and returns the total. Faults with the same fence always appear together.
 func (c *faultCounter) add(faults []status.Fault) int {
 	newest := c.last
 	for _, f := range faults {
@@ -104,7 +104,7 @@ func (c *faultCounter) add(faults []status.Fault) int {
 	return c.total
 }
 
-// Describe says nothing: what there is depends on the run.
+// Describe sends nothing, because the set of metrics depends on the run.
 func (e *Exporter) Describe(chan<- *prometheus.Desc) {}
 
 // Collect reads the run's status once for all metrics.

@@ -112,7 +112,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// Names, units and help texts are as Prometheus wants them, and as the documentation has them.
+// Names, units and help texts follow Prometheus's conventions and match the documentation.
 func TestConventions(t *testing.T) {
 	e := newExporter("v1")
 	e.Run(example)
@@ -163,7 +163,7 @@ func TestWrongAddress(t *testing.T) {
 	}
 }
 
-// Readers, phases and a change of run don't disturb one another.
+// Gather, Phase and Run are safe to call concurrently.
 func TestAtOnce(t *testing.T) {
 	e := newExporter("v1")
 	var all sync.WaitGroup
