@@ -25,5 +25,5 @@ func (s *Status) FindBan(name string) (Ban, error) {
 	case len(found) > 1:
 		return Ban{}, fmt.Errorf("%d banned peers end in %.60q: give more of the id", len(found), end)
 	}
-	return Ban{}, fmt.Errorf("peer %.60q is not banned; these are: %s", name, strings.Join(all, ", "))
+	return Ban{}, fmt.Errorf("peer %.60q is not banned; banned peers: %s", name, strings.Join(all, ", "))
 }

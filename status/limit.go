@@ -37,18 +37,18 @@ func (s *Status) ToFill() (n int) {
 // phrase "The run survives".
 func (s *Status) Survival() string {
 	if s.Stuck != "" {
-		return "no death: the run waits already"
+		return "no death: the run is already stuck"
 	}
 	if s.InView() <= 1 {
 		return "no death: there is no other peer"
 	}
 	if s.Wanted > 0 && s.holders() == 1 {
-		return fmt.Sprintf("not the death of %s, the one daemon; the others are standing by, and may go", short(s.voter()))
+		return fmt.Sprintf("not the death of %s, the only daemon; the others are standing by and may leave", short(s.voter()))
 	}
 	quorum := max(0, s.Voters-1) / 2
 	backed := s.backed()
 	if quorum == 0 && s.Redundancy > 0 {
-		return fmt.Sprintf("not the death of %s, the one voter, which fewer than 3 daemons have; of the others any %s may die: %s",
+		return fmt.Sprintf("not the death of %s, the only voter (more voters need 3 daemons); any %s of the others may die: %s",
 			short(s.voter()), amount(s.Redundancy), backed)
 	}
 	var why []string
@@ -82,9 +82,9 @@ func (s *Status) Data() string {
 	}
 	switch len(with) {
 	case 0:
-		return "no peer has all of it: the run waits when it needs what nobody has fetched"
+		return "no peer has all of it: the run waits once the fetched data runs out"
 	case 1:
-		return fmt.Sprintf("of %d peers only %s has all of it: without that one the run waits when it needs what nobody has fetched",
+		return fmt.Sprintf("of %d peers only %s has all of it: without it, the run waits once the fetched data runs out",
 			len(s.Members), short(with[0]))
 	}
 	return fmt.Sprintf("%d of %d peers have all of it", len(with), len(s.Members))
@@ -109,7 +109,7 @@ func (s *Status) backed() string {
 
 // voted explains what limits the number of voters.
 func (s *Status) voted() string {
-	next := map[int]string{1: ", 3 take 3 daemons", 3: ", 5 take 5 daemons"}[s.Voters]
+	next := map[int]string{1: " (3 voters need 3 daemons)", 3: " (5 voters need 5 daemons)"}[s.Voters]
 	return fmt.Sprintf("the log has %d voter%s%s", s.Voters, plural(s.Voters), next)
 }
 

@@ -14,10 +14,10 @@ type Status struct {
 	PID      int    `json:"pid"`      // this peer's process id
 	Peer     string `json:"peer"`     // this peer's id
 
-	Step             int           `json:"step"`  // last committed step, from 1; 0 before the first
-	Steps            int           `json:"steps"` // total steps in the run
-	Loss             report.Number `json:"loss"`  // loss at Step; null in JSON before step 1 or if not finite
-	Samples          int64         `json:"samples"`
+	Step             int           `json:"step"`               // last committed step, from 1; 0 before the first
+	Steps            int           `json:"steps"`              // total steps in the run
+	Loss             report.Number `json:"loss"`               // loss at Step; null in JSON before step 1 or if not finite
+	Samples          int64         `json:"samples"`            // samples in all committed steps
 	SamplesAdded     int64         `json:"samples_added"`      // samples since this peer joined; never decreases
 	SamplesPerSecond float64       `json:"samples_per_second"` // over the last ten seconds; 0 if not known yet
 	Retries          int           `json:"retries"`            // attempts repeated with different exponents

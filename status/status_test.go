@@ -88,15 +88,15 @@ func TestSurvival(t *testing.T) {
 		want                                               string
 	}{
 		{1, 1, 0, 1, 0, 0, "no death: there is no other peer"},
-		{2, 1, 1, 1, 0, 0, "not the death of …AAAAAAA0, the one voter, which fewer than 3 daemons have; of the others any one may die: there are 2 peers"},
-		{4, 1, 2, 2, 0, 0, "not the death of …AAAAAAA0, the one voter, which fewer than 3 daemons have; of the others any 2 may die: mesh.backups is 2"},
+		{2, 1, 1, 1, 0, 0, "not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); any one of the others may die: there are 2 peers"},
+		{4, 1, 2, 2, 0, 0, "not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); any 2 of the others may die: mesh.backups is 2"},
 		{3, 3, 0, 0, 0, 0, "no death: mesh.backups is 0"},
 		{3, 3, 0, 1, 5, 0, "no death: backups are being made, 5 ranges to go"},
 		{3, 3, 0, 1, 1, 0, "no death: backups are being made, 1 range to go"},
 		{3, 3, 0, 1, 0, 0, "no death: some shards have 0 of 1 backups"},
-		{3, 3, 1, 1, 0, 1, "any 1 death: mesh.backups is 1, and the log has 3 voters, 5 take 5 daemons"},
+		{3, 3, 1, 1, 0, 1, "any 1 death: mesh.backups is 1, and the log has 3 voters (5 voters need 5 daemons)"},
 		{5, 5, 1, 1, 0, 1, "any 1 death: mesh.backups is 1"},
-		{5, 3, 2, 2, 0, 1, "any 1 death: the log has 3 voters, 5 take 5 daemons"},
+		{5, 3, 2, 2, 0, 1, "any 1 death: the log has 3 voters (5 voters need 5 daemons)"},
 		{5, 5, 2, 2, 0, 2, "any 2 deaths at once: mesh.backups is 2, and the log has 5 voters"},
 		{5, 5, 4, 4, 0, 2, "any 2 deaths at once: the log has 5 voters"},
 		{3, 5, 2, 8, 0, 2, "any 2 deaths at once: there are 3 peers, and the log has 5 voters"},
@@ -131,7 +131,7 @@ func TestData(t *testing.T) {
 
 func TestSurvivalWhenStuck(t *testing.T) {
 	s := &Status{Stuck: "a voter is away", Voters: 3, Redundancy: 1, Members: make([]Member, 3)}
-	if got := s.Survival(); got != "no death: the run waits already" {
+	if got := s.Survival(); got != "no death: the run is already stuck" {
 		t.Errorf("it is %q", got)
 	}
 }

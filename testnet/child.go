@@ -11,10 +11,10 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// A child checks its Standing for changes every lookPause, and sends it at least every tellPause.
+// A child checks its Standing for changes every pollInterval, and sends it at least every sendInterval.
 const (
-	lookPause = 100 * time.Millisecond
-	tellPause = time.Second
+	pollInterval = 100 * time.Millisecond
+	sendInterval = time.Second
 )
 
 // Child is the peer's side of a testnet. It sends events to the parent and pauses where the parent asks. Every process
@@ -95,12 +95,12 @@ func (c *Child) begin(live *shoal.Live) {
 
 // watch sends the Standing whenever it changes, and at regular intervals.
 func (c *Child) watch(stop chan struct{}) {
-	t := time.NewTicker(lookPause)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	var last Standing
 	var when time.Time
 	for {
-		if now := c.standing(); !now.Like(&last) || time.Since(when) >= tellPause {
+		if now := c.standing(); !now.Like(&last) || time.Since(when) >= sendInterval {
 			last, when = now, time.Now()
 			c.events.Standing(now)
 		}

@@ -105,9 +105,9 @@ func (c *Config) Validate() error {
 	}
 	switch every := c.RunFile.Checkpoint.Every; {
 	case c.Resume && c.Checkpoint == "":
-		return wrong("resume", "give the folder of the checkpoints too, as --checkpoint DIR")
+		return wrong("resume", "also give the checkpoint folder, with --checkpoint DIR")
 	case c.Checkpoint == "" && every > 0:
-		return wrong("checkpoint", "the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every)
+		return wrong("checkpoint", "the run saves its state every %d steps (checkpoint.every in the run file): give a folder", every)
 	}
 	if err := shoal.CheckKernel(c.Kernel); err != nil {
 		return wrong("kernel", "%w", err)
@@ -124,7 +124,7 @@ func (c *Config) Validate() error {
 func (c *Config) checkDevices() error {
 	for i, name := range c.Devices {
 		if i < 1 || i > c.Peers {
-			return fmt.Errorf("%d=%s: there is no process %d, they go from 1 to %d", i, name, i, c.Peers)
+			return fmt.Errorf("%d=%s: there is no process %d, use 1 to %d", i, name, i, c.Peers)
 		}
 		if err := device.Check(name); err != nil {
 			return err
@@ -142,8 +142,8 @@ func (c *Config) all() int { return c.Peers + c.Browsers }
 // browser reports whether peer i (from 0) is a tab.
 func (c *Config) browser(i int) bool { return i >= c.Peers && i < c.all() }
 
-// mostTabMemory limits a tab's offer, in MiB, because a tab allocates all of it at once.
-const mostTabMemory = 1 << 10
+// maxTabMemory limits a tab's offer, in MiB, because a tab allocates all of it at once.
+const maxTabMemory = 1 << 10
 
 // memory returns the MiB that peer i (from 0) offers: its weighted share of the memory available for tensors. Peers
 // that join later offer the average.
@@ -161,7 +161,7 @@ func (c *Config) memory(i int) int64 {
 	}
 	most := sysinfo.ForTensors(c.all()) * int64(c.all()) >> 20
 	if c.Browsers > 0 { // scale every offer down, to keep the proportions
-		most = min(most, int64(mostTabMemory*sum/c.heaviest()))
+		most = min(most, int64(maxTabMemory*sum/c.heaviest()))
 	}
 	return max(1, int64(float64(most)*weight/sum))
 }

@@ -135,7 +135,7 @@ func (e *Events) tell(ev event) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.out.Encode(ev); err != nil {
-		return fmt.Errorf("testnet: tell the parent: %w", err)
+		return fmt.Errorf("testnet: send an event to the parent: %w", err)
 	}
 	return nil
 }

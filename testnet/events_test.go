@@ -49,6 +49,6 @@ func TestEventsArriveAsTold(t *testing.T) {
 func TestEventsThatAreNone(t *testing.T) {
 	err := readEvents(strings.NewReader("{\"wait\":{}}\nhello\n"), func(event) {})
 	if err == nil {
-		t.Error("text that is no event was read without an error")
+		t.Error("an invalid event was read without an error")
 	}
 }

@@ -106,7 +106,7 @@ func fakePeer(args []string, wrong string) int {
 		os.Stderr.WriteString("shoal: the run has ended without this peer\n")
 		return 1
 	}
-	if wrong == "joiners miss the end, who are needed" {
+	if wrong == "joiners miss the end and are needed" {
 		s := f.standing()
 		for s.Stuck = "waiting for them"; ; <-time.After(10 * fakeStep) {
 			f.events.Standing(s)

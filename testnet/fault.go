@@ -73,7 +73,7 @@ func parseFault(kind, text string) (Fault, error) {
 	}
 	var err error
 	if f.Step, err = strconv.Atoi(fields[1]); err != nil || f.Step < 1 {
-		return Fault{}, fmt.Errorf("%.100q is no step, they count from 1", fields[1])
+		return Fault{}, fmt.Errorf("%.100q is not a step number, steps count from 1", fields[1])
 	}
 	if err := f.parseWho(who); err != nil {
 		return Fault{}, err
@@ -82,7 +82,7 @@ func parseFault(kind, text string) (Fault, error) {
 	if len(rest) > 0 && kind == Stop && isNumber(rest[len(rest)-1]) {
 		seconds, err := strconv.Atoi(rest[len(rest)-1])
 		if err != nil || seconds > maxStop {
-			return Fault{}, fmt.Errorf("%.100s seconds is too long, use at most %d, or 0 for ever", rest[len(rest)-1], maxStop)
+			return Fault{}, fmt.Errorf("%.100s seconds is too long, use at most %d, or 0 for forever", rest[len(rest)-1], maxStop)
 		}
 		f.For, rest = time.Duration(seconds)*time.Second, rest[:len(rest)-1]
 	}
@@ -93,7 +93,7 @@ func parseFault(kind, text string) (Fault, error) {
 		rest = rest[1:]
 	}
 	if len(rest) > 0 {
-		return Fault{}, fmt.Errorf("%.100q is too much, write it as in %s", strings.Join(rest, ":"), form)
+		return Fault{}, fmt.Errorf("%.100q is unexpected, write it as in %s", strings.Join(rest, ":"), form)
 	}
 	return f, nil
 }
@@ -103,13 +103,13 @@ func (f *Fault) parseWho(who string) error {
 	n, err := strconv.Atoi(who)
 	switch {
 	case f.Kind == Join && (err != nil || n < 1):
-		return fmt.Errorf("%.100q is no number of new peers", who)
+		return fmt.Errorf("%.100q is not a valid number of new peers", who)
 	case f.Kind == Join:
 		f.Count = n
 	case slices.Contains(Roles, who):
 		f.Role = who
 	case err != nil:
-		return fmt.Errorf("%.100q is nobody, use the number of a peer or %s", who, strings.Join(Roles, ", "))
+		return fmt.Errorf("%.100q is not a peer, use a peer's number or one of %s", who, strings.Join(Roles, ", "))
 	case n < 1:
 		return errors.New("peers are counted from 1")
 	default:

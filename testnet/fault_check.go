@@ -29,7 +29,7 @@ func (c *Config) checkFaults() (flag string, err error) {
 		case f.Phase == "checkpoint" && c.RunFile.Checkpoint.Every == 0:
 			return f.Kind, fmt.Errorf("%q: nothing is saved in this run, set checkpoint.every", f)
 		case f.Phase == "evaluate" && (f.Step != c.RunFile.Train.Steps || c.RunFile.Data.Eval == 0):
-			return f.Kind, fmt.Errorf("%q: held-out samples come after the last step, %d, if there are any", f, c.RunFile.Train.Steps)
+			return f.Kind, fmt.Errorf("%q: evaluation happens only after the last step, %d, and needs held-out samples", f, c.RunFile.Train.Steps)
 		}
 	}
 	for _, peer := range slices.Sorted(maps.Keys(c.Slow)) {

@@ -38,7 +38,7 @@ func (n *network) describe() string {
 		return "nobody is left"
 	}
 	s := &p.standing
-	text := fmt.Sprintf("step %d, %d peers run, peer %d sees view %d of %d peers, redundancy %d of %d, %d ranges to fill, survives %d",
+	text := fmt.Sprintf("step %d, %d peers running, peer %d sees view %d of %d peers, redundancy %d of %d, %d ranges to fill, survives %d",
 		n.step, len(n.alive()), p.peer, s.View, len(s.Members), s.Redundancy, s.Wanted, s.Fills, s.Promise)
 	if s.Stuck != "" {
 		text += ": " + s.Stuck
@@ -48,7 +48,7 @@ func (n *network) describe() string {
 
 // strike injects a fault and waits until the others have continued without the victim. If the victim doesn't reach the
 // fault's phase in time, it is hit in whichever phase comes next.
-func (n *network) strike(ctx context.Context, f Fault) (*happening, error) {
+func (n *network) strike(ctx context.Context, f Fault) (*injection, error) {
 	h := n.arm(f)
 	fired, err := n.pumpFor(ctx, reachWithin, func() bool { return h.fired })
 	if err == nil && !fired && !n.over() {
@@ -61,11 +61,11 @@ func (n *network) strike(ctx context.Context, f Fault) (*happening, error) {
 		return h, err
 	}
 	if !fired {
-		return h, fmt.Errorf("testnet: --%s %s: nobody came there: %s", f.Kind, f, n.describe())
+		return h, fmt.Errorf("testnet: --%s %s: no peer reached that point: %s", f.Kind, f, n.describe())
 	}
-	answered, err := n.pumpFor(ctx, answerWithin, func() bool { return n.answered(h) })
-	if err == nil && !answered && !n.over() {
-		err = fmt.Errorf("testnet: no step was committed for %v after --%s %s: %s", answerWithin, f.Kind, f, n.describe())
+	recovered, err := n.pumpFor(ctx, recoverWithin, func() bool { return n.recovered(h) })
+	if err == nil && !recovered && !n.over() {
+		err = fmt.Errorf("testnet: no step was committed for %v after --%s %s: %s", recoverWithin, f.Kind, f, n.describe())
 	}
 	return h, err
 }
@@ -83,9 +83,9 @@ func (n *network) hold(ctx context.Context, p *peerState) (bool, error) {
 	return held, err
 }
 
-// answered reports whether the survivors have committed a step since the fault.
-func (n *network) answered(h *happening) bool {
-	_, ok := answer(h, n.peers)
+// recovered reports whether the survivors have committed a step since the fault.
+func (n *network) recovered(h *injection) bool {
+	_, ok := recoveryTime(h, n.peers)
 	return ok
 }
 

@@ -11,8 +11,8 @@ const (
 	leaveWait = 10 * time.Second // how long a peer may take to leave
 )
 
-// happening is a planned fault and its progress.
-type happening struct {
+// injection is a planned fault and its progress.
+type injection struct {
 	Fault
 	victim *peerState // the peer that has paused or was hit; for a Join, the new peer
 	phase  string     // the phase in which it was hit
@@ -22,14 +22,14 @@ type happening struct {
 }
 
 // plan adds a fault. Only processes that start later learn its pause point.
-func (n *network) plan(f Fault) *happening {
-	h := &happening{Fault: f}
-	n.happenings = append(n.happenings, h)
+func (n *network) plan(f Fault) *injection {
+	h := &injection{Fault: f}
+	n.injections = append(n.injections, h)
 	return h
 }
 
 // arm adds a fault and sends its pause point to the running processes.
-func (n *network) arm(f Fault) *happening {
+func (n *network) arm(f Fault) *injection {
 	h := n.plan(f)
 	for _, p := range n.alive() {
 		if h.may(p.peer) {
@@ -40,8 +40,8 @@ func (n *network) arm(f Fault) *happening {
 }
 
 // disarm cancels a fault that has not fired.
-func (n *network) disarm(h *happening) {
-	n.happenings = slices.DeleteFunc(n.happenings, func(g *happening) bool { return g == h })
+func (n *network) disarm(h *injection) {
+	n.injections = slices.DeleteFunc(n.injections, func(g *injection) bool { return g == h })
 	for _, p := range n.alive() {
 		p.say("clear")
 		p.say("go")
@@ -49,13 +49,13 @@ func (n *network) disarm(h *happening) {
 }
 
 // may reports whether the fault may hit a peer.
-func (h *happening) may(peer int) bool {
+func (h *injection) may(peer int) bool {
 	return h.Kind != Join && (h.Role != "" || h.Fault.Peer == peer)
 }
 
 // pauses returns the pause points for a peer that is about to start.
 func (n *network) pauses(peer int) (points []string) {
-	for _, h := range n.happenings {
+	for _, h := range n.injections {
 		if h.victim == nil && h.may(peer) {
 			points = append(points, h.pause().String())
 		}
@@ -69,17 +69,17 @@ func (n *network) reached(p *peerState, at *atEvent) error {
 		n.holding = ""
 		return nil
 	}
-	i := slices.IndexFunc(n.happenings, func(h *happening) bool {
+	i := slices.IndexFunc(n.injections, func(h *injection) bool {
 		return h.victim == nil && h.may(p.peer) && h.pause().String() == at.Point
 	})
 	if i < 0 || p.fate != running {
 		p.say("go")
 		return nil
 	}
-	h := n.happenings[i]
+	h := n.injections[i]
 	h.victim, h.step, h.phase = p, at.Step, at.Phase
 	group := n.group(h)
-	if slices.ContainsFunc(group, func(g *happening) bool { return g.victim == nil }) {
+	if slices.ContainsFunc(group, func(g *injection) bool { return g.victim == nil }) {
 		n.after(groupWait, func() error { return n.fire(group) })
 		return nil
 	}
@@ -87,8 +87,8 @@ func (n *network) reached(p *peerState, at *atEvent) error {
 }
 
 // group returns the faults that are meant to happen at the same moment as h, including h.
-func (n *network) group(h *happening) (list []*happening) {
-	for _, g := range n.happenings {
+func (n *network) group(h *injection) (list []*injection) {
+	for _, g := range n.injections {
 		if g == h || g.together(&h.Fault) {
 			list = append(list, g)
 		}
@@ -97,7 +97,7 @@ func (n *network) group(h *happening) (list []*happening) {
 }
 
 // fire injects those faults of the group whose victims have paused.
-func (n *network) fire(group []*happening) error {
+func (n *network) fire(group []*injection) error {
 	for _, h := range group {
 		if h.victim == nil || h.fired {
 			continue
@@ -112,7 +112,7 @@ func (n *network) fire(group []*happening) error {
 }
 
 // hit sends the fault's signal to the victim.
-func (n *network) hit(h *happening) error {
+func (n *network) hit(h *injection) error {
 	p := h.victim
 	switch h.Kind {
 	case Kill:
@@ -126,7 +126,7 @@ func (n *network) hit(h *happening) error {
 			return err
 		}
 		if h.For > 0 {
-			n.after(h.For, func() error { return n.goOn(p) })
+			n.after(h.For, func() error { return n.resume(p) })
 		}
 	case Leave:
 		p.fate = leaving
@@ -134,19 +134,19 @@ func (n *network) hit(h *happening) error {
 			return err
 		}
 		p.say("go")
-		p.due = time.Now().Add(polite)
-		n.after(polite, func() error {
+		p.due = time.Now().Add(leaveWait)
+		n.after(leaveWait, func() error {
 			if p.due.IsZero() || p.fate != leaving {
 				return nil
 			}
-			return fmt.Errorf("testnet: peer %d was told to leave and is still there after %v", p.peer, polite)
+			return fmt.Errorf("testnet: peer %d was told to leave and is still there after %v", p.peer, leaveWait)
 		})
 	}
 	return nil
 }
 
-// goOn lets a suspended peer continue.
-func (n *network) goOn(p *peerState) error {
+// resume lets a suspended peer continue.
+func (n *network) resume(p *peerState) error {
 	if p.fate != stopped {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (n *network) goOn(p *peerState) error {
 
 // joins starts the processes whose step has been committed.
 func (n *network) joins() error {
-	for _, h := range slices.Clone(n.happenings) {
+	for _, h := range slices.Clone(n.injections) {
 		if h.Kind != Join || h.fired || n.step < h.Step {
 			continue
 		}
@@ -166,8 +166,8 @@ func (n *network) joins() error {
 		for i := range h.Count {
 			g := h
 			if i > 0 { // each new peer gets its own row in the report
-				g = &happening{Fault: h.Fault, fired: true}
-				n.happenings = append(n.happenings, g)
+				g = &injection{Fault: h.Fault, fired: true}
+				n.injections = append(n.injections, g)
 			}
 			p, err := n.join()
 			if err != nil {
@@ -181,9 +181,9 @@ func (n *network) joins() error {
 
 // missed returns an error for the first fault that never fired, or nil.
 func (n *network) missed() error {
-	for _, h := range n.happenings {
+	for _, h := range n.injections {
 		if !h.fired {
-			return fmt.Errorf("testnet: --%s %s: the run ended before anybody came there", h.Kind, h.Fault)
+			return fmt.Errorf("testnet: --%s %s: the run ended before any peer reached that point", h.Kind, h.Fault)
 		}
 	}
 	return nil

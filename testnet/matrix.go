@@ -38,7 +38,7 @@ func Cells() (all []Cell) {
 // Impossible returns the reason why the cell can never occur, or "" if it can.
 func (c Cell) Impossible() string {
 	if c.Role == "joiner" && c.Phase == "checkpoint" {
-		return "who is still being filled owns nothing that it could save"
+		return "a peer that is still being filled owns nothing to save"
 	}
 	return ""
 }
@@ -76,18 +76,18 @@ type Matrix struct {
 const MatrixPeers = 5
 
 const (
-	matrixMost  = 7   // maximum number of processes
-	matrixRound = 10  // cells per run
-	matrixSteps = 120 // steps per cell
-	matrixPace  = 5   // slowdown factor, so that those steps take seconds
-	matrixEvery = 1   // steps between checkpoints, in runs that save any
+	matrixMaxPeers = 7   // maximum number of processes
+	matrixRound    = 10  // cells per run
+	matrixSteps    = 120 // steps per cell
+	matrixPace     = 5   // slowdown factor, so that those steps take seconds
+	matrixEvery    = 1   // steps between checkpoints, in runs that save any
 )
 
 // round is one run of the matrix.
 type round struct {
 	cells    []Cell // still to do
 	outcomes []*Outcome
-	hit      []*happening // parallel to outcomes
+	hit      []*injection // parallel to outcomes
 }
 
 // Run tests the cells and returns their outcomes in the same order. It skips impossible cells. An error means that
@@ -110,7 +110,7 @@ func (m *Matrix) Run(ctx context.Context, cells []Cell) (done []Outcome, err err
 			if hashes[run.Train.Steps] == "" {
 				one, err := Run(ctx, Config{RunFile: run, Peers: 1, Program: m.Program, Kernel: m.Kernel, Verbose: m.Verbose})
 				if err != nil {
-					return done, fmt.Errorf("the run without faults, to compare with: %w", err)
+					return done, fmt.Errorf("the reference run without faults: %w", err)
 				}
 				hashes[run.Train.Steps] = one.StateHash
 			}
@@ -187,7 +187,7 @@ func (t *round) drive(ctx context.Context, n *network) error {
 }
 
 // errNobody means that no peer reached the cell's phase in the cell's role.
-var errNobody = errors.New("nobody came there")
+var errNobody = errors.New("no peer reached that point")
 
 // cell tests the next cell. If the run ends first, the cell stays in the queue.
 func (t *round) cell(ctx context.Context, n *network) error {
@@ -198,10 +198,10 @@ func (t *round) cell(ctx context.Context, n *network) error {
 		return context.Cause(ctx)
 	case err != nil:
 		o.Problem = err.Error()
-	case n.over() && !n.answered(h):
+	case n.over() && !n.recovered(h):
 		return nil
 	default:
-		o.Next, _ = answer(h, n.peers)
+		o.Next, _ = recoveryTime(h, n.peers)
 	}
 	t.cells, t.outcomes, t.hit = t.cells[1:], append(t.outcomes, o), append(t.hit, h)
 	if err != nil && !errors.Is(err, errNobody) {
@@ -223,7 +223,7 @@ func (t *round) cell(ctx context.Context, n *network) error {
 }
 
 // strike hits the cell's victim. Joiners, donors and fills exist only during a join, so it starts a peer for those.
-func (t *round) strike(ctx context.Context, n *network, c Cell) (*happening, error) {
+func (t *round) strike(ctx context.Context, n *network, c Cell) (*injection, error) {
 	f := Fault{Kind: c.Kind, Role: c.Role, Phase: c.Phase, Step: n.step + 1}
 	h := n.arm(f)
 	joins := c.Role == "joiner" || c.Role == "donor" || c.Phase == "fill"
@@ -240,14 +240,14 @@ func (t *round) strike(ctx context.Context, n *network, c Cell) (*happening, err
 		if fired {
 			break
 		}
-		if !joins || n.processes() >= matrixMost {
+		if !joins || n.processes() >= matrixMaxPeers {
 			n.disarm(h)
 			return h, fmt.Errorf("testnet: %w: %s", errNobody, n.describe())
 		}
 	}
-	answered, err := n.pumpFor(ctx, answerWithin, func() bool { return n.answered(h) })
-	if err == nil && !answered && !n.over() {
-		err = fmt.Errorf("testnet: no step was committed for %v: %s", answerWithin, n.describe())
+	recovered, err := n.pumpFor(ctx, recoverWithin, func() bool { return n.recovered(h) })
+	if err == nil && !recovered && !n.over() {
+		err = fmt.Errorf("testnet: no step was committed for %v: %s", recoverWithin, n.describe())
 	}
 	return h, err
 }
@@ -258,7 +258,7 @@ func (t *round) judge(r *shoal.Report, failed error, want string) (again []Cell)
 	if r == nil {
 		last := len(t.outcomes) - 1
 		if t.outcomes[last].Problem == "" {
-			t.outcomes[last].Problem = fmt.Sprintf("the run failed then: %v", failed)
+			t.outcomes[last].Problem = fmt.Sprintf("the run failed afterwards: %v", failed)
 		}
 		var bad []*Outcome
 		for _, o := range t.outcomes {
@@ -292,13 +292,13 @@ func (o *Outcome) problem(counted, equal bool) string {
 		list = append(list, errors.New("the report lacks it"))
 	}
 	if o.Next > o.Limit() {
-		list = append(list, fmt.Errorf("the next commit took %v, promised is %v", o.Next.Round(time.Millisecond), o.Limit().Round(time.Millisecond)))
+		list = append(list, fmt.Errorf("the next commit took %v, the limit is %v", o.Next.Round(time.Millisecond), o.Limit().Round(time.Millisecond)))
 	}
 	if f := &o.Fault; f.StepsLost+int(f.SamplesLost)+int(f.SamplesDoubled) != 0 {
 		list = append(list, fmt.Errorf("%d steps and %d samples were lost, %d samples doubled", f.StepsLost, f.SamplesLost, f.SamplesDoubled))
 	}
 	if !equal {
-		list = append(list, errors.New("the run's state hash is not the undisturbed one's"))
+		list = append(list, errors.New("the state hash differs from an undisturbed run's"))
 	}
 	if len(list) == 0 {
 		return ""

@@ -16,16 +16,16 @@ import (
 )
 
 // needs returns the first step (from 1) that can't be committed until the loss of the victim is handled.
-func (h *happening) needs() int {
+func (h *injection) needs() int {
 	if slices.Contains(afterCommit, h.phase) {
 		return h.step + 1
 	}
 	return h.step
 }
 
-// answer returns the time from a fault until a survivor first commits a step without the victim. For a Join, it is the
+// recoveryTime returns the time from a fault until a survivor first commits a step without the victim. For a Join, it is the
 // time from the start of the process to its first commit. The bool is false if there was no such commit.
-func answer(h *happening, peers []*peerState) (time.Duration, bool) {
+func recoveryTime(h *injection, peers []*peerState) (time.Duration, bool) {
 	first := int64(math.MaxInt64)
 	for _, p := range peers {
 		if (p == h.victim) != (h.Kind == Join) {
@@ -44,13 +44,13 @@ func answer(h *happening, peers []*peerState) (time.Duration, bool) {
 
 // results returns a report row for each fault that fired. want gives the expected samples in a step (from 1).
 func (n *network) results(first, last int, want func(step int) int64) []report.Fault {
-	list := slices.DeleteFunc(slices.Clone(n.happenings), func(h *happening) bool { return !h.fired })
-	slices.SortStableFunc(list, func(a, b *happening) int { return cmp.Compare(a.at, b.at) })
+	list := slices.DeleteFunc(slices.Clone(n.injections), func(h *injection) bool { return !h.fired })
+	slices.SortStableFunc(list, func(a, b *injection) int { return cmp.Compare(a.at, b.at) })
 	rows := make([]report.Fault, len(list))
 	for i, h := range list {
 		rows[i] = report.Fault{Kind: h.Kind, Peer: h.victim.peer, Role: h.Role, Phase: h.phase, Step: h.step,
 			NextCommitMS: report.Number(math.NaN())}
-		if took, ok := answer(h, n.peers); ok {
+		if took, ok := recoveryTime(h, n.peers); ok {
 			rows[i].NextCommitMS = report.Number(math.Round(float64(took)/1e4) / 100)
 		}
 	}
@@ -63,7 +63,7 @@ func (n *network) results(first, last int, want func(step int) int64) []report.F
 // count charges each fault with the steps and samples that were lost or doubled before the next fault. Anything before
 // the first fault is charged to the first. Steps that were rolled back count as lost, even though they were committed
 // again.
-func count(rows []report.Fault, list []*happening, peers []*peerState, first, last int, want func(step int) int64) {
+func count(rows []report.Fault, list []*injection, peers []*peerState, first, last int, want func(step int) int64) {
 	steps := tally(peers)
 	at := list[0].at
 	for step := first; step <= last; step++ {
@@ -89,13 +89,13 @@ func count(rows []report.Fault, list []*happening, peers []*peerState, first, la
 }
 
 // before counts the faults that fired before the given time.
-func before(list []*happening, at int64) int {
-	i, _ := slices.BinarySearchFunc(list, at, func(h *happening, at int64) int { return cmp.Compare(h.at, at) })
+func before(list []*injection, at int64) int {
+	i, _ := slices.BinarySearchFunc(list, at, func(h *injection, at int64) int { return cmp.Compare(h.at, at) })
 	return i
 }
 
-// summed combines all peers' reports of one step.
-type summed struct {
+// stepTally combines all peers' reports of one step.
+type stepTally struct {
 	at          int64 // time of the earliest report
 	known       bool  // some peer knows the step's sample count
 	least, most int64
@@ -105,15 +105,15 @@ type summed struct {
 
 // tally combines the peers' reports by step. A step's sample count is the increase in a peer's running total. So a
 // peer's first step after joining or rolling back shows only that the step was committed.
-func tally(peers []*peerState) map[int]*summed {
-	steps := map[int]*summed{}
+func tally(peers []*peerState) map[int]*stepTally {
+	steps := map[int]*stepTally{}
 	for _, p := range peers {
 		mine, undone := map[int]int64{}, map[int]int{}
 		var prev commit
 		for i, c := range p.commits {
 			s := steps[c.step]
 			if s == nil {
-				s = &summed{at: c.wall}
+				s = &stepTally{at: c.wall}
 				steps[c.step] = s
 			}
 			s.at = min(s.at, c.wall)

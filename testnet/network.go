@@ -50,8 +50,8 @@ type commit struct {
 	wall    int64 // Unix time in nanoseconds
 }
 
-// told is an event and its sender.
-type told struct {
+// peerEvent is an event and its sender.
+type peerEvent struct {
 	peer int // from 0
 	event
 }
@@ -63,14 +63,14 @@ type network struct {
 	file string // run file for the first peer
 
 	peers    []*peerState
-	events   chan told
+	events   chan peerEvent
 	gone     chan *process // gets each process that has exited
 	done     chan struct{} // closed when nobody listens any more
 	finish   sync.Once
 	watchers sync.WaitGroup // senders to gone
 	later    []timed
 
-	happenings []*happening
+	injections []*injection
 	holding    string       // the point that hold is waiting for a peer to reach
 	blamed     []blameEvent // in order of arrival
 	late       error        // errors from processes that had already sent their report
@@ -87,7 +87,7 @@ type timed struct {
 }
 
 func newNetwork(cfg Config, file string) *network {
-	return &network{cfg: cfg, file: file, events: make(chan told), gone: make(chan *process), done: make(chan struct{})}
+	return &network{cfg: cfg, file: file, events: make(chan peerEvent), gone: make(chan *process), done: make(chan struct{})}
 }
 
 // begin starts the initial peers.
@@ -113,7 +113,7 @@ func (n *network) begin(ctx context.Context) error {
 
 // join starts a peer that joins by a running peer's link.
 func (n *network) join() (*peerState, error) {
-	by := cmp.Or(n.open(), n.peers[0])
+	by := cmp.Or(n.entryPeer(), n.peers[0])
 	args := []string{"join", by.link}
 	if n.cfg.browser(len(n.peers)) {
 		args[0] = "tab"
@@ -134,8 +134,8 @@ func (n *network) join() (*peerState, error) {
 	return p, err
 }
 
-// open returns a running peer that has a link, or nil.
-func (n *network) open() *peerState {
+// entryPeer returns a running peer that has a link, or nil.
+func (n *network) entryPeer() *peerState {
 	if i := slices.IndexFunc(n.peers, func(p *peerState) bool { return p.fate == running && p.link != "" }); i >= 0 {
 		return n.peers[i]
 	}
@@ -146,7 +146,7 @@ func (n *network) open() *peerState {
 func (n *network) joinAgain(p *peerState) error {
 	p.fate = ended
 	next, err := n.join()
-	for _, h := range n.happenings {
+	for _, h := range n.injections {
 		if err == nil && h.victim == p {
 			h.victim = next
 		}
@@ -182,7 +182,7 @@ func (n *network) start(args ...string) (*peerState, error) {
 	n.changed = began
 	p, err := start(i+1, n.cfg.Program, args, n.cfg.Verbose, func(e event) {
 		select {
-		case n.events <- told{i, e}:
+		case n.events <- peerEvent{i, e}:
 		case <-n.done:
 		}
 	})
@@ -207,7 +207,7 @@ func (n *network) start(args ...string) (*peerState, error) {
 // pump handles events until the condition holds or all peers have exited. All waiting for events happens here.
 func (n *network) pump(ctx context.Context, until func() bool) error {
 	for !until() && !n.over() {
-		if err := n.one(ctx); err != nil {
+		if err := n.handleNext(ctx); err != nil {
 			return err
 		}
 	}
@@ -222,8 +222,8 @@ func (n *network) pumpFor(ctx context.Context, limit time.Duration, until func()
 	return err == nil && until(), err
 }
 
-// one waits for one event, process exit or timer, and handles it.
-func (n *network) one(ctx context.Context) error {
+// handleNext waits for one event, process exit or timer, and handles it.
+func (n *network) handleNext(ctx context.Context) error {
 	moment := time.NewTimer(time.Hour)
 	defer moment.Stop()
 	if len(n.later) > 0 {
@@ -231,7 +231,7 @@ func (n *network) one(ctx context.Context) error {
 	}
 	select {
 	case t := <-n.events:
-		return n.told(t)
+		return n.handleEvent(t)
 	case p := <-n.gone:
 		return n.exited(n.peers[p.peer-1])
 	case <-moment.C:
@@ -283,8 +283,8 @@ func (n *network) speaker() *peerState {
 	return alive[max(0, slices.IndexFunc(alive, func(p *peerState) bool { return p.stops == 0 }))]
 }
 
-// told handles an event.
-func (n *network) told(t told) error {
+// handleEvent handles an event.
+func (n *network) handleEvent(t peerEvent) error {
 	p := n.peers[t.peer]
 	if t.Notice != "" && n.cfg.Verbose != nil {
 		fmt.Fprintf(n.cfg.Verbose, "peer %d: notice: %s\n", p.peer, t.Notice)
@@ -344,11 +344,11 @@ func (n *network) exited(p *peerState) error {
 		n.after(stragglers, n.endStragglers)
 	case (p.stops > 0 || p.peer > n.cfg.all()) && n.step >= n.cfg.RunFile.Train.Steps:
 		p.fate = ended
-		n.notice("peer %d was not there in time, the run was over", p.peer)
+		n.notice("peer %d arrived after the run was over", p.peer)
 	case p.stops > 0:
 		p.fate = ended
 		n.late = cmp.Or(n.late, fmt.Errorf("%w (it had been stopped, and did not come back)", err))
-	case !sudden && p.by != nil && p.by.fate != running && len(p.commits) == 0 && n.open() != nil:
+	case !sudden && p.by != nil && p.by.fate != running && len(p.commits) == 0 && n.entryPeer() != nil:
 		n.notice("peer %d had the link of peer %d, which was gone: another joins instead", p.peer, p.by.peer)
 		return n.joinAgain(p)
 	case n.step >= n.cfg.RunFile.Train.Steps:
@@ -369,8 +369,8 @@ func (n *network) lose(p *peerState) error {
 	return n.failed(n.lost[0])
 }
 
-// tellLost sends a notice for each peer that failed after the last step.
-func (n *network) tellLost() {
+// reportLost sends a notice for each peer that failed after the last step.
+func (n *network) reportLost() {
 	for _, p := range n.lost {
 		n.notice("%s", strings.TrimPrefix(p.why().Error(), "testnet: "))
 	}
@@ -385,7 +385,7 @@ func (n *network) endStragglers() error {
 		if p.fate == running && p.report == nil && (p.stops > 0 || p.peer > n.cfg.all()) {
 			p.fate = killed
 			p.kill()
-			n.notice("peer %d was not there in time, the run was over", p.peer)
+			n.notice("peer %d arrived after the run was over", p.peer)
 		}
 	}
 	return nil
@@ -455,7 +455,7 @@ func (n *network) agreed() (*shoal.Report, error) {
 		}
 	}
 	if best == nil {
-		return nil, errors.New("testnet: nobody is left who could tell how the run ended")
+		return nil, errors.New("testnet: no peer is left to report how the run ended")
 	}
 	for _, p := range n.peers {
 		if p.report != nil && p.report.StateHash != best.report.StateHash {

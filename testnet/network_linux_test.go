@@ -107,7 +107,7 @@ func TestFaultThatDoesNotHappen(t *testing.T) {
 	cfg := fakes(t, 2, 200, "good")
 	cfg.Faults = faults(t, "kill joiner@step:10:forward")
 	r, err := Run(t.Context(), cfg)
-	if r == nil || err == nil || !strings.Contains(err.Error(), "--kill joiner@step:10:forward: the run ended before anybody came there") {
+	if r == nil || err == nil || !strings.Contains(err.Error(), "--kill joiner@step:10:forward: the run ended before any peer reached that point") {
 		t.Errorf("report %v, error %v", r != nil, err)
 	}
 }
@@ -171,7 +171,7 @@ func TestLostAfterTheLastStep(t *testing.T) {
 		done  bool
 	}{
 		{"joiners miss the end", true},
-		{"joiners miss the end, who are needed", false},
+		{"joiners miss the end and are needed", false},
 		{"all miss the end", false},
 	} {
 		cfg := fakes(t, 3, 100, tc.wrong)
@@ -282,7 +282,7 @@ func TestProblems(t *testing.T) {
 		want    string
 	}{
 		{"good", Outcome{Cell: Cell{Kind: Kill}, Next: 2 * second, Step: second}, true, true, ""},
-		{"late", Outcome{Cell: Cell{Kind: Kill}, Next: 4 * second, Step: second}, true, true, "took 4s, promised is 3s"},
+		{"late", Outcome{Cell: Cell{Kind: Kill}, Next: 4 * second, Step: second}, true, true, "took 4s, the limit is 3s"},
 		{"a stop takes longer", Outcome{Cell: Cell{Kind: Stop}, Next: 4 * second, Step: second}, true, true, ""},
 		{"another hash", Outcome{Cell: Cell{Kind: Kill}}, true, false, "state hash"},
 		{"not counted", Outcome{Cell: Cell{Kind: Kill}}, false, true, "lacks"},
@@ -298,7 +298,7 @@ func TestCells(t *testing.T) {
 	seen := map[Cell]bool{}
 	for _, c := range Cells() {
 		if seen[c] || !slices.Contains(Roles, c.Role) || !slices.Contains(Phases, c.Phase) {
-			t.Errorf("%v is there twice, or no cell", c)
+			t.Errorf("%v is a duplicate or invalid", c)
 		}
 		seen[c] = true
 		if c.Impossible() == "" {

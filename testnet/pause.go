@@ -36,7 +36,7 @@ func parsePause(text string) (p pausePoint, err error) {
 	p = pausePoint{role: role, phase: phase}
 	if p.step, err = strconv.Atoi(step); err != nil || p.step < 1 || role != self && !slices.Contains(Roles, role) ||
 		phase != "" && !slices.Contains(Phases, phase) {
-		return p, fmt.Errorf("%.100q is no point, write it as in leader@step:40:ready", text)
+		return p, fmt.Errorf("%.100q is not a pause point, write it as in leader@step:40:ready", text)
 	}
 	return p, nil
 }

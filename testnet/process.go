@@ -15,8 +15,8 @@ import (
 // killAfter is how long a process may take to exit before it is killed.
 const killAfter = 3 * time.Second
 
-// maxSaid is the length in bytes at which a line of a child's standard error is truncated.
-const maxSaid = 4096
+// maxStderrLine is the length in bytes at which a line of a child's standard error is truncated.
+const maxStderrLine = 4096
 
 // process is one peer.
 type process struct {
@@ -24,7 +24,7 @@ type process struct {
 	cmd   *exec.Cmd
 	stdin io.WriteCloser // closing it ends the process
 
-	said   said          // what it wrote on standard error
+	stderr stderrLog     // what it wrote on standard error
 	exited chan struct{} // closed once it has exited and all its output was read
 	err    error         // how it ended; read after exited
 	broken error         // error from decoding its events; read after exited
@@ -35,9 +35,9 @@ type process struct {
 // start runs program with args. A single goroutine passes each event to tell.
 func start(peer int, program string, args []string, verbose io.Writer, tell func(event)) (*process, error) {
 	p := &process{peer: peer, cmd: exec.Command(program, args...), exited: make(chan struct{})}
-	p.said = said{peer: peer, copy: verbose}
-	p.cmd.Stderr = &p.said
-	apart(p.cmd)
+	p.stderr = stderrLog{peer: peer, copy: verbose}
+	p.cmd.Stderr = &p.stderr
+	setProcessGroup(p.cmd)
 	stdin, err := p.cmd.StdinPipe()
 	if err != nil {
 		return nil, fmt.Errorf("testnet: peer %d: %w", peer, err)
@@ -101,26 +101,26 @@ func (p *process) stop() {
 // failure returns why an exited process failed, or nil. sudden is true if it died without reporting an error itself.
 func (p *process) failure() (err error, sudden bool) {
 	who := fmt.Sprintf("testnet: peer %d (pid %d)", p.peer, p.cmd.Process.Pid)
-	crash, last := p.said.cause()
+	crash, last := p.stderr.cause()
 	switch {
 	case p.err == nil && p.broken == nil:
 		return nil, false
 	case p.err == nil:
-		return fmt.Errorf("%s told something that is no event: %w", who, p.broken), true
+		return fmt.Errorf("%s sent an invalid event: %w", who, p.broken), true
 	case strings.Contains(crash, "out of memory"):
-		return fmt.Errorf("%s ran out of memory: take fewer peers, a smaller model, or more memory (ulimit -v limits it, too)", who), true
+		return fmt.Errorf("%s ran out of memory: use fewer peers, a smaller model, or more memory (ulimit -v limits it, too)", who), true
 	case crash != "":
 		return fmt.Errorf("%s crashed, --verbose shows where: %s", who, crash), true
 	case !p.cmd.ProcessState.Exited():
 		return fmt.Errorf("%s was ended by %w", who, p.err), !p.killed
 	case last == "":
-		return fmt.Errorf("%s ended without a word: %w", who, p.err), false
+		return fmt.Errorf("%s exited without a message: %w", who, p.err), false
 	}
 	return fmt.Errorf("%s: %s", who, strings.TrimPrefix(last, "shoal: ")), false
 }
 
-// said receives a process's standard error. It keeps the lines that may explain a failure and copies all to a log.
-type said struct {
+// stderrLog receives a process's standard error. It keeps the lines that may explain a failure and copies all to a log.
+type stderrLog struct {
 	peer int
 	copy io.Writer
 
@@ -129,12 +129,12 @@ type said struct {
 	last, panic string
 }
 
-func (s *said) Write(b []byte) (int, error) {
+func (s *stderrLog) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range b {
 		if c != '\n' {
-			if len(s.part) < maxSaid {
+			if len(s.part) < maxStderrLine {
 				s.part = append(s.part, c)
 			}
 			continue
@@ -145,7 +145,7 @@ func (s *said) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (s *said) line(text string) {
+func (s *stderrLog) line(text string) {
 	if s.copy != nil {
 		fmt.Fprintf(s.copy, "peer %d: %s\n", s.peer, text)
 	}
@@ -158,7 +158,7 @@ func (s *said) line(text string) {
 }
 
 // cause returns the first line of a crash, if there was one, and the last line written.
-func (s *said) cause() (crash, last string) {
+func (s *stderrLog) cause() (crash, last string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.part) > 0 {

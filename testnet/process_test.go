@@ -65,10 +65,10 @@ func TestHowProcessesEnd(t *testing.T) {
 	}{
 		{"done", "", false},
 		{"complain", "): no such thing", false},
-		{"silent", "ended without a word: exit status 3", false},
+		{"silent", "exited without a message: exit status 3", false},
 		{"crash", "crashed, --verbose shows where: panic: what now", true},
-		{"exhausted", "ran out of memory: take fewer peers", true},
-		{"babble", "told something that is no event", true},
+		{"exhausted", "ran out of memory: use fewer peers", true},
+		{"babble", "sent an invalid event", true},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			var log bytes.Buffer

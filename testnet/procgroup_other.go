@@ -4,5 +4,5 @@ package testnet
 
 import "os/exec"
 
-// apart does nothing here. Children receive Ctrl-C along with the parent, and exit when their standard input closes.
-func apart(*exec.Cmd) {}
+// setProcessGroup does nothing here. Children receive Ctrl-C along with the parent, and exit when their standard input closes.
+func setProcessGroup(*exec.Cmd) {}

@@ -13,7 +13,7 @@ func (n *network) pause(why error) (*shoal.Report, error) {
 	if err != nil {
 		return nil, errors.Join(why, err)
 	}
-	n.happenings = nil
+	n.injections = nil
 	for _, p := range n.peers {
 		switch p.fate {
 		case stopped: // the others continue without it

@@ -10,7 +10,7 @@ import (
 // canStop is true on systems that can suspend and resume processes.
 const canStop = true
 
-// Each child leads its own process group (see apart), which includes a tab's browser.
+// Each child leads its own process group (see setProcessGroup), which includes a tab's browser.
 
 func killGroup(cmd *exec.Cmd) { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 

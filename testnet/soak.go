@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// SoakPeers is the initial number of peers in a soak. Later there are at least soakLeast working peers and at most
-	// soakMost processes.
-	SoakPeers = 5
-	soakLeast = 4
-	soakMost  = 7
+	// SoakPeers is the initial number of peers in a soak. Later there are at least soakMinPeers working peers and at most
+	// soakMaxPeers processes.
+	SoakPeers    = 5
+	soakMinPeers = 4
+	soakMaxPeers = 7
 
 	// MaxSoak is the maximum number of faults in a soak.
 	MaxSoak = 100_000
@@ -28,9 +28,9 @@ const (
 	soakLooks = 12  // measurements before each fault; the smallest counts
 	soakPace  = 40  // slowdown factor, so that those steps take seconds
 
-	wholeWithin  = 2 * time.Minute  // for redundancy to be restored
-	reachWithin  = 10 * time.Second // for a victim to reach its point
-	answerWithin = time.Minute      // for the survivors to commit a step
+	wholeWithin   = 2 * time.Minute  // for redundancy to be restored
+	reachWithin   = 10 * time.Second // for a victim to reach its point
+	recoverWithin = time.Minute      // for the survivors to commit a step
 )
 
 // Soak is a run with a long series of kills, stops and graceful leaves. Seed determines each fault's kind, victim and
@@ -65,8 +65,8 @@ func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	if s.Faults < 1 || s.Faults > MaxSoak {
 		return nil, &shoal.ConfigError{Field: "soak", Err: fmt.Errorf("%d is not allowed here, use 1 to %d", s.Faults, MaxSoak)}
 	}
-	if cfg.Peers < soakLeast || cfg.Peers > soakMost {
-		return nil, &shoal.ConfigError{Field: "peers", Err: fmt.Errorf("a soak has %d to %d", soakLeast, soakMost)}
+	if cfg.Peers < soakMinPeers || cfg.Peers > soakMaxPeers {
+		return nil, &shoal.ConfigError{Field: "peers", Err: fmt.Errorf("a soak needs %d to %d peers", soakMinPeers, soakMaxPeers)}
 	}
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	alone := Config{RunFile: cfg.RunFile, Peers: 1, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device, Program: cfg.Program, Verbose: cfg.Verbose}
 	one, undisturbed := Run(ctx, alone)
 	if one == nil {
-		return nil, errors.Join(err, fmt.Errorf("the run without faults, to compare with: %w", undisturbed))
+		return nil, errors.Join(err, fmt.Errorf("the reference run without faults: %w", undisturbed))
 	}
 	r.Soak = t.result(r, one.StateHash)
 	if t.done < s.Faults {
@@ -164,7 +164,7 @@ func (t *soaking) fault(ctx context.Context, n *network) error {
 	t.done++
 	want := n.cfg.Peers
 	if t.rng.IntN(8) == 0 { // vary the number of peers now and then
-		want = soakLeast + t.rng.IntN(soakMost-soakLeast)
+		want = soakMinPeers + t.rng.IntN(soakMaxPeers-soakMinPeers)
 	}
 	for n.processes() < want {
 		if err := n.joinNow(); err != nil {

@@ -88,8 +88,8 @@ func launch(ctx context.Context, cfg Config, drive func(context.Context, *networ
 	if r, err = n.agreed(); err != nil {
 		return nil, err
 	}
-	n.tellLost()
-	if len(n.happenings) > 0 {
+	n.reportLost()
+	if len(n.injections) > 0 {
 		want, err := batches(ctx, cfg.RunFile)
 		if err != nil {
 			return nil, err
@@ -114,7 +114,7 @@ func (n *network) written() error {
 			os.Remove(part)
 		}
 	}
-	return fmt.Errorf("testnet: the trained model was not written to %s: peer 1, which was to do it, was gone before the end, "+
+	return fmt.Errorf("testnet: the trained model was not written to %s: peer 1 left before the end, "+
 		"and nobody took its place", c.Out)
 }
 
@@ -123,7 +123,7 @@ func (c *Config) prepare(file string) error {
 	if c.Program == "" {
 		self, err := os.Executable()
 		if err != nil {
-			return fmt.Errorf("testnet: where is this program: %w", err)
+			return fmt.Errorf("testnet: find this program's executable: %w", err)
 		}
 		c.Program = self
 	}

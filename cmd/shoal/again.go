@@ -81,12 +81,12 @@ func quote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// onlyOnce lists the flags that again does not copy. It sets some itself, and the rest apply to the first start only.
+// onlyOnce lists the flags that resumeLine does not copy. It sets some itself, and the rest apply to the first start only.
 var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan"}
 
-// again returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs the
+// resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs the
 // command to, which may be cmd itself, with args and with those flags of cmd that to accepts.
-func again(cmd, to *cobra.Command, args []string, dir string) string {
+func resumeLine(cmd, to *cobra.Command, args []string, dir string) string {
 	words := append([]string{invokedAnywhere(), to.Name()}, args...)
 	f := cmd.Flags()
 	f.SortFlags = false // keep the user's order

@@ -53,9 +53,9 @@ func TestStepTable(t *testing.T) {
 		{Rank: 1, TimeMS: report.Times{Compute: 123456.7, Commit: 1000}},
 		{Rank: 31},
 	}}
-	const want = `digits, 30 steps of 3 peers: 40.0 ms a step, 1600 samples/s
+	const want = `digits, 30 steps of 3 peers: 40.0 ms per step, 1600 samples/s
 
-Milliseconds of an average step, and percent of it:
+Time in an average step, in milliseconds and percent:
 
 rank    compute parameters     reduce     commit     update       idle     step
    0  20.0  50%   8.0  20%   6.0  15%   2.0   5%   3.0   8%   1.0   2%     40.0

@@ -104,7 +104,7 @@ func TestBenchWireUsage(t *testing.T) {
 		{[]string{"/ip4/192.0.2.7/tcp/4001/p2p/x"}, "is not a peer id"},
 		{[]string{"one", "two"}, `does not take "two"`},
 		{[]string{"--listen", "nowhere"}, "--listen: "},
-		{[]string{"--listen", "127.0.0.1:0", "/ip4/192.0.2.7/tcp/4001"}, "leave the address away"},
+		{[]string{"--listen", "127.0.0.1:0", "/ip4/192.0.2.7/tcp/4001"}, "omit the ADDRESS argument"},
 		{[]string{"--peers", "2"}, "unknown flag: --peers"},
 	} {
 		_, code, stderr := wire(t, tc.args...)
@@ -122,12 +122,12 @@ func TestWireTable(t *testing.T) {
 	}
 	const want = `webtransport, QUIC: round trip 41 us, behind a bulk transfer 123 ms
 
-                             MB/s     CPU s a GB
+                             MB/s   CPU s per GB
 there                      1234.6           0.90
 back                          0.0           0.00
 both ways at once           100.0           0.00
 
-packing                     bytes   left of them  pack MB/s  unpack MB/s   pays
+packing                     bytes   packed bytes  pack MB/s  unpack MB/s   pays
 parameters, float32             4           3.37       1200         1700    yes
 `
 	var b strings.Builder

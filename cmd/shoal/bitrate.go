@@ -19,8 +19,8 @@ var rateUnits = []struct {
 	{"kB", 8e3}, {"KB", 8e3}, {"MB", 8e6}, {"GB", 8e9}, {"B", 8},
 }
 
-// mostBits is more than any link carries in a second.
-const mostBits = 1e15
+// maxBitRate is more than any link carries in a second.
+const maxBitRate = 1e15
 
 func (r *bitRate) Set(text string) error {
 	number, factor := strings.TrimSuffix(strings.TrimSpace(text), "/s"), 0.0
@@ -31,8 +31,8 @@ func (r *bitRate) Set(text string) error {
 		}
 	}
 	n, err := strconv.ParseFloat(number, 64)
-	if n *= factor; err != nil || strings.ContainsAny(number, "xXpP_") || !(n >= 1 && n <= mostBits) {
-		return fmt.Errorf("%.100q is no speed of a network, use one such as 100Mbit, 1Gbit or 10MB (a second)", text)
+	if n *= factor; err != nil || strings.ContainsAny(number, "xXpP_") || !(n >= 1 && n <= maxBitRate) {
+		return fmt.Errorf("%.100q is not a network speed, use one such as 100Mbit, 1Gbit or 10MB (per second)", text)
 	}
 	*r = bitRate(n)
 	return nil

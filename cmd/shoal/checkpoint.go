@@ -122,7 +122,7 @@ func (a *app) checkpointExport() *cobra.Command {
 				if err != nil {
 					return wrongInput{fmt.Errorf("--step: %.100q is not allowed here, use a whole number", step)}
 				}
-				if list = only(list, n); len(list) == 0 {
+				if list = atStep(list, n); len(list) == 0 {
 					return wrongInput{fmt.Errorf("--step: there is no checkpoint of step %d in %s", n, args[0])}
 				}
 			}
@@ -139,8 +139,8 @@ func (a *app) checkpointExport() *cobra.Command {
 	return cmd
 }
 
-// only returns the checkpoints that were taken at step.
-func only(list []shoal.Checkpoint, step int) (of []shoal.Checkpoint) {
+// atStep returns the checkpoints that were taken at step.
+func atStep(list []shoal.Checkpoint, step int) (of []shoal.Checkpoint) {
 	for _, c := range list {
 		if c.Step == step {
 			of = append(of, c)

@@ -155,7 +155,7 @@ func TestGoingBackIsReported(t *testing.T) {
 		t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)
 	}
 	if want := hashOf(t, file); got.StateHash != want || got.ResumedStep != 40 {
-		t.Errorf("state hash %s, want %s; it went on from step %d, want 40", got.StateHash, want, got.ResumedStep)
+		t.Errorf("state hash %s, want %s; it resumed from step %d, want 40", got.StateHash, want, got.ResumedStep)
 	}
 	if len(got.Faults) != 1 || got.Faults[0].StepsLost != 9 || got.Faults[0].SamplesLost != 9*16 || got.Faults[0].SamplesDoubled != 0 {
 		t.Errorf("faults %+v, want one with 9 steps and 144 samples lost", got.Faults)

@@ -28,7 +28,7 @@ func container(t *testing.T, mib int) string {
 		}
 	})
 	if err := os.WriteFile(filepath.Join(dir, limit), fmt.Append(nil, mib<<20), 0); err != nil {
-		t.Skipf("this system limits no memory: %v", err)
+		t.Skipf("this system can't limit memory: %v", err)
 	}
 	return dir
 }

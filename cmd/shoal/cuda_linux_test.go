@@ -32,7 +32,7 @@ func TestGPUPeer(t *testing.T) {
 			t.Errorf("offload %s: peers compute on %v", offload, backends)
 		}
 		if r.StateHash != want {
-			t.Errorf("offload %s: state hash %s, that of one CPU is %s", offload, r.StateHash, want)
+			t.Errorf("offload %s: state hash %s, want %s as on one CPU", offload, r.StateHash, want)
 		}
 	}
 }

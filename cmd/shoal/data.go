@@ -33,7 +33,7 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	for _, text := range data {
 		k, path := runfile.CutSource(text)
 		if k != "" && kind != "" && k != kind {
-			return wrongInput{fmt.Errorf("--data: %s and %s are not learned together, give one kind of data", kind, k)}
+			return wrongInput{fmt.Errorf("--data: %s and %s can't be mixed, give one kind of data", kind, k)}
 		}
 		if kind = cmp.Or(k, kind); path != "" {
 			paths = append(paths, expand(path)...)
@@ -54,7 +54,7 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	case kind == "":
 		kind, err := source.Guess(paths)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("--data: %.200q is no file or folder here, and no data.source: give digits, a path, or %s", strings.Join(data, " "), runfile.Places())
+			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s", strings.Join(data, " "), runfile.Places())
 		}
 		if err != nil {
 			return wrongInput{err}

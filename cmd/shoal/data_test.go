@@ -159,9 +159,9 @@ func TestForms(t *testing.T) {
 		t.Errorf("the model doesn't name its classes: %s, %v", config, err)
 	}
 	for want, data := range map[string][]string{
-		"is no file or folder here, and no data.source: give digits, a path, or mnist:DIR": {at("txet.txt")},
-		"text and tokens are not learned together, give one kind of data":                  {"text:" + at("text.txt"), "tokens:" + at("ids.bin")},
-		"ids.bin: it is numbers of several bytes, not a text":                              {"text:" + at("text.txt"), at("ids.bin")},
+		"is not a file, a folder or a data.source: give digits, a path, or mnist:DIR": {at("txet.txt")},
+		"text and tokens can't be mixed, give one kind of data":                       {"text:" + at("text.txt"), "tokens:" + at("ids.bin")},
+		"ids.bin: it is numbers of several bytes, not a text":                         {"text:" + at("text.txt"), at("ids.bin")},
 	} {
 		args := []string{"testnet", "--peers", "1", "--report", t.TempDir()}
 		for _, d := range data {

@@ -178,7 +178,7 @@ func TestTwoCtrlC(t *testing.T) {
 	for _, p := range stay {
 		s := p.until(t, "two are in the view", func(s *shoal.Status) bool { return s.InView() == 2 })
 		if len(s.Faults) > 0 {
-			t.Errorf("somebody was lost, not seen to leave (%s): %+v", names, s.Faults)
+			t.Errorf("a graceful leave was counted as a fault (%s): %+v", names, s.Faults)
 		}
 	}
 	ends(t, hash, stay...)

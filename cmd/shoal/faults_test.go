@@ -114,14 +114,14 @@ func TestWrongFaultFlags(t *testing.T) {
 		{[]string{"--kill", "9@step:40"}, "there is no peer 9, the run has 4"},
 		{[]string{"--kill", "2@step:4000"}, "the run has only"},
 		{[]string{"--peers", "1", "--kill", "1@step:40"}, "it is the only peer"},
-		{[]string{"--stop", "x@step:40"}, `"x" is nobody`},
-		{[]string{"--leave", "2@step:40:ready"}, "is too much"},
-		{[]string{"--join", "0@step:40"}, "no number of new peers"},
+		{[]string{"--stop", "x@step:40"}, `"x" is not a peer`},
+		{[]string{"--leave", "2@step:40:ready"}, "is unexpected"},
+		{[]string{"--join", "0@step:40"}, "not a valid number of new peers"},
 		{[]string{"--slow", "2"}, "write it as in 2=10"},
 		{[]string{"--slow", "9=10"}, "there is no peer 9"},
 		{[]string{"--slow", "2=0.5"}, "1 to 1000 times slower"},
 		{[]string{"--soak", "0"}, "--soak: 0 is not allowed here"},
-		{[]string{"--soak", "5", "--kill", "1@step:3"}, "--kill: a soak chooses this by itself"},
+		{[]string{"--soak", "5", "--kill", "1@step:3"}, "--kill: can't be combined with --soak"},
 	} {
 		p := startCommand(t, self(t), append([]string{"testnet"}, tc.args...)...)
 		p.refused(t, tc.want)
@@ -140,5 +140,5 @@ func TestChildFlagsAreHidden(t *testing.T) {
 		}
 	}
 	p := startCommand(t, self(t), "up", writeRun(t, smallRun(3)), "--child", "--pause", "self@lunch")
-	p.refused(t, "is no point")
+	p.refused(t, "is not a pause point")
 }

@@ -56,14 +56,14 @@ func (d decimal) Set(text string) error {
 	return d.Value.Set(text)
 }
 
-// inDecimals wraps every integer flag of cmd and its subcommands in a decimal.
-func inDecimals(cmd *cobra.Command) {
+// requireDecimal wraps every integer flag of cmd and its subcommands in a decimal.
+func requireDecimal(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if kind := f.Value.Type(); kind == "int" || kind == "uint64" {
 			f.Value = decimal{f.Value}
 		}
 	})
 	for _, c := range cmd.Commands() {
-		inDecimals(c)
+		requireDecimal(c)
 	}
 }

@@ -100,7 +100,7 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 			if c.late != "" {
 				out.f = func() { block(c.args[len(c.args)-1], c.late) }
 			}
-			code := run(t.Context(), unkept(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)), strings.NewReader(""), &out, &errOut)
+			code := run(t.Context(), withoutModel(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)), strings.NewReader(""), &out, &errOut)
 			stdout, stderr := out.String(), errOut.String()
 			errs := stderr[strings.Index(stderr, "shoal: "):] // skip the progress lines, which --json sends to stderr
 			if code != exitFailed || !strings.Contains(errs, c.want) || strings.Count(errs, "\n") != 1 {
@@ -119,7 +119,7 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 			}
 			var r shoal.Report
 			if err := json.NewDecoder(bytes.NewBufferString(stdout)).Decode(&r); c.json && (err != nil || len(r.StateHash) != 64) {
-				t.Errorf("stdout is no report: %v", err)
+				t.Errorf("stdout is not a report: %v", err)
 			}
 		})
 	}

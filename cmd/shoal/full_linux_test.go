@@ -101,6 +101,6 @@ func TestStoppedOnFullDisk(t *testing.T) {
 	p.says(t, "the trained model won't be kept")
 	p.line(t, "step ")
 	p.cmd.Process.Signal(os.Interrupt)
-	p.says(t, "nothing can be saved now, so training goes on")
+	p.says(t, "nothing can be saved now, so training continues")
 	p.line(t, "state hash")
 }

@@ -19,8 +19,8 @@ var pathFlags = []string{
 // tilde matches a leading ~ in a path, with an optional source prefix as in --data.
 var tilde = regexp.MustCompile(`^([a-z0-9]+:)?~([/\\]|$)`)
 
-// inHome expands a leading ~ to the user's home folder. Shells don't expand it in --out=~/model or text:~/corpus.txt.
-func inHome(path string) (string, error) {
+// expandHome expands a leading ~ to the user's home folder. Shells don't expand it in --out=~/model or text:~/corpus.txt.
+func expandHome(path string) (string, error) {
 	at := tilde.FindStringSubmatch(path)
 	if at == nil || at[2] == `\` && filepath.Separator == '/' {
 		return path, nil
@@ -32,10 +32,10 @@ func inHome(path string) (string, error) {
 	return at[1] + filepath.Join(home, path[len(at[1])+1:]), nil
 }
 
-// pathsInHome applies inHome to a command's arguments and path flags.
-func pathsInHome(cmd *cobra.Command, args []string) (err error) {
+// expandHomeInPaths applies expandHome to a command's arguments and path flags.
+func expandHomeInPaths(cmd *cobra.Command, args []string) (err error) {
 	change := func(path string) string {
-		changed, wrong := inHome(path)
+		changed, wrong := expandHome(path)
 		if wrong != nil {
 			err = wrong
 		}

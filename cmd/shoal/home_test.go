@@ -20,13 +20,13 @@ func TestInHome(t *testing.T) {
 		"~/a/b": filepath.Join(home, "a", "b"), "~": home, "~/": home, "text:~/a.txt": "text:" + filepath.Join(home, "a.txt"),
 		"": "", "a/~/b": "a/~/b", "./~/b": "./~/b", "~a/b": "~a/b", "text:a~/b": "text:a~/b", "shoal:abc": "shoal:abc", "-": "-",
 	} {
-		if got, err := inHome(path); err != nil || got != want {
+		if got, err := expandHome(path); err != nil || got != want {
 			t.Errorf("%q is %q, %v, want %q", path, got, err, want)
 		}
 	}
 	t.Setenv("HOME", "")
 	t.Setenv("USERPROFILE", "")
-	if got, err := inHome("~/a"); err == nil {
+	if got, err := expandHome("~/a"); err == nil {
 		t.Errorf("without a home folder, ~/a is %q", got)
 	}
 }

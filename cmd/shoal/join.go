@@ -35,7 +35,7 @@ func (a *app) joinCommand() *cobra.Command {
 				}
 			}
 			cfg.Files, cfg.Cache = strings.Join(files, "\n"), cache
-			n.goOn = goOn(cmd, nil, nil)
+			n.resumeCommand = resumeCommand(cmd, nil, nil)
 			return a.node(cmd.Context(), &n, cfg)
 		},
 	}
@@ -49,7 +49,7 @@ func (a *app) joinCommand() *cobra.Command {
 	return cmd
 }
 
-var noName = wrongInput{errors.New("--lan: the name is empty, give the run one, as in --lan digits")}
+var noName = wrongInput{errors.New("--lan: the name is empty, give one as in --lan digits")}
 
 // takesLinkUnless requires a link, unless --lan names the run.
 func takesLinkUnless(lan *string) cobra.PositionalArgs {

@@ -17,9 +17,9 @@ const noOut = "none"
 
 const outUsage = "`folder` for the trained model: model.safetensors and config.json"
 
-// shelters returns the places to try when the user named no folder: the current folder, the home folder and the
+// fallbackDirs returns the places to try when the user named no folder: the current folder, the home folder and the
 // temporary folder, in that order.
-func shelters() []string {
+func fallbackDirs() []string {
 	list := []string{""}
 	if home, err := os.UserHomeDir(); err == nil {
 		list = append(list, home)
@@ -27,10 +27,10 @@ func shelters() []string {
 	return append(list, os.TempDir())
 }
 
-// newFolder creates a folder in the first of the shelters that fits accepts. If that is not the current folder, it also
+// newFolder creates a folder in the first of the fallbackDirs that fits accepts. If that is not the current folder, it also
 // returns the reason as err.
 func newFolder(name string, fits func(dir string) error) (dir string, err error) {
-	for _, place := range shelters() {
+	for _, place := range fallbackDirs() {
 		dir, failed := durable.NewFolder(filepath.Join(place, name))
 		if failed == nil {
 			if failed = fits(dir); failed == nil {
@@ -55,7 +55,7 @@ type spare struct {
 
 // spareModel sets cfg.SpareOut, so that the run can fall back to other folders for the model.
 func spareModel(cfg *shoal.Config, heir string) *spare {
-	s := &spare{heir: heir, left: shelters()}
+	s := &spare{heir: heir, left: fallbackDirs()}
 	begun := cfg.OnLive
 	cfg.OnLive = func(l *shoal.Live) {
 		s.run = l.Status().Name
@@ -102,7 +102,7 @@ func keepModel(out string, run *shoal.RunFile, notice func(string)) (dir string,
 		return "", undo
 	}
 	if err != nil {
-		notice(fmt.Sprintf("the trained model will be in %s, since it can't be put here: %v", dir, err))
+		notice(fmt.Sprintf("the trained model will be in %s, since it can't be saved here: %v", dir, err))
 	}
 	return dir, func() { os.Remove(dir) } // removes only an empty folder
 }
@@ -121,8 +121,8 @@ func folderName(run string) string {
 	return name
 }
 
-// tellModel prints the model's folder and a command to try it. data is that command's --data value, or empty.
-func tellModel(w io.Writer, dir, data string) {
+// printModel prints the model's folder and a command to try it. data is that command's --data value, or empty.
+func printModel(w io.Writer, dir, data string) {
 	t, err := shoal.OpenTrained(dir)
 	if err != nil {
 		return // Run has already reported the problem

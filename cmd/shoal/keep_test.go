@@ -65,7 +65,7 @@ func checkModel(t *testing.T, dir, hash string) {
 	t.Helper()
 	config, err := os.ReadFile(filepath.Join(dir, "config.json"))
 	if err != nil || !strings.Contains(string(config), hash) {
-		t.Errorf("%s hasn't the run's model: %v", dir, err)
+		t.Errorf("%s doesn't hold the run's model: %v", dir, err)
 	}
 }
 

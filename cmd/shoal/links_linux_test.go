@@ -28,7 +28,7 @@ func (l *lan) limit(rate string, machines ...int) {
 			tc := exec.Command("tc", "-n", space, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
 				"burst", "64kb", "latency", "50ms")
 			if out, err := tc.CombinedOutput(); err != nil {
-				l.t.Skipf("this system makes no slow links (tc, of package iproute2): %v: %s", err, out)
+				l.t.Skipf("this system can't create slow links (tc, of package iproute2): %v: %s", err, out)
 			}
 		}
 	}

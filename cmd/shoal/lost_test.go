@@ -27,8 +27,8 @@ type kept struct {
 	hash string   // state hash of an undisturbed run
 }
 
-// keepers starts a run of n peers that save every 40 steps. If apart is set, each has its own folder.
-func keepers(t *testing.T, n, steps, lostAfter int, apart bool) (k kept) {
+// startSaving starts a run of n peers that save every 40 steps. If apart is set, each has its own folder.
+func startSaving(t *testing.T, n, steps, lostAfter int, apart bool) (k kept) {
 	t.Helper()
 	r := smallRun(steps)
 	r.Checkpoint.Every, r.Mesh.LostAfter = 40, lostAfter
@@ -77,7 +77,7 @@ func (k *kept) killed(t *testing.T, n int) (left []*program) {
 // late joiner end with the right hash.
 func TestLostShardsGoBack(t *testing.T) {
 	t.Parallel()
-	k := keepers(t, 5, 800, 2, false)
+	k := startSaving(t, 5, 800, 2, false)
 	left := k.killed(t, 2)
 	for _, p := range left {
 		p.says(t, ": going back to the checkpoint of step ")
@@ -91,7 +91,7 @@ func TestLostShardsGoBack(t *testing.T) {
 // rejoin as newcomers when they resume.
 func TestStoppedForTooLong(t *testing.T) {
 	t.Parallel()
-	k := keepers(t, 5, 800, 2, false)
+	k := startSaving(t, 5, 800, 2, false)
 	for _, p := range k.all[:2] {
 		p.cmd.Process.Signal(syscall.SIGSTOP)
 	}
@@ -110,7 +110,7 @@ func TestStoppedForTooLong(t *testing.T) {
 // The run survives another kill during a rollback.
 func TestKilledGoingBack(t *testing.T) {
 	t.Parallel()
-	k := keepers(t, 7, 400, 2, false)
+	k := startSaving(t, 7, 400, 2, false)
 	left := k.killed(t, 2)
 	left[0].says(t, ": going back to the checkpoint of step ")
 	left[1].cmd.Process.Kill()
@@ -121,7 +121,7 @@ func TestKilledGoingBack(t *testing.T) {
 // checkpoint.
 func TestRecoverGoesBack(t *testing.T) {
 	ownCache(t)
-	k := keepers(t, 3, 400, 2, false)
+	k := startSaving(t, 3, 400, 2, false)
 	for _, p := range k.all[:2] {
 		p.cmd.Process.Kill()
 	}
@@ -140,7 +140,7 @@ func TestRecoverGoesBack(t *testing.T) {
 func TestLostShards(t *testing.T) {
 	t.Parallel()
 	for _, peers := range []int{3, 5} {
-		k := keepers(t, peers, 400, 2, true)
+		k := startSaving(t, peers, 400, 2, true)
 		left := k.killed(t, 2)
 		if peers == 3 { // the survivor still holds the folder's lock
 			dir := k.dirs[2]
@@ -199,7 +199,7 @@ func merged(t *testing.T, dirs []string) string {
 func TestLostShardsComeBack(t *testing.T) {
 	t.Parallel()
 	for _, peers := range []int{3, 5} {
-		k := keepers(t, peers, 400, 60, false)
+		k := startSaving(t, peers, 400, 60, false)
 		all := k.all
 		for _, p := range all[1:3] {
 			p.cmd.Process.Signal(syscall.SIGSTOP)
@@ -215,7 +215,7 @@ func TestLostShardsComeBack(t *testing.T) {
 
 // --resume continues a run whose peers were all killed. Without a checkpoint, it starts over and says so.
 func TestResumeWhenAllAreGone(t *testing.T) {
-	k := keepers(t, 2, 400, 60, false)
+	k := startSaving(t, 2, 400, 60, false)
 	file, dir, hash := k.file, k.dirs[0], k.hash
 	for _, p := range k.all {
 		p.cmd.Process.Signal(os.Kill)

@@ -51,7 +51,7 @@ func main() {
 	go func() {
 		<-signals
 		cancel(errInterrupted)
-		untilImpatient(signals, signs)
+		awaitForcedExit(signals, signs)
 		os.Exit(exitInterrupted)
 	}()
 	signal.Ignore(syscall.SIGPIPE) // keep training when a reader such as head exits
@@ -142,7 +142,7 @@ func (a *app) root() *cobra.Command {
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		a.log = a.logger()
-		return pathsInHome(cmd, args)
+		return expandHomeInPaths(cmd, args)
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
 	root.AddCommand(a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
@@ -154,7 +154,7 @@ func (a *app) root() *cobra.Command {
 			Args:  takes(0, ""),
 			Run:   func(*cobra.Command, []string) { fmt.Fprintln(a.stdout, version.Long()) },
 		})
-	inDecimals(root)
+	requireDecimal(root)
 	return root
 }
 
@@ -182,7 +182,7 @@ Commands:
 {{- range .Commands}}{{if .IsAvailableCommand}}
   {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}
 
-shoal help COMMAND tells the flags of a command.
+Run "shoal help COMMAND" to see a command's flags.
 {{- end}}
 {{- if .HasAvailableLocalFlags}}
 
@@ -191,7 +191,7 @@ Flags:
 {{- end}}
 {{- if .HasAvailableInheritedFlags}}
 
-With every command:
+Global flags:
 {{.InheritedFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}
 {{- end}}
 `
@@ -212,7 +212,7 @@ func takes(n int, what string) cobra.PositionalArgs {
 		case len(args) < n:
 			return wrongInput{fmt.Errorf("`%s` needs %s, see `%[1]s --help`", cmd.CommandPath(), what)}
 		case len(args) > n && cmd.Flags().Lookup("run") != nil:
-			return wrongInput{fmt.Errorf("`%s` takes a run file by its flag: --run %s", cmd.CommandPath(), args[n])}
+			return wrongInput{fmt.Errorf("`%s` takes the run file as a flag: --run %s", cmd.CommandPath(), args[n])}
 		case len(args) > n:
 			return wrongInput{fmt.Errorf("`%s` does not take %q, see `%[1]s --help`", cmd.CommandPath(), args[n])}
 		}

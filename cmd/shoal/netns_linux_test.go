@@ -59,7 +59,7 @@ func namespaces(t *testing.T, n int) []string {
 func (l *lan) ip(args ...string) {
 	l.t.Helper()
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
-		l.t.Skipf("this system makes no such network: ip %s: %s", strings.Join(args, " "), strings.TrimSpace(string(out)))
+		l.t.Skipf("this system can't create the network: ip %s: %s", strings.Join(args, " "), strings.TrimSpace(string(out)))
 	}
 }
 
@@ -82,7 +82,7 @@ func (l *lan) namespace(name string) string {
 		}
 		return os.WriteFile(file, []byte("reno"), 0)
 	}); err != nil {
-		l.t.Logf("TCP is as this system has it: %v", err)
+		l.t.Logf("keeping the system's congestion control: %v", err)
 	}
 	return name
 }

@@ -34,7 +34,7 @@ type nodeFlags struct {
 	via              []string
 	lan              string
 	plan             *shoal.Plan             // read from --plan, or nil
-	goOn             func(dir string) string // returns the command that resumes from a checkpoint
+	resumeCommand    func(dir string) string // returns the command that resumes from a checkpoint
 }
 
 // kernelUsage is the help text of --kernel in every command.
@@ -53,7 +53,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.Var(&n.memory, "memory",
 		"memory to offer, as in 512MiB or 4GiB; it sets this peer's share of the model and the work "+
 			"(default: 90% of the machine's or container's memory; on a GPU, its free memory, which is also the limit)")
-	f.IntVar(&n.cores, "cores", 0, "cores to compute with (default: all)")
+	f.IntVar(&n.cores, "cores", 0, "number of cores to use (default: all)")
 	f.StringVar(&n.kernel, "kernel", "", kernelUsage)
 	f.StringVar(&n.device, "device", "", deviceUsage)
 	f.StringSliceVar(&n.listen, "listen", nil, "`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
@@ -64,7 +64,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's part of each checkpoint"+checkpointUsage)
 	f.StringVar(&n.metrics, "metrics", "", "`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
 	f.StringVar(&n.page, "page", n.page, "`address` to serve the join page for browsers on, or none")
-	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout, all else on stderr")
+	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.BoolVar(&n.child, "child", false, "run under testnet: print events on stdout, exit when stdin closes")
 	f.StringVar(&n.heir, "heir", "", "with --child: `folder` for the trained model if the peer meant to keep it is gone")
 	f.StringArrayVar(&n.pauses, "pause", nil, "with --child: wait at this `point`, ROLE@step:N[:PHASE], until the parent acts")
@@ -143,19 +143,19 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if site != nil {
 		defer site.Close()
 	}
-	unobserved, err := observe(&cfg, n.metrics)
+	stopServing, err := observe(&cfg, n.metrics)
 	if err != nil {
 		return err
 	}
-	defer unobserved()
+	defer stopServing()
 	undo, err := makeFolder(n.report)
 	if err != nil {
 		return err
 	}
 	if cfg.RunFile != nil {
-		var unkept func()
-		cfg.Out, unkept = keepModel(n.out, cfg.RunFile, cfg.OnNotice)
-		defer unkept()
+		var removeUnused func()
+		cfg.Out, removeUnused = keepModel(n.out, cfg.RunFile, cfg.OnNotice)
+		defer removeUnused()
 	}
 	kept := new(spare)
 	if n.out != noOut {
@@ -167,7 +167,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	d.Close()
 	var stopped *shoal.PausedError
 	if errors.As(err, &stopped) {
-		err = a.endPaused(paused{stopped, n.checkpoint, n.report, n.goOn}, r, n.json)
+		err = a.endPaused(paused{stopped, n.checkpoint, n.report, n.resumeCommand}, r, n.json)
 	}
 	if r == nil {
 		undo()
@@ -178,7 +178,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	comparePlan(r, n.plan)
 	failed := err
 	if err = errors.Join(err, a.finish(r, n.report, n.json)); kept.dir != "" || failed == nil && cfg.Out != "" {
-		tellModel(a.progressTo(n.json), cmp.Or(kept.dir, cfg.Out), dataFlag(&cfg))
+		printModel(a.progressTo(n.json), cmp.Or(kept.dir, cfg.Out), dataFlag(&cfg))
 	}
 	if site != nil {
 		site.Linger(ctx) // let open pages see that the run is over

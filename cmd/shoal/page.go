@@ -15,8 +15,8 @@ import (
 // noPage is the value of --page that turns the page off.
 const noPage = "none"
 
-// mostPageAddresses limits how many of the page's addresses are printed.
-const mostPageAddresses = 4
+// maxPageAddresses limits how many of the page's addresses are printed.
+const maxPageAddresses = 4
 
 // servePage serves the join page for browsers at the --page address. The page shows the run as soon as this peer has
 // joined it. The server is nil if there is no page.
@@ -82,7 +82,7 @@ func pageLinks(s *page.Server, link string) (ways []string) {
 		return nil
 	}
 	list := s.Addresses()
-	for _, address := range list[:min(len(list), mostPageAddresses)] {
+	for _, address := range list[:min(len(list), maxPageAddresses)] {
 		ways = append(ways, "or in a browser: "+address+"#"+link)
 	}
 	return ways

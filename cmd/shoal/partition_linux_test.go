@@ -57,7 +57,7 @@ func TestPartition(t *testing.T) {
 		all[i].said()
 		s := all[i].status(t)
 		if stopped[i] = s.Step; s.Stuck == "" || s.Leader != "" {
-			t.Errorf("a peer of the smaller part: stuck %q, leader %q", s.Stuck, s.Leader)
+			t.Errorf("a peer in the minority: stuck %q, leader %q", s.Stuck, s.Leader)
 		}
 	}
 	for _, i := range many {
@@ -67,11 +67,11 @@ func TestPartition(t *testing.T) {
 	}
 	for _, i := range few {
 		if s := all[i].status(t); s.Step != stopped[i] || s.Stuck == "" {
-			t.Errorf("a peer of the smaller part is at step %d, it waited at %d (stuck: %q)", s.Step, stopped[i], s.Stuck)
+			t.Errorf("a peer in the minority is at step %d, it waited at %d (stuck: %q)", s.Step, stopped[i], s.Stuck)
 		}
 		for _, line := range all[i].said() {
 			if strings.HasPrefix(line, "step ") {
-				t.Errorf("a peer of the smaller part says %q", line)
+				t.Errorf("a peer in the minority says %q", line)
 			}
 		}
 	}

@@ -19,8 +19,8 @@ const sameSignal = 300 * time.Millisecond
 
 type signsKey struct{}
 
-// getsOn signals that an interrupted process is making progress and needs more time.
-func getsOn(ctx context.Context) {
+// extendDeadline signals that an interrupted process is making progress and needs more time.
+func extendDeadline(ctx context.Context) {
 	if signs, ok := ctx.Value(signsKey{}).(chan struct{}); ok {
 		select {
 		case signs <- struct{}{}:
@@ -29,8 +29,8 @@ func getsOn(ctx context.Context) {
 	}
 }
 
-// untilImpatient returns when the user interrupts again or the deadline passes.
-func untilImpatient(signals <-chan os.Signal, signs <-chan struct{}) {
+// awaitForcedExit returns when the user interrupts again or the deadline passes.
+func awaitForcedExit(signals <-chan os.Signal, signs <-chan struct{}) {
 	start, end := time.Now(), time.NewTimer(patience)
 	for {
 		select {

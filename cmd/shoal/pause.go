@@ -21,7 +21,7 @@ import (
 	"shoal/internal/text"
 )
 
-const pausing = "stopping: what is trained is saved first (Ctrl-C again ends at once, without it)"
+const pausing = "stopping: saving a checkpoint first (press Ctrl-C again to quit without saving)"
 
 // pausable makes the last peer of a run save a checkpoint when it is interrupted. If other peers remain, they take over
 // instead. If there is nowhere to save, training continues. Pass the returned context to shoal.Run.
@@ -38,7 +38,7 @@ func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (runn
 	}
 	cfg.Progress = func(p shoal.Progress) {
 		if saving.Load() {
-			getsOn(ctx)
+			extendDeadline(ctx)
 		}
 		progress(p)
 	}
@@ -52,16 +52,16 @@ func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (runn
 			return
 		}
 		saving.Store(true)
-		getsOn(ctx)
+		extendDeadline(ctx)
 		if folders.find(dir, l.Status().Name, l.CheckPause); len(folders.list) == 0 && l.Status().Step > 0 {
 			notice(folders.none())
-			go holdOut(ctx, running)
+			go keepAlive(ctx, running)
 			return
 		}
 		switch {
 		case l.Last():
 			notice(pausing)
-		case !outlives(ctx, l, dir, notice):
+		case !recoverAlone(ctx, l, dir, notice):
 			cancel(context.Cause(ctx))
 			return
 		}
@@ -76,12 +76,12 @@ func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (runn
 	}
 }
 
-// holdOut keeps an interrupted process alive until its run ends, however long a step takes.
-func holdOut(ctx, running context.Context) {
+// keepAlive keeps an interrupted process alive until its run ends, however long a step takes.
+func keepAlive(ctx, running context.Context) {
 	t := time.NewTicker(savePatience / 4)
 	defer t.Stop()
 	for running.Err() == nil {
-		getsOn(ctx)
+		extendDeadline(ctx)
 		select {
 		case <-t.C:
 		case <-running.Done():
@@ -96,14 +96,14 @@ type pauseFolders struct {
 	err  error    // the first reason why a folder was rejected
 }
 
-// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the shelters.
+// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the fallbackDirs.
 func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 	if given != "" {
 		if p.err = fits(given); p.err == nil {
 			p.list = append(p.list, given)
 		}
 	}
-	for _, place := range shelters() {
+	for _, place := range fallbackDirs() {
 		dir, err := durable.NewFolder(filepath.Join(place, folderName(run)+"-checkpoint"))
 		if err == nil {
 			if err = fits(dir); err != nil {
@@ -120,7 +120,7 @@ func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 
 // none returns the notice for the case that no folder was found.
 func (p *pauseFolders) none() string {
-	return fmt.Sprintf("nothing can be saved now, so training goes on: %v. Ctrl-C again ends it, and what is trained is lost",
+	return fmt.Sprintf("nothing can be saved now, so training continues: %v. Press Ctrl-C again to quit without saving",
 		p.err)
 }
 
@@ -133,13 +133,13 @@ func (p *pauseFolders) tidy() {
 	}
 }
 
-// outlives recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if l
+// recoverAlone recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if l
 // holds the whole model. Otherwise it tells the user about the newest checkpoint.
-func outlives(ctx context.Context, l *shoal.Live, checkpoints string, notice func(string)) bool {
+func recoverAlone(ctx context.Context, l *shoal.Live, checkpoints string, notice func(string)) bool {
 	if l.Status().Stuck == "" {
 		return false
 	}
-	notice("stopping: the others don't answer, so what is trained is saved here (Ctrl-C again ends at once, without it)")
+	notice("stopping: the others don't answer, so saving a checkpoint here (press Ctrl-C again to quit without saving)")
 	limited, end := context.WithTimeout(context.WithoutCancel(ctx), recoverWait)
 	defer end()
 	err := l.Recover(limited)
@@ -155,9 +155,9 @@ func outlives(ctx context.Context, l *shoal.Live, checkpoints string, notice fun
 	if err == nil {
 		return true
 	}
-	text := fmt.Sprintf("what is trained can't be saved by this peer alone: %v", err)
+	text := fmt.Sprintf("this peer can't save a checkpoint on its own: %v", err)
 	if c := newest(checkpoints); c != nil {
-		text += fmt.Sprintf("; the newest checkpoint is of step %d, in %s", c.Step, checkpoints)
+		text += fmt.Sprintf("; the newest checkpoint is from step %d, in %s", c.Step, checkpoints)
 	}
 	notice(text)
 	return false
@@ -193,10 +193,10 @@ func (p paused) tell(w io.Writer) {
 		fmt.Fprintf(w, "step %d of %d could not be saved: %s\n", p.Step, p.Steps, text.Line(p.Err.Error()))
 		c := newest(p.checkpoint)
 		if c == nil {
-			fmt.Fprintln(w, "there is no checkpoint to go on from")
+			fmt.Fprintln(w, "there is no checkpoint to resume from")
 			return
 		}
-		fmt.Fprintf(w, "the newest checkpoint is of step %d, in %s\n", c.Step, p.checkpoint)
+		fmt.Fprintf(w, "the newest checkpoint is from step %d, in %s\n", c.Step, p.checkpoint)
 		p.Dir = p.checkpoint
 	default:
 		fmt.Fprintf(w, "saved       step %d of %d, in %s\n", p.Step, p.Steps, p.Dir)
@@ -204,7 +204,7 @@ func (p paused) tell(w io.Writer) {
 	if p.report != "" {
 		fmt.Fprintf(w, "report      %s\n", filepath.Join(p.report, "report.html"))
 	}
-	fmt.Fprintf(w, "to go on    %s\n", p.again(p.Dir))
+	fmt.Fprintf(w, "to resume   %s\n", p.again(p.Dir))
 }
 
 // endPaused writes a paused run's report and prints how to resume. r is nil if no step was committed.
@@ -230,9 +230,9 @@ func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 	return p.PausedError
 }
 
-// goOn returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or that read
+// resumeCommand returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or that read
 // the run file from stdin, has no run file on disk, so the function writes one next to the checkpoint.
-func goOn(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string) string {
+func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string) string {
 	return func(dir string) string {
 		up, files := cmd, slices.Clone(args)
 		if cmd.Name() == "join" {
@@ -242,7 +242,7 @@ func goOn(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string
 		if beside {
 			c := newest(dir)
 			if c == nil {
-				return again(cmd, up, nil, dir)
+				return resumeLine(cmd, up, nil, dir)
 			}
 			files = []string{filepath.Join(dir, "run.yaml")}
 			if err := durable.Write(files[0], []byte(c.RunFile), 0o666); err != nil {
@@ -257,7 +257,7 @@ func goOn(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string
 				files = append(files, "--data", run.Data.Source+":"+absolute(path))
 			}
 		}
-		return again(cmd, up, files, dir)
+		return resumeLine(cmd, up, files, dir)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 			join.says(t, "this peer is alone now")
 			return join
 		}, closed},
-		"the last one, whose other has died": {func() *program {
+		"the last one, after the other died": {func() *program {
 			up := startProgram(t, "up", file, "--peers", "2", "--listen", "127.0.0.1:0", "--slow=12")
 			join := startProgram(t, "join", up.line(t, "shoal:"), "--listen", "127.0.0.1:0", "--slow=12")
 			join.line(t, "step ")
@@ -59,12 +59,12 @@ func TestStoppedRunGoesOn(t *testing.T) {
 			}
 			p.cmd.Process.Signal(c.signal)
 			p.line(t, "saved       step ")
-			command := strings.TrimPrefix(p.line(t, "to go on    "), "to go on    "+invoked())
+			command := strings.TrimPrefix(p.line(t, "to resume   "), "to resume   "+invoked())
 			if code := p.end(t, patient); code != exitInterrupted || p.stderr.Len() > 0 {
 				t.Errorf("exit code %d, stderr %q", code, p.stderr)
 			}
 			if _, err := os.Stat(filepath.Join(p.cmd.Dir, "digits")); err == nil {
-				t.Error("the folder of the model that isn't there yet is left")
+				t.Error("an empty model folder was left behind")
 			}
 			again := exec.Command("sh", "-c", "exec "+quote(self(t))+command)
 			again.Dir = t.TempDir() // the command must work from any folder
@@ -95,7 +95,7 @@ func TestStoppedRunOfData(t *testing.T) {
 	p := begin(t, cmd)
 	p.line(t, "step ")
 	p.cmd.Process.Signal(os.Interrupt)
-	command := p.line(t, "to go on ")
+	command := p.line(t, "to resume ")
 	p.end(t, patient)
 	for _, want := range []string{" up --data " + data + " ", " --checkpoint " + cmd.Dir} {
 		if !strings.Contains(command, want) {

@@ -18,7 +18,7 @@ func TestReaderThatGoes(t *testing.T) {
 		{"testnet", "--run", writeRun(t, smallRun(20)), "--peers", "2", "--report", report},
 		{"help"},
 	} {
-		cmd := exec.Command(self(t), unkept(args)...)
+		cmd := exec.Command(self(t), withoutModel(args)...)
 		var stderr bytes.Buffer
 		cmd.Stderr = &stderr
 		out, err := cmd.StdoutPipe()

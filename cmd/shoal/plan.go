@@ -79,17 +79,17 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		fmt.Fprintln(&b, strings.TrimRight(fmt.Sprintf("%-23s %14s  %s", name, value, note), " "))
 	}
 	row("parameters", report.Count(p.ModelParameters), "")
-	row("memory between steps", report.Bytes(p.RestBytes), "of each peer, tensors alone")
-	row("memory in a step", report.Bytes(p.PeakBytes), "of equal peers; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes)))
+	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
+	row("memory in a step", report.Bytes(p.PeakBytes), "per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes)))
 	fits := "this is enough"
 	if !p.Fits {
 		fits = "THIS IS TOO LITTLE"
 	}
-	row("memory that is offered", report.Bytes(p.LimitBytes), fits)
-	row("received in a step", report.Bytes(p.StepTraffic), "by each peer, as much sent; unpacked")
+	row("memory offered", report.Bytes(p.LimitBytes), fits)
+	row("received in a step", report.Bytes(p.StepTraffic), "per peer, unpacked; each sends as much")
 	row("received in the run", report.Bytes(p.RunTraffic), "with retry and evaluation")
 	row("packed to", fmt.Sprintf("%.0f%%", 100*p.Packed), "wire.packing: "+p.Packing)
-	row("microbatches", fmt.Sprintf("%d of %d", p.Share, p.Microbatches), "of a step, the most that a peer computes")
+	row("microbatches", fmt.Sprintf("%d of %d", p.Share, p.Microbatches), "per step, on the busiest peer")
 	row("computing", seconds(p.ComputeSeconds), fmt.Sprintf("%s, %s, %s here", p.Backend, counted(p.Cores, "core"), counted(p.Here, "peer")))
 	if p.NetworkSeconds == nil {
 		row("network", "left out", "say how fast it is with --link")
@@ -99,13 +99,13 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	}
 	row("step", seconds(p.StepSeconds), "")
 	all, alone := p.SamplesPerSecond, p.AloneSamplesPerSecond
-	row("samples", threeDigits(all), "a second, of all peers")
+	row("samples", threeDigits(all), "per second, all peers together")
 	if alone > 0 {
-		row("samples alone", threeDigits(alone), "a second, of one such peer without others")
+		row("samples alone", threeDigits(alone), "per second, one such peer alone")
 	}
 	if alone > all {
 		fmt.Fprintf(&b, "\n%d peers are slower than one: %s samples a second, and %s alone.\n"+
-			"Train alone, or take a larger train.batch: it has more work for the same bytes.\n",
+			"Train alone, or raise train.batch to do more work for the same traffic.\n",
 			p.Peers, threeDigits(all), threeDigits(alone))
 	}
 	_, err := io.WriteString(w, b.String())
@@ -137,9 +137,9 @@ func readPlan(file string, run *shoal.RunFile, peers int) (*shoal.Plan, error) {
 	if err := json.Unmarshal(text.UTF8(b), p); err != nil {
 		var kind *json.UnmarshalTypeError
 		if errors.As(err, &kind) {
-			err = fmt.Errorf("%s is a %s there", kind.Field, kind.Value)
+			err = fmt.Errorf("%s can't be a %s", kind.Field, kind.Value)
 		}
-		return nil, wrongInput{fmt.Errorf("--plan: %s is no plan, make one with shoal plan --json (%w)", file, err)}
+		return nil, wrongInput{fmt.Errorf("--plan: %s is not a plan, make one with shoal plan --json (%w)", file, err)}
 	}
 	if err := p.Check(run, peers); err != nil {
 		return nil, wrongInput{fmt.Errorf("--plan: %s: %w", file, err)}

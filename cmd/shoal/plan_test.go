@@ -51,7 +51,7 @@ func TestBitRate(t *testing.T) {
 func shoalOut(t *testing.T, args ...string) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	if code := run(t.Context(), unkept(args), strings.NewReader(""), &stdout, &stderr); code != exitOK {
+	if code := run(t.Context(), withoutModel(args), strings.NewReader(""), &stdout, &stderr); code != exitOK {
 		t.Fatalf("%q: exit code %d, stderr %q", args, code, stderr.String())
 	}
 	return stdout.String()
@@ -104,7 +104,7 @@ func TestPlan(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--plan: " + plan + ": it is about 2 peers, and this run begins with 3": {"testnet", "--run", file, "--peers", "3", "--plan", plan},
 		"--plan: " + plan + ": it is about another run file":                    {"up", "-", "--peers", "2", "--plan", plan},
-		"--plan: " + file + " is no plan":                                       {"up", file, "--plan", file},
+		"--plan: " + file + " is not a plan":                                    {"up", file, "--plan", file},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, strings.NewReader("name: other"), &stdout, &stderr)
@@ -143,7 +143,7 @@ func TestPlanSpeed(t *testing.T) {
 		off := took[1]/p.StepSeconds - 1
 		t.Logf("%d peers: planned %s, measured %s, %s and %s: %+.0f%%", peers, seconds(p.StepSeconds), seconds(took[0]), seconds(took[1]), seconds(took[2]), 100*off)
 		if math.Abs(off) > 0.25 {
-			t.Errorf("%d peers: a step took %s, planned was %s", peers, seconds(took[1]), seconds(p.StepSeconds))
+			t.Errorf("%d peers: a step took %s, planned %s", peers, seconds(took[1]), seconds(p.StepSeconds))
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (p *program) name(t *testing.T) string {
 // lost waits until the program says that a peer was lost.
 func (p *program) lost(t *testing.T, name string) {
 	t.Helper()
-	p.find(t, "tells that "+name+" was lost", func(line string) bool {
+	p.find(t, "says that "+name+" was lost", func(line string) bool {
 		return strings.Contains(line, name+" (rank ") && strings.Contains(line, " lost")
 	})
 }
@@ -68,7 +68,7 @@ func (p *program) until(t *testing.T, what string, fits func(*shoal.Status) bool
 		case <-p.exited:
 			t.Fatalf("it ended before %s; stderr: %s", what, p.stderr)
 		case <-deadline:
-			t.Fatalf("it is not so that %s: %+v, %v; stderr: %s", what, s, err, p.stderr)
+			t.Fatalf("timed out waiting until %s: %+v, %v; stderr: %s", what, s, err, p.stderr)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}

@@ -17,7 +17,7 @@ func TestRateAfterComingBack(t *testing.T) {
 	back := shoal.Progress{Step: 300, Steps: 450, Loss: 1.5, Samples: 64 * 300, Elapsed: 100 * time.Millisecond, Peers: 4}
 	r.add(back)
 	if line := progressLine(back, &r); strings.Contains(line, "samples/s") {
-		t.Errorf("a speed is told from before and after: %s", line)
+		t.Errorf("the speed includes steps from before the rejoin: %s", line)
 	}
 	back.Step, back.Samples, back.Elapsed = 301, 64*301, 300*time.Millisecond
 	r.add(back)

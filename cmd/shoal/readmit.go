@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) readmitCommand() *cobra.Command {
-	var c chosen
+	var c selector
 	cmd := &cobra.Command{
 		Use:        "readmit PEER",
 		SuggestFor: []string{"unban", "allow", "pardon", "lift"},

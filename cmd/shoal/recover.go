@@ -21,7 +21,7 @@ import (
 const recoverTime = time.Minute
 
 func (a *app) recoverCommand() *cobra.Command {
-	var c chosen
+	var c selector
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover [RUN-ID]",
@@ -73,7 +73,7 @@ func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error 
 		return fmt.Errorf("not recovered: %w", err)
 	}
 	n := st.InView()
-	_, err = fmt.Fprintf(a.stdout, "the run goes on with %s, in generation %d of its log\n", counted(n, "peer"), st.Generation)
+	_, err = fmt.Fprintf(a.stdout, "the run continues with %s, in generation %d of its log\n", counted(n, "peer"), st.Generation)
 	return unlessGone(err)
 }
 
@@ -90,8 +90,8 @@ func recoveryPlan(st *status.Status) string {
 
 // confirm asks the user to confirm. It fails if stdin is not a terminal.
 func (a *app) confirm(ctx context.Context) error {
-	if !person(a.stdin) {
-		return wrongInput{errors.New("nobody can be asked here: say --yes to recover")}
+	if !interactive(a.stdin) {
+		return wrongInput{errors.New("can't ask for confirmation without a terminal: pass --yes to recover")}
 	}
 	fmt.Fprint(a.stdout, "Recover? [y/N] ")
 	answer := make(chan string, 1)
@@ -110,8 +110,8 @@ func (a *app) confirm(ctx context.Context) error {
 	}
 }
 
-// person reports whether r is a character device, such as a terminal.
-func person(r io.Reader) bool {
+// interactive reports whether r is a character device, such as a terminal.
+func interactive(r io.Reader) bool {
 	f, ok := r.(interface{ Stat() (fs.FileInfo, error) })
 	if !ok {
 		return false

@@ -109,7 +109,7 @@ func (a *app) readRunFile(path string) (*runfile.Draft, error) {
 	}
 	d := runfile.Read(text)
 	d.MapPaths(func(files string) string {
-		files, wrong := inHome(files)
+		files, wrong := expandHome(files)
 		if wrong != nil {
 			err = wrong
 		}
@@ -144,17 +144,17 @@ func (f faultyFile) where() string {
 	return f.path
 }
 
-// most limits how many of a run file's problems are printed.
-const most = 20
+// maxProblems limits how many of a run file's problems are printed.
+const maxProblems = 20
 
 // list formats the problems, one per line.
 func (f faultyFile) list() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d faults in %s:\n", len(f.Faults), text.Line(f.where()))
-	for _, one := range f.Faults[:min(most, len(f.Faults))] {
+	for _, one := range f.Faults[:min(maxProblems, len(f.Faults))] {
 		fmt.Fprintf(&b, "  %s\n", text.Line(one.String()))
 	}
-	if more := len(f.Faults) - most; more > 0 {
+	if more := len(f.Faults) - maxProblems; more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
 	}
 	return b.String()
@@ -213,14 +213,14 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	if errors.As(err, &faults) {
 		for i := range faults {
 			if f := &faults[i]; path != "" && f.Key == "data.source" && f.Line == 0 { // the value came from --data
-				f.Problem += "; `shoal init --data` prints a run file for these data"
+				f.Problem += "; `shoal init --data` prints a run file for this data"
 			}
 		}
 		return nil, wrongInput{faultyFile{path, faults}}
 	}
 	if r.Model.Type == runfile.Custom {
 		return nil, wrongInput{errors.New("custom means that a Go program supplies the model and the data: " +
-			"start the run by that program, as examples/ownmodel does")}
+			"start the run from that program, as examples/ownmodel does")}
 	}
 	return &r, nil
 }

@@ -20,8 +20,8 @@ var units = []struct {
 	{"K", 1 << 10}, {"M", 1 << 20}, {"G", 1 << 30}, {"T", 1 << 40}, {"B", 1},
 }
 
-// mostBytes is more than any machine offers.
-const mostBytes = 1 << 50
+// maxByteSize is more than any machine offers.
+const maxByteSize = 1 << 50
 
 func (s *byteSize) Set(text string) error {
 	number, factor := strings.ToUpper(strings.TrimSpace(text)), 1.0
@@ -33,10 +33,10 @@ func (s *byteSize) Set(text string) error {
 	}
 	n, err := strconv.ParseFloat(number, 64)
 	if n *= factor; err != nil && !errors.Is(err, strconv.ErrRange) || strings.ContainsAny(number, "XP_NI") || !(n >= 1) {
-		return fmt.Errorf("%.100q is no size, use one such as 512MiB, 4GiB or 2GB", text)
+		return fmt.Errorf("%.100q is not a size, use one such as 512MiB, 4GiB or 2GB", text)
 	}
-	if n > mostBytes {
-		return fmt.Errorf("%.100q is more than any machine has, at most %d TiB are allowed", text, mostBytes>>40)
+	if n > maxByteSize {
+		return fmt.Errorf("%.100q is more than any machine has, the limit is %d TiB", text, maxByteSize>>40)
 	}
 	*s = byteSize(n)
 	return nil

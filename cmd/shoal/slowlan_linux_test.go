@@ -69,7 +69,7 @@ func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN 
 	for i := range l.machines {
 		socket, err := l.socket(port(i))
 		if err != nil {
-			t.Skipf("this system makes no such switch: %v", err)
+			t.Skipf("this system can't create the switch: %v", err)
 		}
 		l.ports = append(l.ports, &slowPort{socket: socket})
 	}
@@ -86,7 +86,7 @@ func (l *slowLAN) shape(namespace, device, rate string) {
 	l.t.Helper()
 	out, err := exec.Command("tc", "-n", namespace, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "64kb", "latency", "50ms").CombinedOutput()
 	if err != nil {
-		l.t.Skipf("this system makes no slow links: %s", out)
+		l.t.Skipf("this system can't create slow links: %s", out)
 	}
 }
 
@@ -141,7 +141,7 @@ func (l *slowLAN) carry() {
 	defer close(l.ended)
 	runtime.LockOSThread() // and never unlocked: the thread ends here
 	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
-		l.t.Logf("the switch has to wait for a processor as others do: %v", err)
+		l.t.Logf("the switch runs at normal priority: %v", err)
 	}
 	tick := unix.NsecToTimespec(switchTick.Nanoseconds())
 	buf := make([]byte, largestFrame)
@@ -248,7 +248,7 @@ func TestSlowLAN(t *testing.T) {
 	}
 	defer client.Close()
 	if took := time.Since(begin); took < 2*delay || took > 6*delay {
-		t.Errorf("to connect took %v, and before that %v, want some more than %v", took, begin.Sub(first), 2*delay)
+		t.Errorf("connecting took %v (the first time %v), want a little over %v", took, begin.Sub(first), 2*delay)
 	}
 	var there []net.Conn
 	for range 2 {

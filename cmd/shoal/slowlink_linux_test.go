@@ -47,7 +47,7 @@ func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report 
 	for i := 1; i < len(l.machines); i++ {
 		all = append(all, l.start(i, "join", link, "--cores", "1"))
 	}
-	up.find(t, "tells of the first step", func(line string) bool { return strings.HasPrefix(line, "step 1/") })
+	up.find(t, "reports the first step", func(line string) bool { return strings.HasPrefix(line, "step 1/") })
 	first()
 	for _, p := range all {
 		if code := p.end(t, patient); code != exitOK {

@@ -16,16 +16,16 @@ import (
 // answerTime is how long a local process may take to report its status.
 const answerTime = 5 * time.Second
 
-// chosen selects a local process by --pid or run id.
-type chosen struct{ pid int }
+// selector selects a local process by --pid or run id.
+type selector struct{ pid int }
 
-func (c *chosen) add(cmd *cobra.Command) {
+func (c *selector) add(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&c.pid, "pid", 0, "process `id`, to choose among several local peers")
 	cmd.Args = func(cmd *cobra.Command, args []string) error { return takes(min(len(args), 1), "")(cmd, args) }
 }
 
 // find returns the matching processes. It fails if there are none.
-func (c *chosen) find(args []string) ([]localapi.Process, error) {
+func (c *selector) find(args []string) ([]localapi.Process, error) {
 	list, err := localapi.List()
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (c *chosen) find(args []string) ([]localapi.Process, error) {
 }
 
 func (a *app) statusCommand() *cobra.Command {
-	var c chosen
+	var c selector
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status [RUN-ID]",
@@ -52,7 +52,7 @@ func (a *app) statusCommand() *cobra.Command {
 				return err
 			}
 			if len(list) > 1 {
-				return a.listed(list, asJSON)
+				return a.printProcesses(list, asJSON)
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), answerTime)
 			defer cancel()
@@ -71,8 +71,8 @@ func (a *app) statusCommand() *cobra.Command {
 	return cmd
 }
 
-// listed prints the processes that the user must choose from.
-func (a *app) listed(list []localapi.Process, asJSON bool) error {
+// printProcesses prints the processes that the user must choose from.
+func (a *app) printProcesses(list []localapi.Process, asJSON bool) error {
 	if asJSON {
 		return severalError(list)
 	}
@@ -98,5 +98,5 @@ func severalError(list []localapi.Process) error {
 	if len(list) > most {
 		pids = append(pids, "...")
 	}
-	return wrongInput{fmt.Errorf("%d processes are in a run, choose one by --pid: %s", len(list), strings.Join(pids, ", "))}
+	return wrongInput{fmt.Errorf("%d processes are in a run, choose one with --pid: %s", len(list), strings.Join(pids, ", "))}
 }

@@ -84,19 +84,19 @@ func TestStatusAndRecover(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	_, line := ask(t, exitFailed, "status", "77")
-	has(t, line, fmt.Sprintf(`whose id begins with "77", but %d (run 5f0c9a)`, os.Getpid()))
+	has(t, line, fmt.Sprintf(`whose id begins with "77"; found %d (run 5f0c9a)`, os.Getpid()))
 	_, line = ask(t, exitFailed, "recover", "--yes")
 	has(t, line, "not stuck")
 
 	r.st.Stuck = "2 of 3 voters are gone"
 	text, line = ask(t, exitWrongInput, "recover")
 	has(t, text, "2 of 3 voters are gone")
-	has(t, line, "say --yes")
+	has(t, line, "pass --yes")
 	if r.st.Generation > 0 {
-		t.Error("it has recovered though nobody said yes")
+		t.Error("it recovered without confirmation")
 	}
 	text, _ = ask(t, exitOK, "recover", "--yes", "--pid", fmt.Sprint(os.Getpid()))
-	has(t, text, "goes on with 2 peers, in generation 1 of its log")
+	has(t, text, "continues with 2 peers, in generation 1 of its log")
 	_, line = ask(t, exitFailed, "recover", "--yes")
 	has(t, line, "not recovered")
 	has(t, line, "once is enough")
@@ -107,16 +107,16 @@ func TestSeveralProcesses(t *testing.T) {
 	list := []localapi.Process{{PID: 4, RunID: "5f0c", Name: "digits"}, {PID: 5, RunID: "77aa", Name: "text"}}
 	var out bytes.Buffer
 	a := &app{stdout: &out}
-	if err := a.listed(list, false); err != nil {
+	if err := a.printProcesses(list, false); err != nil {
 		t.Fatal(err)
 	}
 	has(t, out.String(), "4    5f0c  digits")
 	has(t, out.String(), "`shoal status --pid 4`")
-	err := a.listed(list, true)
+	err := a.printProcesses(list, true)
 	if !errors.As(err, &wrongInput{}) {
 		t.Errorf("as JSON: %v", err)
 	}
-	has(t, err.Error(), "choose one by --pid: 4, 5")
+	has(t, err.Error(), "choose one with --pid: 4, 5")
 }
 
 func TestAgreed(t *testing.T) {
@@ -160,7 +160,7 @@ func TestReadmit(t *testing.T) {
 		{"status", exitOK, "slow  learner  standing by"},
 		{"readmit", exitWrongInput, "needs the id of a banned peer"},
 		{"readmit 1", exitWrongInput, "give more of the id"},
-		{"readmit quick", exitWrongInput, "is not banned; these are: …aaaaaaa1, …bbbbbbb1"},
+		{"readmit quick", exitWrongInput, "is not banned; banned peers: …aaaaaaa1, …bbbbbbb1"},
 		{"readmit …aaaaaaa1", exitOK, "peer …aaaaaaa1 may join again"},
 		{"readmit 12D3KooWbbbbbbb1", exitOK, "peer …bbbbbbb1 may join again"},
 		{"readmit bbbbbbb1", exitWrongInput, "nobody is banned"},

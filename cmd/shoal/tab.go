@@ -36,7 +36,7 @@ func (a *app) tabCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.Var(&memory, "memory", "memory to offer")
-	f.IntVar(&c.Child.Cores, "cores", 0, "cores to compute with")
+	f.IntVar(&c.Child.Cores, "cores", 0, "number of cores to use")
 	f.StringArrayVar(&c.Child.Points, "pause", nil, "wait at this `point` until the parent acts")
 	f.Float64Var(&c.Child.Slow, "slow", 0, "compute this `many` times slower")
 	f.StringVar(&dist, "dist", "", "`folder` with the built peer (default: the one embedded in this program)")

@@ -47,14 +47,14 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.IntSliceVar(&cfg.Weights, "weights", nil, "memory that each peer offers, relative to the others, as in `4,2,1,1`")
 	f.StringVar(&file, "run", "", "run `file` (default: the one that shoal init prints)")
 	f.StringVar(&report, "report", "shoal-report", "`folder` for the report")
-	f.StringVar(&cfg.Out, "out", "", outUsage+", or none (default: a new one with the run's name)")
+	f.StringVar(&cfg.Out, "out", "", outUsage+", or none (default: a new folder named after the run)")
 	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for all peers' checkpoints"+checkpointUsage)
 	f.BoolVar(&cfg.Resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder")
-	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout, all else on stderr")
+	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.DurationVar(&cfg.Timeout, "timeout", 0, "give up after this `time`, as in 90s or 10m (default: never)")
 	f.StringVar(&kernel, "kernel", "", kernelUsage)
 	f.StringArrayVar(&devices, "device", nil, "`device` for all peers (cpu, cuda, cuda:N or auto), or PEER=DEVICE for one, as in 1=cuda (default: cpu)")
-	f.StringVar(&plan, "plan", "", "`file` with what shoal plan --json printed for this run, for the report to compare (default: none)")
+	f.StringVar(&plan, "plan", "", "`file` from shoal plan --json, to compare with in the report (default: none)")
 	faults.add(cmd)
 	f.IntVar(&soak, "soak", 0, "`number` of random kills, stops and leaves to inject into a tiny run; --seed picks them")
 	o := addOverrides(cmd)
@@ -79,7 +79,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		if f.Changed("soak") {
 			for _, name := range []string{"run", "steps", "kill", "stop", "leave", "join", "checkpoint", "out", "browsers"} {
 				if f.Changed(name) {
-					return wrongInput{fmt.Errorf("--%s: a soak chooses this by itself", name)}
+					return wrongInput{fmt.Errorf("--%s: can't be combined with --soak", name)}
 				}
 			}
 			if !f.Changed("peers") {
@@ -118,9 +118,9 @@ func (a *app) testnetCommand() *cobra.Command {
 		if f.Changed("soak") {
 			cfg.Out = ""
 		} else {
-			var unkept func()
-			cfg.Out, unkept = keepModel(cfg.Out, cfg.RunFile, d.Notice)
-			defer unkept()
+			var removeUnused func()
+			cfg.Out, removeUnused = keepModel(cfg.Out, cfg.RunFile, d.Notice)
+			defer removeUnused()
 			cfg.PauseFolder = func() (string, error) {
 				if len(folders.list) == 0 {
 					return "", errInterrupted
@@ -135,7 +135,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		cfg.Progress = func(p shoal.Progress) {
 			trains.Store(true)
 			if ctx.Err() != nil {
-				getsOn(ctx)
+				extendDeadline(ctx)
 			}
 			d.Progress(p)
 		}
@@ -143,11 +143,11 @@ func (a *app) testnetCommand() *cobra.Command {
 		stop := context.AfterFunc(ctx, func() {
 			defer close(decided)
 			if cfg.PauseFolder != nil && trains.Load() {
-				getsOn(ctx)
+				extendDeadline(ctx)
 				fits := func(dir string) error { return shoal.CheckPause(*cfg.RunFile, dir) }
 				if folders.find(cfg.Checkpoint, cfg.RunFile.Name, fits); len(folders.list) == 0 {
 					d.Notice(folders.none())
-					go holdOut(ctx, running)
+					go keepAlive(ctx, running)
 					return
 				}
 				d.Notice(pausing)
@@ -162,7 +162,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		d.Close()
 		var stopped *shoal.PausedError
 		if errors.As(err, &stopped) {
-			err = a.endPaused(paused{stopped, cfg.Checkpoint, report, goOn(cmd, nil, nil)}, r, asJSON)
+			err = a.endPaused(paused{stopped, cfg.Checkpoint, report, resumeCommand(cmd, nil, nil)}, r, asJSON)
 		}
 		if r == nil {
 			undo()
@@ -173,7 +173,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		comparePlan(r, planned)
 		failed := err
 		if err = errors.Join(err, a.finish(r, report, asJSON)); failed == nil && cfg.Out != "" {
-			tellModel(a.progressTo(asJSON), cfg.Out, dataFlag(&shoal.Config{RunFile: cfg.RunFile}))
+			printModel(a.progressTo(asJSON), cfg.Out, dataFlag(&shoal.Config{RunFile: cfg.RunFile}))
 		}
 		return err
 	}

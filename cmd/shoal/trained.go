@@ -81,7 +81,7 @@ func (a *app) evalCommand() *cobra.Command {
 				return err
 			}
 			if e.OtherData != "" {
-				fmt.Fprintf(a.stdout, "other data  than the run learned from: %s\n", e.OtherData)
+				fmt.Fprintf(a.stdout, "other data  differs from the training data: %s\n", e.OtherData)
 			}
 			fmt.Fprintf(a.stdout, "accuracy    %.2f%% of %d held-out labels, loss %.4f\n", 100*e.Accuracy, e.Labels, e.Loss)
 			return nil
@@ -89,7 +89,7 @@ func (a *app) evalCommand() *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage)
 	cmd.Flags().BoolVar(&other, "other-data", false, "allow --data to differ from the training data")
-	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "cores to compute with (default: all)")
+	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
 	cmd.Flags().StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	cmd.Flags().StringVar(&cfg.Device, "device", "", deviceUsage)
 	return cmd

@@ -19,12 +19,12 @@ import (
 func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	code = run(t.Context(), unkept(args), strings.NewReader(""), &out, &errs)
+	code = run(t.Context(), withoutModel(args), strings.NewReader(""), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
-// unkept adds --out none unless args has --out, so that runs don't write models into the source tree.
-func unkept(args []string) []string {
+// withoutModel adds --out none unless args has --out, so that runs don't write models into the source tree.
+func withoutModel(args []string) []string {
 	if (args[0] == "up" || args[0] == "testnet") && !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--out") }) {
 		return append(slices.Clone(args), "--out", "none")
 	}
@@ -77,7 +77,7 @@ func TestTrainedModel(t *testing.T) {
 	}
 
 	if text, err := os.ReadFile(filepath.Join(dir, "config.json")); err != nil || strings.Contains(string(text), file) {
-		t.Errorf("config.json tells where this machine has its files (%v)", err)
+		t.Errorf("config.json reveals a local path (%v)", err)
 	}
 	code, out, errs := command(t, "eval", dir, "--data", "text:"+file)
 	if want := fmt.Sprintf("loss %.4f", loss); code != exitOK || !strings.Contains(out, want) {
@@ -118,7 +118,7 @@ func TestTrainedModel(t *testing.T) {
 		t.Errorf("eval on other data: exit code %d, %q", code, errs)
 	}
 	code, out, errs = command(t, "eval", dir, "--data", "text:"+other, "--other-data")
-	if code != exitOK || !strings.HasPrefix(out, "other data  than the run learned from: text has 4200 bytes") {
+	if code != exitOK || !strings.HasPrefix(out, "other data  differs from the training data: text has 4200 bytes") {
 		t.Errorf("eval on other data that are allowed: exit code %d, %q, %q", code, out, errs)
 	}
 	config, err := os.ReadFile(filepath.Join(dir, "config.json"))

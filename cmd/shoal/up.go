@@ -49,12 +49,12 @@ func (a *app) upCommand() *cobra.Command {
 					return err
 				}
 			}
-			n.goOn = goOn(cmd, args, cfg.RunFile)
+			n.resumeCommand = resumeCommand(cmd, args, cfg.RunFile)
 			return a.node(cmd.Context(), &n, cfg)
 		},
 	}
 	n.add(cmd)
-	cmd.Flags().Lookup("out").Usage += ", or none (default: a new one with the run's name)"
+	cmd.Flags().Lookup("out").Usage += ", or none (default: a new folder named after the run)"
 	o = &overrides{cmd: cmd}
 	overrideData(o)
 	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer, in any run, through which others can find this run")
@@ -62,6 +62,6 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder, which must hold all peers' files")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
 	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
-	cmd.Flags().StringVar(&plan, "plan", "", "`file` with what shoal plan --json printed for this run, for the report to compare (default: none)")
+	cmd.Flags().StringVar(&plan, "plan", "", "`file` from shoal plan --json, to compare with in the report (default: none)")
 	return cmd
 }

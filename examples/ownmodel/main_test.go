@@ -25,7 +25,7 @@ func TestDataIsAFunctionOfTheIndex(t *testing.T) {
 		t.Error("sample 3 depends on what else is read")
 	}
 	if held := read(spirals{first: 6000, n: 1000}, 0); held.Floats[0] == whole.Floats[0] {
-		t.Error("the held-out samples are those of the training")
+		t.Error("the held-out samples repeat the training samples")
 	}
 }
 

@@ -35,11 +35,11 @@ func Pick(list []Process, pid int, run string) ([]Process, error) {
 	case len(fit) > 0:
 		return fit, nil
 	case pid != 0 && run == "":
-		return nil, fmt.Errorf("%w with id %d, but %s", ErrNone, pid, others(list))
+		return nil, fmt.Errorf("%w with process id %d; found %s", ErrNone, pid, others(list))
 	case pid != 0:
-		return nil, fmt.Errorf("%w %.40q with id %d, but %s", ErrNone, run, pid, others(list))
+		return nil, fmt.Errorf("%w %.40q with process id %d; found %s", ErrNone, run, pid, others(list))
 	}
-	return nil, fmt.Errorf("%w whose id begins with %.40q, but %s", ErrNone, run, others(list))
+	return nil, fmt.Errorf("%w whose id begins with %.40q; found %s", ErrNone, run, others(list))
 }
 
 // others names a few processes, as "4242 (run 5f0c9a9a)".
@@ -77,7 +77,7 @@ var transport = &http.Transport{Proxy: nil, DisableKeepAlives: true}
 // ask sends one request. The address comes from a file, so ask checks that it is local before sending the token.
 func (p *Process) ask(ctx context.Context, method, path string) (st status.Status, err error) {
 	if host, _, err := net.SplitHostPort(p.Address); err != nil || !net.ParseIP(host).IsLoopback() {
-		return st, fmt.Errorf("process %d: %.60q is no address of this machine", p.PID, p.Address)
+		return st, fmt.Errorf("process %d: %.60q is not an address of this machine", p.PID, p.Address)
 	}
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+p.Address+path, nil)
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *Process) ask(ctx context.Context, method, path string) (st status.Statu
 		return st, fmt.Errorf("process %d: %s", p.PID, f.Error)
 	}
 	if err := json.Unmarshal(text, &st); err != nil {
-		return st, fmt.Errorf("process %d answers in another form (another version of shoal?): %w", p.PID, err)
+		return st, fmt.Errorf("process %d sent an unexpected answer (another version of shoal?): %w", p.PID, err)
 	}
 	return st, nil
 }

@@ -168,12 +168,12 @@ func TestToken(t *testing.T) {
 		}
 	}
 	if f.recovered > 0 {
-		t.Error("it has recovered for a stranger")
+		t.Error("it recovered without the token")
 	}
 	// The token is never sent to another machine, whatever the file says.
 	for _, address := range []string{"192.0.2.1:80", "example.org:80", "", "0.0.0.0:1"} {
 		p.Address = address
-		if _, err := p.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "no address of this machine") {
+		if _, err := p.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "not an address of this machine") {
 			t.Errorf("%q: %v", address, err)
 		}
 	}
@@ -259,7 +259,7 @@ func TestCloseWhileRecovering(t *testing.T) {
 		t.Error(err)
 	}
 	if err := <-result; err == nil {
-		t.Error("a recovery that was ended is told as done")
+		t.Error("a cancelled recovery was reported as successful")
 	}
 }
 
@@ -296,9 +296,9 @@ func TestPick(t *testing.T) {
 		{0, "5F0", []int{4, 5}, ""},
 		{0, "77", []int{6}, ""},
 		{6, "77aa", []int{6}, ""},
-		{7, "", nil, "with id 7, but 4 (run 5f0c11), 5 (run 5f0c11), 6 (run 77aa)"},
-		{4, "77", nil, `"77" with id 4, but`},
-		{0, "8", nil, `whose id begins with "8", but`},
+		{7, "", nil, "with process id 7; found 4 (run 5f0c11), 5 (run 5f0c11), 6 (run 77aa)"},
+		{4, "77", nil, `"77" with process id 4; found`},
+		{0, "8", nil, `whose id begins with "8"; found`},
 	} {
 		got, err := Pick(all, c.pid, c.run)
 		var pids []int

@@ -46,7 +46,7 @@ func hostname() string {
 // write creates the file atomically and makes it readable only by the user.
 func (p *Process) write(file string) error {
 	if old, err := read(file); err == nil && old.Host != p.Host {
-		return fmt.Errorf("%s is of a process on %.60q, which shares this folder", file, old.Host)
+		return fmt.Errorf("%s belongs to a process on %.60q, which shares this folder", file, old.Host)
 	}
 	text, err := json.Marshal(p)
 	if err != nil {
@@ -82,7 +82,7 @@ func read(file string) (p Process, err error) {
 		err = json.Unmarshal(text, &p)
 	}
 	if err == nil && fileName(p.PID) != filepath.Base(file) {
-		err = fmt.Errorf("%s tells of process %d", file, p.PID)
+		err = fmt.Errorf("%s describes process %d", file, p.PID)
 	}
 	return p, err
 }

@@ -73,7 +73,7 @@ func loopback() (net.Listener, error) {
 	if l, err6 := net.Listen("tcp6", "[::1]:0"); err6 == nil {
 		return l, nil
 	}
-	return nil, fmt.Errorf("no port of the loopback interface: %w", err)
+	return nil, fmt.Errorf("listen on loopback: %w", err)
 }
 
 // Close stops the server and removes its file.
@@ -109,9 +109,9 @@ func (s *Server) guard(token string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1:
-			answer(w, http.StatusUnauthorized, failure{"this is not for you"})
+			answer(w, http.StatusUnauthorized, failure{"missing or wrong token"})
 		case !s.begin():
-			answer(w, http.StatusServiceUnavailable, failure{"it is about to end"})
+			answer(w, http.StatusServiceUnavailable, failure{"the process is shutting down"})
 		default:
 			defer s.served.Done()
 			next.ServeHTTP(w, r)
@@ -144,7 +144,7 @@ func (s *Server) handler() http.Handler {
 func answer(w http.ResponseWriter, code int, what any) {
 	text, err := json.Marshal(what)
 	if err != nil {
-		code, text = http.StatusInternalServerError, []byte(`{"error":"it can't be said in JSON"}`)
+		code, text = http.StatusInternalServerError, []byte(`{"error":"can't encode the answer as JSON"}`)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

@@ -16,21 +16,21 @@ type metric struct {
 var (
 	runInfo = describe("shoal_run_info", "1, with the run and this peer as labels.", "run_id", "name", "peer")
 	// This counter keeps its own total, because a status lists only recent faults.
-	faultsTotal = describe("shoal_faults_total", "Peers that were taken out of the run, as far as this peer knows.")
-	bytesTotal  = describe("shoal_bytes_total", "Bytes on the network since this peer is there.", "class", "codec", "direction")
+	faultsTotal = describe("shoal_faults_total", "Peers removed from the run, as far as this peer knows.")
+	bytesTotal  = describe("shoal_bytes_total", "Bytes sent or received since this peer joined.", "class", "codec", "direction")
 )
 
 // fromStatus lists the metrics that have no labels. NaN values are not exported.
 var fromStatus = []metric{
-	gauge("shoal_step", "Step that was committed last, from 1.", func(s *status.Status) float64 { return float64(s.Step) }),
-	gauge("shoal_steps", "Steps of the whole run.", func(s *status.Status) float64 { return float64(s.Steps) }),
-	gauge("shoal_loss", "Mean loss of the step that was committed last; missing while it is not finite.",
+	gauge("shoal_step", "Last committed step, from 1.", func(s *status.Status) float64 { return float64(s.Step) }),
+	gauge("shoal_steps", "Total steps in the run.", func(s *status.Status) float64 { return float64(s.Steps) }),
+	gauge("shoal_loss", "Mean loss of the last committed step; missing while it is not finite.",
 		func(s *status.Status) float64 { return float64(s.Loss) }),
-	counter("shoal_samples_total", "Samples of the steps that the run has committed since this peer is there.",
+	counter("shoal_samples_total", "Samples that the run has committed since this peer joined.",
 		func(s *status.Status) float64 { return float64(s.SamplesAdded) }),
 	gauge("shoal_samples_per_second", "Samples per second of the whole run over the last ten seconds.",
 		func(s *status.Status) float64 { return s.SamplesPerSecond }),
-	counter("shoal_retries_total", "Attempts that were begun again with other exponents, since this peer is there.",
+	counter("shoal_retries_total", "Attempts repeated with different exponents since this peer joined.",
 		func(s *status.Status) float64 { return float64(s.Retries) }),
 
 	gauge("shoal_view", "Number of the view.", func(s *status.Status) float64 { return float64(s.View) }),
@@ -39,13 +39,13 @@ var fromStatus = []metric{
 	gauge("shoal_members", "Peers in the view.", func(s *status.Status) float64 { return float64(s.InView()) }),
 	gauge("shoal_voters", "Daemons that keep the log.", func(s *status.Status) float64 { return float64(s.Voters) }),
 	gauge("shoal_leader", "1 if this peer leads the log.", func(s *status.Status) float64 { return truth(s.Leader != "" && s.Leader == s.Peer) }),
-	gauge("shoal_survivable_deaths", "Peers that may vanish at the same instant, whichever they are.",
+	gauge("shoal_survivable_deaths", "Simultaneous deaths of any peers that the run survives.",
 		func(s *status.Status) float64 { return float64(s.Survives) }),
-	gauge("shoal_redundancy", "Further peers that keep each shard, at least.", func(s *status.Status) float64 { return float64(s.Redundancy) }),
-	gauge("shoal_redundancy_wanted", "Further peers that should keep each shard.", func(s *status.Status) float64 { return float64(s.Wanted) }),
-	gauge("shoal_fills_left", "Ranges that members are still to get.", func(s *status.Status) float64 { return float64(s.ToFill()) }),
+	gauge("shoal_redundancy", "Fewest backups that any shard has.", func(s *status.Status) float64 { return float64(s.Redundancy) }),
+	gauge("shoal_redundancy_wanted", "Backups that each shard should have.", func(s *status.Status) float64 { return float64(s.Wanted) }),
+	gauge("shoal_fills_left", "Ranges that members have yet to receive.", func(s *status.Status) float64 { return float64(s.ToFill()) }),
 	gauge("shoal_waiting_for_peers", "Peers that this one waits for.", func(s *status.Status) float64 { return float64(len(s.Waiting)) }),
-	gauge("shoal_stuck", "1 while the run can't go on.", func(s *status.Status) float64 { return truth(s.Stuck != "") }),
+	gauge("shoal_stuck", "1 while the run can't continue.", func(s *status.Status) float64 { return truth(s.Stuck != "") }),
 
 	gauge("shoal_owned_bytes", "Bytes of parameters and optimizer state that this peer owns.",
 		func(s *status.Status) float64 { return float64(own(s).Owned) }),

@@ -91,7 +91,7 @@ func TestScrape(t *testing.T) {
 	e.Run(func() status.Status { return s })
 	text = get(t, e.URL())
 	if strings.Contains(text, "\nshoal_loss") || !strings.Contains(text, "\nshoal_leader 0") || !strings.Contains(text, "\nshoal_stuck 0") || !strings.Contains(text, "\nshoal_owned_bytes 0") {
-		t.Errorf("of a peer that is no member there is\n%s", text)
+		t.Errorf("metrics of a peer that is not a member:\n%s", text)
 	}
 }
 
