@@ -23,7 +23,9 @@ func TestCheckoutOnWindows(t *testing.T) {
 	}
 	copied(filepath.Join("..", ".gitattributes"), ".gitattributes")
 	want := copied("harbour.txt", "harbour.txt")
-	for _, args := range [][]string{{"init", "-q"}, {"add", "."}, {"-c", "core.autocrlf=true", "checkout-index", "-a", "-f"}} {
+	for _, args := range [][]string{
+		{"init", "-q"}, {"add", "."}, {"-c", "core.autocrlf=true", "checkout-index", "-a", "-f"},
+	} {
 		if args[0] == "-c" { // as in a new clone
 			if err := os.Remove(filepath.Join(dir, "harbour.txt")); err != nil {
 				t.Fatal(err)

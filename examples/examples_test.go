@@ -64,7 +64,8 @@ func TestRunsOnFiles(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			r := parse(t, path)
 			r.Train.Steps, r.Train.Warmup, r.Data.Eval = 3, 1, 8
-			got, err := shoal.Run(t.Context(), shoal.Config{RunFile: &r, Files: files(), Listen: []string{"/ip4/127.0.0.1/tcp/0"}})
+			got, err := shoal.Run(t.Context(),
+				shoal.Config{RunFile: &r, Files: files(), Listen: []string{"/ip4/127.0.0.1/tcp/0"}})
 			if err != nil {
 				t.Fatal(err)
 			}

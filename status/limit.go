@@ -48,7 +48,8 @@ func (s *Status) Survival() string {
 	quorum := max(0, s.Voters-1) / 2
 	backed := s.backed()
 	if quorum == 0 && s.Redundancy > 0 {
-		return fmt.Sprintf("not the death of %s, the only voter (more voters need 3 daemons); any %s of the others may die: %s",
+		return fmt.Sprintf("not the death of %s, the only voter (more voters need 3 daemons); "+
+			"any %s of the others may die: %s",
 			short(s.voter()), amount(s.Redundancy), backed)
 	}
 	var why []string

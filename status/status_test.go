@@ -17,13 +17,17 @@ import (
 // example returns a run of four peers that has just lost a fifth.
 func example() *Status {
 	return &Status{
-		Version: Version, RunID: "5f0c" + strings.Repeat("9a", 30), Name: "digits", Strategy: "fsdp", PID: 4242, Peer: "12D3KooWAAAAAAA1",
+		Version: Version, RunID: "5f0c" + strings.Repeat("9a", 30), Name: "digits", Strategy: "fsdp", PID: 4242,
+		Peer: "12D3KooWAAAAAAA1",
 		Step: 120, Steps: 450, Loss: 1.23456, Samples: 7680, SamplesAdded: 640, SamplesPerSecond: 312.4, Retries: 2,
 		View: 7, Fence: 431, Applied: 431, Leader: "12D3KooWAAAAAAA1", Survives: 0, Redundancy: 0, Wanted: 1, Voters: 3,
 		Members: []Member{
-			{ID: 1, Peer: "12D3KooWAAAAAAA1", Kind: "daemon", Rank: 0, Voter: true, Owned: 3 << 20, BackedUp: 2 << 20, Micros: 10_400},
-			{ID: 2, Peer: "12D3KooWAAAAAAA2", Kind: "daemon", Rank: 1, Voter: true, Owned: 3 << 20, BackedUp: 1 << 20, ToFill: 12, Micros: 9_870},
-			{ID: 3, Peer: "12D3KooWAAAAAAA3", Kind: "daemon", Rank: 2, Voter: true, Owned: 2 << 20, BackedUp: 3 << 20, Micros: -1},
+			{ID: 1, Peer: "12D3KooWAAAAAAA1", Kind: "daemon", Rank: 0, Voter: true, Owned: 3 << 20, BackedUp: 2 << 20,
+				Micros: 10_400},
+			{ID: 2, Peer: "12D3KooWAAAAAAA2", Kind: "daemon", Rank: 1, Voter: true, Owned: 3 << 20, BackedUp: 1 << 20,
+				ToFill: 12, Micros: 9_870},
+			{ID: 3, Peer: "12D3KooWAAAAAAA3", Kind: "daemon", Rank: 2, Voter: true, Owned: 2 << 20, BackedUp: 3 << 20,
+				Micros: -1},
 			{ID: 9, Peer: "12D3KooWAAAAAAA9", Kind: "browser", Rank: -1},
 		},
 		Phase: "gather", Unit: 3, Waiting: []string{"12D3KooWAAAAAAA3"},
@@ -88,8 +92,12 @@ func TestSurvival(t *testing.T) {
 		want                                               string
 	}{
 		{1, 1, 0, 1, 0, 0, "no death: there is no other peer"},
-		{2, 1, 1, 1, 0, 0, "not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); any one of the others may die: there are 2 peers"},
-		{4, 1, 2, 2, 0, 0, "not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); any 2 of the others may die: mesh.backups is 2"},
+		{2, 1, 1, 1, 0, 0,
+			"not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); " +
+				"any one of the others may die: there are 2 peers"},
+		{4, 1, 2, 2, 0, 0,
+			"not the death of …AAAAAAA0, the only voter (more voters need 3 daemons); " +
+				"any 2 of the others may die: mesh.backups is 2"},
 		{3, 3, 0, 0, 0, 0, "no death: mesh.backups is 0"},
 		{3, 3, 0, 1, 5, 0, "no death: backups are being made, 5 ranges to go"},
 		{3, 3, 0, 1, 1, 0, "no death: backups are being made, 1 range to go"},
@@ -114,7 +122,9 @@ func TestSurvival(t *testing.T) {
 
 func TestData(t *testing.T) {
 	s := &Status{Members: []Member{{Peer: "12D3KooWAAAAAAA1"}, {Peer: "12D3KooWAAAAAAA2"}, {Peer: "12D3KooWAAAAAAA3"}}}
-	for files, want := range []string{"no peer has all of it", "of 3 peers only …AAAAAAA1 has all of it", "2 of 3 peers have all of it"} {
+	for files, want := range []string{
+		"no peer has all of it", "of 3 peers only …AAAAAAA1 has all of it", "2 of 3 peers have all of it",
+	} {
 		if got := s.Data(); got != "" {
 			t.Errorf("without files: %q", got)
 		}
@@ -139,7 +149,8 @@ func TestSurvivalWhenStuck(t *testing.T) {
 func TestSort(t *testing.T) {
 	m := []Member{{ID: 5, Rank: -1}, {ID: 4, Rank: 1}, {ID: 2, Rank: -1}, {ID: 9, Rank: 0}}
 	Sort(m)
-	if want := []Member{{ID: 9, Rank: 0}, {ID: 4, Rank: 1}, {ID: 2, Rank: -1}, {ID: 5, Rank: -1}}; !reflect.DeepEqual(m, want) {
+	want := []Member{{ID: 9, Rank: 0}, {ID: 4, Rank: 1}, {ID: 2, Rank: -1}, {ID: 5, Rank: -1}}
+	if !reflect.DeepEqual(m, want) {
 		t.Errorf("order is %+v", m)
 	}
 }
@@ -167,7 +178,10 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, of := range []reflect.Type{reflect.TypeFor[Status](), reflect.TypeFor[Member](), reflect.TypeFor[Fault](), reflect.TypeFor[Traffic](), reflect.TypeFor[Relaying]()} {
+	for _, of := range []reflect.Type{
+		reflect.TypeFor[Status](), reflect.TypeFor[Member](), reflect.TypeFor[Fault](), reflect.TypeFor[Traffic](),
+		reflect.TypeFor[Relaying](),
+	} {
 		for i := range of.NumField() {
 			if name := of.Field(i).Tag.Get("json"); !bytes.Contains(text, []byte("\n| `"+name+"` |")) {
 				t.Errorf("docs/status.md has no row for %s of %s", name, of.Name())

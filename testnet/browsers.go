@@ -26,7 +26,8 @@ func (c *Config) findDist(ctx context.Context, at string) error {
 		c.OnNotice("building the browser peer, since it is not embedded in this program ...")
 	}
 	if _, _, err := buildwasm.Build(ctx, at, buildwasm.Gzip(gzip.BestSpeed)); err != nil {
-		return &shoal.ConfigError{Field: "browsers", Err: fmt.Errorf("the browser peer is not embedded in this program and can't be built now: %w", err)}
+		return &shoal.ConfigError{Field: "browsers",
+			Err: fmt.Errorf("the browser peer is not embedded in this program and can't be built now: %w", err)}
 	}
 	c.Dist = at
 	return nil

@@ -107,7 +107,8 @@ func (c *Config) Validate() error {
 	case c.Resume && c.Checkpoint == "":
 		return wrong("resume", "also give the checkpoint folder, with --checkpoint DIR")
 	case c.Checkpoint == "" && every > 0:
-		return wrong("checkpoint", "the run saves its state every %d steps (checkpoint.every in the run file): give a folder", every)
+		return wrong("checkpoint",
+			"the run saves its state every %d steps (checkpoint.every in the run file): give a folder", every)
 	}
 	if err := shoal.CheckKernel(c.Kernel); err != nil {
 		return wrong("kernel", "%w", err)

@@ -55,7 +55,8 @@ func TestValidate(t *testing.T) {
 		{"browsers", Config{RunFile: &run, Peers: 1, Browsers: 2, Weights: []int{2, 1, 1}}, ""},
 		{"too many browsers", Config{RunFile: &run, Peers: 2, Browsers: MaxPeers - 1}, "browsers"},
 		{"weights without the browsers'", Config{RunFile: &run, Peers: 1, Browsers: 2, Weights: []int{2}}, "weights"},
-		{"browsers alone in the end", Config{RunFile: &run, Peers: 1, Browsers: 2, Faults: faults(t, "kill 1@step:5")}, "tabs can't keep"},
+		{"browsers alone in the end", Config{RunFile: &run, Peers: 1, Browsers: 2, Faults: faults(t, "kill 1@step:5")},
+			"tabs can't keep"},
 		{"a tab less", Config{RunFile: &run, Peers: 1, Browsers: 2, Faults: faults(t, "kill 2@step:5", "kill 3@step:9")}, ""},
 		{"negative time", Config{RunFile: &run, Peers: 1, Timeout: -time.Second}, "timeout"},
 	} {

@@ -141,7 +141,8 @@ func (e *Events) tell(ev event) error {
 }
 
 func (s *stepEvent) progress() shoal.Progress {
-	p := shoal.Progress{Phase: s.Phase, Step: s.Step, Steps: s.Steps, Loss: math.NaN(), Samples: s.Samples, Elapsed: s.Elapsed, Peers: s.Peers}
+	p := shoal.Progress{Phase: s.Phase, Step: s.Step, Steps: s.Steps, Loss: math.NaN(), Samples: s.Samples,
+		Elapsed: s.Elapsed, Peers: s.Peers}
 	if s.Loss != nil {
 		p.Loss = *s.Loss
 	}

@@ -136,7 +136,8 @@ func (f *fake) train(run *runfile.Run, began time.Time, step int, wrong string) 
 		if wrong == "doubles" && step == run.Train.Steps/2 {
 			samples += 3
 		}
-		f.events.Progress(shoal.Progress{Phase: shoal.Training, Step: step, Steps: run.Train.Steps, Samples: samples, Peers: 1})
+		f.events.Progress(shoal.Progress{Phase: shoal.Training, Step: step, Steps: run.Train.Steps, Samples: samples,
+			Peers: 1})
 		if step%10 == 0 {
 			f.events.Standing(f.standing())
 		}

@@ -82,7 +82,8 @@ func parseFault(kind, text string) (Fault, error) {
 	if len(rest) > 0 && kind == Stop && isNumber(rest[len(rest)-1]) {
 		seconds, err := strconv.Atoi(rest[len(rest)-1])
 		if err != nil || seconds > maxStop {
-			return Fault{}, fmt.Errorf("%.100s seconds is too long, use at most %d, or 0 for forever", rest[len(rest)-1], maxStop)
+			return Fault{}, fmt.Errorf("%.100s seconds is too long, use at most %d, or 0 for forever",
+				rest[len(rest)-1], maxStop)
 		}
 		f.For, rest = time.Duration(seconds)*time.Second, rest[:len(rest)-1]
 	}

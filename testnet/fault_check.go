@@ -29,7 +29,8 @@ func (c *Config) checkFaults() (flag string, err error) {
 		case f.Phase == "checkpoint" && c.RunFile.Checkpoint.Every == 0:
 			return f.Kind, fmt.Errorf("%q: nothing is saved in this run, set checkpoint.every", f)
 		case f.Phase == "evaluate" && (f.Step != c.RunFile.Train.Steps || c.RunFile.Data.Eval == 0):
-			return f.Kind, fmt.Errorf("%q: evaluation happens only after the last step, %d, and needs held-out samples", f, c.RunFile.Train.Steps)
+			return f.Kind, fmt.Errorf("%q: evaluation happens only after the last step, %d, and needs held-out samples",
+				f, c.RunFile.Train.Steps)
 		}
 	}
 	for _, peer := range slices.Sorted(maps.Keys(c.Slow)) {
@@ -98,7 +99,8 @@ func (c *Config) warning() string {
 			}
 		}
 		if copies, votes := promise(c.RunFile, alive, daemons); deaths.all > copies || deaths.daemons > votes {
-			return fmt.Sprintf("step %d: %d of %d peers fail at a time, the run promises to survive %d (mesh.backups: %d, %d voters): it may stop",
+			return fmt.Sprintf("step %d: %d of %d peers fail at a time, "+
+				"the run promises to survive %d (mesh.backups: %d, %d voters): it may stop",
 				step, deaths.all, alive, min(copies, votes), c.RunFile.Mesh.Backups, voters(daemons))
 		}
 		alive, daemons = alive-lost.all, daemons-lost.daemons

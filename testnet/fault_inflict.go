@@ -27,7 +27,8 @@ func (n *network) whole() bool {
 		ids = append(ids, p.id)
 	}
 	slices.Sort(ids)
-	return len(alive) > 0 && !slices.ContainsFunc(n.peers, func(p *peerState) bool { return p.fate == stopped || p.fate == leaving }) &&
+	return len(alive) > 0 &&
+		!slices.ContainsFunc(n.peers, func(p *peerState) bool { return p.fate == stopped || p.fate == leaving }) &&
 		!slices.ContainsFunc(alive, func(p *peerState) bool { return p.seen.Before(n.changed) || !p.standing.whole(ids) })
 }
 
@@ -38,7 +39,8 @@ func (n *network) describe() string {
 		return "nobody is left"
 	}
 	s := &p.standing
-	text := fmt.Sprintf("step %d, %d peers running, peer %d sees view %d of %d peers, redundancy %d of %d, %d ranges to fill, survives %d",
+	text := fmt.Sprintf("step %d, %d peers running, peer %d sees view %d of %d peers, "+
+		"redundancy %d of %d, %d ranges to fill, survives %d",
 		n.step, len(n.alive()), p.peer, s.View, len(s.Members), s.Redundancy, s.Wanted, s.Fills, s.Promise)
 	if s.Stuck != "" {
 		text += ": " + s.Stuck

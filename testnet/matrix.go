@@ -132,7 +132,8 @@ func (m *Matrix) round(
 ) (done []Outcome, left []Cell, err error) {
 	now := min(matrixRound, len(cells))
 	t := &round{cells: cells[:now]}
-	cfg := Config{RunFile: run, Peers: MatrixPeers, Program: m.Program, Kernel: m.Kernel, Verbose: m.Verbose, pace: matrixPace}
+	cfg := Config{RunFile: run, Peers: MatrixPeers, Program: m.Program, Kernel: m.Kernel, Verbose: m.Verbose,
+		pace: matrixPace}
 	if cells[0].Phase == "checkpoint" {
 		saving := *run
 		saving.Checkpoint.Every = matrixEvery
@@ -292,10 +293,12 @@ func (o *Outcome) problem(counted, equal bool) string {
 		list = append(list, errors.New("the report lacks it"))
 	}
 	if o.Next > o.Limit() {
-		list = append(list, fmt.Errorf("the next commit took %v, the limit is %v", o.Next.Round(time.Millisecond), o.Limit().Round(time.Millisecond)))
+		list = append(list, fmt.Errorf("the next commit took %v, the limit is %v",
+			o.Next.Round(time.Millisecond), o.Limit().Round(time.Millisecond)))
 	}
 	if f := &o.Fault; f.StepsLost+int(f.SamplesLost)+int(f.SamplesDoubled) != 0 {
-		list = append(list, fmt.Errorf("%d steps and %d samples were lost, %d samples doubled", f.StepsLost, f.SamplesLost, f.SamplesDoubled))
+		list = append(list,
+			fmt.Errorf("%d steps and %d samples were lost, %d samples doubled", f.StepsLost, f.SamplesLost, f.SamplesDoubled))
 	}
 	if !equal {
 		list = append(list, errors.New("the state hash differs from an undisturbed run's"))

@@ -23,15 +23,16 @@ func (h *injection) needs() int {
 	return h.step
 }
 
-// recoveryTime returns the time from a fault until a survivor first commits a step without the victim. For a Join, it is the
-// time from the start of the process to its first commit. The bool is false if there was no such commit.
+// recoveryTime returns the time from a fault until a survivor first commits a step without the victim. For a Join, it
+// is the time from the start of the process to its first commit. The bool is false if there was no such commit.
 func recoveryTime(h *injection, peers []*peerState) (time.Duration, bool) {
 	first := int64(math.MaxInt64)
 	for _, p := range peers {
 		if (p == h.victim) != (h.Kind == Join) {
 			continue
 		}
-		later, _ := slices.BinarySearchFunc(p.commits, h.at+1, func(c commit, at int64) int { return cmp.Compare(c.wall, at) })
+		later, _ := slices.BinarySearchFunc(p.commits, h.at+1,
+			func(c commit, at int64) int { return cmp.Compare(c.wall, at) })
 		for _, c := range p.commits[later:] {
 			if h.Kind == Join || c.step >= h.needs() {
 				first = min(first, c.wall)
@@ -148,14 +149,16 @@ func tally(peers []*peerState) map[int]*stepTally {
 func batches(ctx context.Context, r *runfile.Run) (func(step int) int64, error) {
 	n := r.Data.Samples
 	if r.Data.Files() {
-		files, err := source.Open(ctx, source.Files{Kind: r.Data.Source, Paths: r.Data.Paths(), Width: r.Data.Width, Vocab: r.Model.Vocab,
-			Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes})
+		files, err := source.Open(ctx,
+			source.Files{Kind: r.Data.Source, Paths: r.Data.Paths(), Width: r.Data.Width, Vocab: r.Model.Vocab,
+				Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes})
 		if err != nil {
 			return nil, fmt.Errorf("testnet: %w", err)
 		}
 		defer files.Close()
-		train, _, err := data.Open(ctx, files.Manifest(), files, data.Shape{Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes,
-			Context: r.Model.Context, Vocab: r.Model.Vocab, Width: r.Data.Width, Eval: r.Data.Eval})
+		train, _, err := data.Open(ctx, files.Manifest(), files,
+			data.Shape{Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes,
+				Context: r.Model.Context, Vocab: r.Model.Vocab, Width: r.Data.Width, Eval: r.Data.Eval})
 		if err != nil {
 			return nil, fmt.Errorf("testnet: %w", err)
 		}

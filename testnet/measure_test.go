@@ -31,10 +31,13 @@ func TestAnswer(t *testing.T) {
 		h    injection
 		want time.Duration // 0 for none
 	}{
-		{"in the middle of a step", injection{Fault: Fault{Kind: Kill}, victim: victim, step: 6, phase: "backward", at: ms(550)}, 50 * time.Millisecond},
-		{"after its outcome", injection{Fault: Fault{Kind: Kill}, victim: victim, step: 6, phase: "update", at: ms(550)}, 150 * time.Millisecond},
+		{"in the middle of a step", injection{Fault: Fault{Kind: Kill}, victim: victim, step: 6, phase: "backward",
+			at: ms(550)}, 50 * time.Millisecond},
+		{"after its outcome", injection{Fault: Fault{Kind: Kill}, victim: victim, step: 6, phase: "update", at: ms(550)},
+			150 * time.Millisecond},
 		{"too late", injection{Fault: Fault{Kind: Stop}, victim: victim, step: 9, phase: "commit", at: ms(850)}, 0},
-		{"the victim's own commits", injection{Fault: Fault{Kind: Stop}, victim: other, step: 4, phase: "ready", at: ms(450)}, 50 * time.Millisecond},
+		{"the victim's own commits",
+			injection{Fault: Fault{Kind: Stop}, victim: other, step: 4, phase: "ready", at: ms(450)}, 50 * time.Millisecond},
 		{"join", injection{Fault: Fault{Kind: Join}, victim: late, step: 5, at: ms(510)}, 190 * time.Millisecond},
 	} {
 		got, ok := recoveryTime(&tc.h, peers)
@@ -46,7 +49,8 @@ func TestAnswer(t *testing.T) {
 
 func TestResults(t *testing.T) {
 	hit := func(kind string, victim *peerState, step int, phase string, at int64) *injection {
-		return &injection{Fault: Fault{Kind: kind, Step: step}, victim: victim, step: step, phase: phase, fired: true, at: ms(at)}
+		return &injection{Fault: Fault{Kind: kind, Step: step}, victim: victim, step: step, phase: phase, fired: true,
+			at: ms(at)}
 	}
 	type lost struct{ steps, samples, doubled int64 }
 	for _, tc := range []struct {
@@ -54,7 +58,8 @@ func TestResults(t *testing.T) {
 		peers func() []*peerState
 		want  []lost // for the kills at steps 3 and 7
 	}{
-		{"all well", func() []*peerState { return []*peerState{walked(1, 1, 2), walked(2, 1, 10), walked(3, 4, 10)} }, []lost{{}, {}}},
+		{"all well", func() []*peerState { return []*peerState{walked(1, 1, 2), walked(2, 1, 10), walked(3, 4, 10)} },
+			[]lost{{}, {}}},
 		{"a step that nobody has", func() []*peerState {
 			p := walked(2, 1, 10)
 			p.commits = append(p.commits[:4], p.commits[5:]...) // no step 5
@@ -94,7 +99,8 @@ func TestResults(t *testing.T) {
 	} {
 		n := &network{peers: tc.peers()}
 		// The faults are out of order, and one never fired.
-		n.injections = []*injection{hit(Kill, n.peers[2], 7, "ready", 690), hit(Kill, n.peers[0], 3, "ready", 290), {Fault: Fault{Kind: Kill}}}
+		n.injections = []*injection{hit(Kill, n.peers[2], 7, "ready", 690), hit(Kill, n.peers[0], 3, "ready", 290),
+			{Fault: Fault{Kind: Kill}}}
 		rows := n.results(1, 10, ten)
 		if len(rows) != 2 || rows[0].Peer != 1 || rows[0].Step != 3 || rows[1].Peer != 3 || rows[1].Phase != "ready" {
 			t.Fatalf("%s: rows %+v", tc.name, rows)
@@ -113,8 +119,10 @@ func TestResults(t *testing.T) {
 func TestResultsWithoutAnswer(t *testing.T) {
 	p := walked(1, 1, 3)
 	n := &network{peers: []*peerState{p, walked(2, 1, 3)}}
-	n.injections = []*injection{{Fault: Fault{Kind: Stop}, victim: p, step: 3, phase: "evaluate", fired: true, at: ms(310)}}
-	if rows := n.results(1, 3, ten); len(rows) != 1 || !math.IsNaN(float64(rows[0].NextCommitMS)) || rows[0].StepsLost != 0 {
+	n.injections = []*injection{{Fault: Fault{Kind: Stop}, victim: p, step: 3, phase: "evaluate", fired: true,
+		at: ms(310)}}
+	if rows := n.results(1, 3, ten); len(rows) != 1 || !math.IsNaN(float64(rows[0].NextCommitMS)) ||
+		rows[0].StepsLost != 0 {
 		t.Errorf("rows %+v", rows)
 	}
 }
@@ -123,8 +131,10 @@ func TestResultsWithoutAnswer(t *testing.T) {
 func TestResultsAfterResume(t *testing.T) {
 	p := walked(1, 51, 60)
 	n := &network{peers: []*peerState{p, walked(2, 51, 60)}}
-	n.injections = []*injection{{Fault: Fault{Kind: Kill}, victim: n.peers[1], step: 60, phase: "ready", fired: true, at: ms(5950)}}
-	if rows := n.results(51, 60, ten); rows[0] != (report.Fault{Kind: Kill, Peer: 2, Phase: "ready", Step: 60, NextCommitMS: 50}) {
+	n.injections = []*injection{{Fault: Fault{Kind: Kill}, victim: n.peers[1], step: 60, phase: "ready", fired: true,
+		at: ms(5950)}}
+	rows := n.results(51, 60, ten)
+	if rows[0] != (report.Fault{Kind: Kill, Peer: 2, Phase: "ready", Step: 60, NextCommitMS: 50}) {
 		t.Errorf("row %+v", rows[0])
 	}
 }

@@ -87,7 +87,8 @@ type timed struct {
 }
 
 func newNetwork(cfg Config, file string) *network {
-	return &network{cfg: cfg, file: file, events: make(chan peerEvent), gone: make(chan *process), done: make(chan struct{})}
+	return &network{cfg: cfg, file: file, events: make(chan peerEvent), gone: make(chan *process),
+		done: make(chan struct{})}
 }
 
 // begin starts the initial peers.
@@ -159,7 +160,8 @@ func (n *network) start(args ...string) (*peerState, error) {
 	i := len(n.peers)
 	args = append(args, "--memory", fmt.Sprintf("%dMiB", n.cfg.memory(i)), "--cores", strconv.Itoa(n.cfg.cores(i)))
 	if n.cfg.browser(i) {
-		args = append(args, "--dist", n.cfg.Dist, "--profile", filepath.Join(filepath.Dir(n.file), fmt.Sprintf("tab-%d", i+1)))
+		args = append(args, "--dist", n.cfg.Dist,
+			"--profile", filepath.Join(filepath.Dir(n.file), fmt.Sprintf("tab-%d", i+1)))
 	} else {
 		args = append(args, "--child", "--listen", "127.0.0.1:0", "--device", n.cfg.device(i))
 		if n.cfg.Checkpoint != "" {
@@ -459,7 +461,8 @@ func (n *network) agreed() (*shoal.Report, error) {
 	}
 	for _, p := range n.peers {
 		if p.report != nil && p.report.StateHash != best.report.StateHash {
-			return nil, fmt.Errorf("testnet: peer %d ended with state %s, peer %d with %s", p.peer, p.report.StateHash, best.peer, best.report.StateHash)
+			return nil, fmt.Errorf("testnet: peer %d ended with state %s, peer %d with %s",
+				p.peer, p.report.StateHash, best.peer, best.report.StateHash)
 		}
 	}
 	return best.report, nil

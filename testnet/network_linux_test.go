@@ -82,7 +82,8 @@ func TestFaultsHappen(t *testing.T) {
 // Only the peer that has the role is hit, and no other peer is held up.
 func TestFaultByRole(t *testing.T) {
 	cfg := fakes(t, 5, 1200, "good")
-	cfg.Faults = faults(t, "kill leader@step:600:ready", "kill leader@step:700:commit", "kill backup@step:800:gather", "kill owner@step:800:gather")
+	cfg.Faults = faults(t, "kill leader@step:600:ready", "kill leader@step:700:commit", "kill backup@step:800:gather",
+		"kill owner@step:800:gather")
 	var notices []string
 	cfg.OnNotice = func(text string) { notices = append(notices, text) }
 	r, err := Run(t.Context(), cfg)
@@ -107,7 +108,8 @@ func TestFaultThatDoesNotHappen(t *testing.T) {
 	cfg := fakes(t, 2, 200, "good")
 	cfg.Faults = faults(t, "kill joiner@step:10:forward")
 	r, err := Run(t.Context(), cfg)
-	if r == nil || err == nil || !strings.Contains(err.Error(), "--kill joiner@step:10:forward: the run ended before any peer reached that point") {
+	if r == nil || err == nil ||
+		!strings.Contains(err.Error(), "--kill joiner@step:10:forward: the run ended before any peer reached that point") {
 		t.Errorf("report %v, error %v", r != nil, err)
 	}
 }
@@ -228,7 +230,8 @@ func TestSoakOfFakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Soak == nil || r.Soak.Faults != 3 || !r.Soak.HashEqual || r.Soak.StreamsSlope != 0 || r.Soak.SlowestCommitMS <= 0 {
+	if r.Soak == nil || r.Soak.Faults != 3 || !r.Soak.HashEqual || r.Soak.StreamsSlope != 0 ||
+		r.Soak.SlowestCommitMS <= 0 {
 		t.Errorf("soak %+v", r.Soak)
 	}
 	kinds := map[string]int{}
@@ -254,7 +257,8 @@ func TestSoakRefuses(t *testing.T) {
 
 func TestMatrixOfFakes(t *testing.T) {
 	program := fakes(t, 1, 1, "good").Program
-	cells := []Cell{{Kill, "leader", "ready"}, {Stop, "owner", "backward"}, {Kill, "joiner", "checkpoint"}, {Kill, "backup", "update"}}
+	cells := []Cell{{Kill, "leader", "ready"}, {Stop, "owner", "backward"}, {Kill, "joiner", "checkpoint"},
+		{Kill, "backup", "update"}}
 	seen := 0
 	m := &Matrix{Program: program, OnCell: func(Outcome) { seen++ }}
 	got, err := m.Run(t.Context(), cells)
@@ -266,8 +270,10 @@ func TestMatrixOfFakes(t *testing.T) {
 	}
 	for i, c := range []Cell{cells[0], cells[1], cells[3]} {
 		o := got[i]
-		if o.Cell != c || o.Problem != "" || o.Peer == 0 || o.Fault.Kind != c.Kind || o.Fault.Phase != c.Phase || o.Step <= 0 || o.Next <= 0 {
-			t.Errorf("%v: outcome of peer %d at step %d, next commit after %v, problem %q, row %+v", o.Cell, o.Peer, o.At, o.Next, o.Problem, o.Fault)
+		if o.Cell != c || o.Problem != "" || o.Peer == 0 || o.Fault.Kind != c.Kind || o.Fault.Phase != c.Phase ||
+			o.Step <= 0 || o.Next <= 0 {
+			t.Errorf("%v: outcome of peer %d at step %d, next commit after %v, problem %q, row %+v",
+				o.Cell, o.Peer, o.At, o.Next, o.Problem, o.Fault)
 		}
 	}
 }

@@ -161,7 +161,9 @@ func TestPausesEndWithParent(t *testing.T) {
 
 func TestPausesRefuse(t *testing.T) {
 	p := NewPauses(NewEvents(new(bytes.Buffer)), func() Standing { return Standing{} })
-	for _, text := range []string{"", "self", "self@step:", "self@step:0", "boss@step:1", "self@step:1:lunch", "2@step:1", "self@step:1:ready:3"} {
+	for _, text := range []string{
+		"", "self", "self@step:", "self@step:0", "boss@step:1", "self@step:1:lunch", "2@step:1", "self@step:1:ready:3",
+	} {
 		if err := p.Add(text); err == nil {
 			t.Errorf("%q is a point", text)
 		}

@@ -108,7 +108,8 @@ func (p *process) failure() (err error, sudden bool) {
 	case p.err == nil:
 		return fmt.Errorf("%s sent an invalid event: %w", who, p.broken), true
 	case strings.Contains(crash, "out of memory"):
-		return fmt.Errorf("%s ran out of memory: use fewer peers, a smaller model, or more memory (ulimit -v limits it, too)", who), true
+		return fmt.Errorf("%s ran out of memory: "+
+			"use fewer peers, a smaller model, or more memory (ulimit -v limits it, too)", who), true
 	case crash != "":
 		return fmt.Errorf("%s crashed, --verbose shows where: %s", who, crash), true
 	case !p.cmd.ProcessState.Exited():

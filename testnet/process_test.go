@@ -32,7 +32,8 @@ func asChild(what string) int {
 	case "crash":
 		panic("what now")
 	case "exhausted":
-		os.Stderr.WriteString("runtime: out of memory: cannot allocate 4194304-byte block (83427328 in use)\nfatal error: out of memory\n\ngoroutine 1:\n")
+		os.Stderr.WriteString("runtime: out of memory: cannot allocate 4194304-byte block (83427328 in use)\n" +
+			"fatal error: out of memory\n\ngoroutine 1:\n")
 		return 2
 	case "babble":
 		os.Stdout.WriteString("hello\n")
@@ -81,7 +82,8 @@ func TestHowProcessesEnd(t *testing.T) {
 				}
 				return
 			}
-			if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), "peer 2 (pid ") || sudden != tc.sudden {
+			if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), "peer 2 (pid ") ||
+				sudden != tc.sudden {
 				t.Errorf("error %v (sudden %v), want one with %q (sudden %v)", err, sudden, tc.want, tc.sudden)
 			}
 			if tc.what == "complain" && log.String() != "peer 2: a line before\npeer 2: shoal: no such thing\n" {

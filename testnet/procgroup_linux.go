@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// setProcessGroup puts the child in its own process group. Ctrl-C then reaches only the parent, which shuts its children down in
-// order. The child is killed if the parent dies.
+// setProcessGroup puts the child in its own process group. Ctrl-C then reaches only the parent, which shuts its
+// children down in order. The child is killed if the parent dies.
 func setProcessGroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -63,10 +63,12 @@ func (s *Soak) RunFile() *shoal.RunFile {
 // memory, streams and goroutines grew.
 func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	if s.Faults < 1 || s.Faults > MaxSoak {
-		return nil, &shoal.ConfigError{Field: "soak", Err: fmt.Errorf("%d is not allowed here, use 1 to %d", s.Faults, MaxSoak)}
+		return nil, &shoal.ConfigError{Field: "soak",
+			Err: fmt.Errorf("%d is not allowed here, use 1 to %d", s.Faults, MaxSoak)}
 	}
 	if cfg.Peers < soakMinPeers || cfg.Peers > soakMaxPeers {
-		return nil, &shoal.ConfigError{Field: "peers", Err: fmt.Errorf("a soak needs %d to %d peers", soakMinPeers, soakMaxPeers)}
+		return nil, &shoal.ConfigError{Field: "peers",
+			Err: fmt.Errorf("a soak needs %d to %d peers", soakMinPeers, soakMaxPeers)}
 	}
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -77,7 +79,8 @@ func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 	if r == nil {
 		return nil, err
 	}
-	alone := Config{RunFile: cfg.RunFile, Peers: 1, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device, Program: cfg.Program, Verbose: cfg.Verbose}
+	alone := Config{RunFile: cfg.RunFile, Peers: 1, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device,
+		Program: cfg.Program, Verbose: cfg.Verbose}
 	one, undisturbed := Run(ctx, alone)
 	if one == nil {
 		return nil, errors.Join(err, fmt.Errorf("the reference run without faults: %w", undisturbed))
@@ -87,7 +90,8 @@ func (s *Soak) Run(ctx context.Context, cfg Config) (*shoal.Report, error) {
 		err = errors.Join(err, fmt.Errorf("testnet: only %d of %d faults happened before the run was over", t.done, s.Faults))
 	}
 	if !r.Soak.HashEqual {
-		err = errors.Join(err, fmt.Errorf("testnet: the soak ended with state %s, a run without faults with %s", r.StateHash, one.StateHash))
+		err = errors.Join(err,
+			fmt.Errorf("testnet: the soak ended with state %s, a run without faults with %s", r.StateHash, one.StateHash))
 	}
 	return r, err
 }
@@ -146,7 +150,9 @@ func (t *soaking) measure(ctx context.Context, n *network) error {
 		if i == 0 {
 			least = *s
 		}
-		least.RSS, least.Streams, least.Goroutines = min(least.RSS, s.RSS), min(least.Streams, s.Streams), min(least.Goroutines, s.Goroutines)
+		least.RSS = min(least.RSS, s.RSS)
+		least.Streams = min(least.Streams, s.Streams)
+		least.Goroutines = min(least.Goroutines, s.Goroutines)
 	}
 	x := float64(t.done)
 	t.rss.add(x, float64(least.RSS))
@@ -185,7 +191,8 @@ func (t *soaking) choose(n *network) Fault {
 		f.Kind, f.Phase = Leave, ""
 	}
 	victim := alive[t.rng.IntN(len(alive))]
-	if leader := slices.IndexFunc(alive, func(p *peerState) bool { return p.id == p.standing.Leader }); leader >= 0 && t.rng.IntN(4) == 0 {
+	leader := slices.IndexFunc(alive, func(p *peerState) bool { return p.id == p.standing.Leader })
+	if leader >= 0 && t.rng.IntN(4) == 0 {
 		victim = alive[leader]
 	}
 	if victim == t.witness && f.Kind != Stop {

@@ -49,7 +49,8 @@ func launch(ctx context.Context, cfg Config, drive func(context.Context, *networ
 	asked := ctx
 	if cfg.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, cfg.Timeout, fmt.Errorf("testnet: %w: stopped after %v", ErrTimeout, cfg.Timeout))
+		ctx, cancel = context.WithTimeoutCause(ctx, cfg.Timeout,
+			fmt.Errorf("testnet: %w: stopped after %v", ErrTimeout, cfg.Timeout))
 		defer cancel()
 	}
 	if cfg.Out != "" {

@@ -81,17 +81,19 @@ func quote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// onlyOnce lists the flags that resumeLine does not copy. It sets some itself, and the rest apply to the first start only.
+// onlyOnce lists the flags that resumeLine does not copy. It sets some itself, and the rest apply to the first start
+// only.
 var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan"}
 
-// resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs the
-// command to, which may be cmd itself, with args and with those flags of cmd that to accepts.
+// resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs
+// the command to, which may be cmd itself, with args and with those flags of cmd that to accepts.
 func resumeLine(cmd, to *cobra.Command, args []string, dir string) string {
 	words := append([]string{invokedAnywhere(), to.Name()}, args...)
 	f := cmd.Flags()
 	f.SortFlags = false // keep the user's order
 	f.Visit(func(f *pflag.Flag) {
-		if f.Hidden || to.Flags().Lookup(f.Name) == nil && to.InheritedFlags().Lookup(f.Name) == nil || slices.Contains(onlyOnce, f.Name) {
+		if f.Hidden || to.Flags().Lookup(f.Name) == nil && to.InheritedFlags().Lookup(f.Name) == nil ||
+			slices.Contains(onlyOnce, f.Name) {
 			return
 		}
 		name := "--" + f.Name

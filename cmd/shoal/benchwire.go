@@ -113,8 +113,10 @@ func (a *app) printWireAddresses(h *peer.Host, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(a.stdout).Encode(all)
 	}
-	shown := preferred(all.Addresses, func(s string) bool { return strings.Contains(s, "/tcp/") && !strings.Contains(s, "/ws") })
-	shown = preferred(shown, func(s string) bool { return !strings.HasPrefix(s, "/ip4/127.") && !strings.HasPrefix(s, "/ip6/::1/") })
+	shown := preferred(all.Addresses,
+		func(s string) bool { return strings.Contains(s, "/tcp/") && !strings.Contains(s, "/ws") })
+	shown = preferred(shown,
+		func(s string) bool { return !strings.HasPrefix(s, "/ip4/127.") && !strings.HasPrefix(s, "/ip6/::1/") })
 	var b strings.Builder
 	b.WriteString("Waiting for the other end. Run one of these commands on another machine:\n\n")
 	for _, addr := range shown {
@@ -198,7 +200,8 @@ func (a *app) benchWire(ctx context.Context, address string, asJSON bool) error 
 // printWire prints r in tables of at most 80 columns.
 func printWire(w io.Writer, r *wirebench.Result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: round trip %s, behind a bulk transfer %s\n\n", r.Connection, micros(r.RoundTrip.Idle), micros(r.RoundTrip.Behind))
+	fmt.Fprintf(&b, "%s: round trip %s, behind a bulk transfer %s\n\n",
+		r.Connection, micros(r.RoundTrip.Idle), micros(r.RoundTrip.Behind))
 	fmt.Fprintf(&b, "%-22s %10s %14s\n", "", "MB/s", "CPU s per GB")
 	for _, row := range []struct {
 		name string
@@ -206,7 +209,8 @@ func printWire(w io.Writer, r *wirebench.Result) error {
 	}{{"there", r.Put}, {"back", r.Get}, {"both ways at once", r.Both}} {
 		fmt.Fprintf(&b, "%-22s %10.1f %14.2f\n", row.name, row.rate.MBS, row.rate.CPUPerGB)
 	}
-	fmt.Fprintf(&b, "\n%-22s %10s %14s %10s %12s %6s\n", "packing", "bytes", "packed bytes", "pack MB/s", "unpack MB/s", "pays")
+	fmt.Fprintf(&b, "\n%-22s %10s %14s %10s %12s %6s\n",
+		"packing", "bytes", "packed bytes", "pack MB/s", "unpack MB/s", "pays")
 	for _, c := range r.Packing {
 		pays := "no"
 		if c.Pays {

@@ -30,7 +30,8 @@ func checkWireJSON(t *testing.T, text string) {
 	if err := d.Decode(&r); err != nil {
 		t.Fatal(err)
 	}
-	if r.Connection != "tcp, TLS, yamux" || r.RoundTrip.Idle <= 0 || r.Put.MBS <= 0 || r.Get.MBS <= 0 || r.Both.MBS <= 0 || len(r.Packing) != 3 {
+	if r.Connection != "tcp, TLS, yamux" || r.RoundTrip.Idle <= 0 || r.Put.MBS <= 0 || r.Get.MBS <= 0 ||
+		r.Both.MBS <= 0 || len(r.Packing) != 3 {
 		t.Errorf("got %+v", r)
 	}
 }
@@ -40,7 +41,10 @@ func TestBenchWire(t *testing.T) {
 	if code != exitOK || stderr != "" {
 		t.Fatalf("exit code %d: %s", code, stderr)
 	}
-	for _, want := range []string{"tcp, TLS, yamux: round trip ", "\nthere ", "\nback ", "\nboth ways at once ", "\nparameters, bf16 ", "\nparameters, float32 ", "\ngradients, fixed32 "} {
+	for _, want := range []string{
+		"tcp, TLS, yamux: round trip ", "\nthere ", "\nback ", "\nboth ways at once ", "\nparameters, bf16 ",
+		"\nparameters, float32 ", "\ngradients, fixed32 ",
+	} {
 		if !strings.Contains(table, want) {
 			t.Errorf("no %q in\n%s", want, table)
 		}
@@ -69,7 +73,8 @@ func TestBenchWireTwoEnds(t *testing.T) {
 	if code := p.cmd.ProcessState.ExitCode(); code != exitOK {
 		t.Errorf("the end that listens: exit code %d", code)
 	}
-	if _, code, stderr := wire(t, address); code != exitFailed || !strings.Contains(stderr, "can't be reached") || strings.Count(stderr, "\n") != 1 {
+	if _, code, stderr := wire(t, address); code != exitFailed || !strings.Contains(stderr, "can't be reached") ||
+		strings.Count(stderr, "\n") != 1 {
 		t.Errorf("nobody is there: exit code %d, %q", code, stderr)
 	}
 }
@@ -118,7 +123,8 @@ func TestWireTable(t *testing.T) {
 	r := &wirebench.Result{
 		Connection: "webtransport, QUIC", RoundTrip: wirebench.RoundTrip{Idle: 41.4, Behind: 123_456},
 		Put: wirebench.Rate{MBS: 1234.56, CPUPerGB: 0.9}, Get: wirebench.Rate{MBS: 0.04}, Both: wirebench.Rate{MBS: 100},
-		Packing: []wirebench.Class{{Name: "parameters, float32", Width: 4, Packed: 3.37, Pack: 1200, Unpack: 1700.4, Pays: true}},
+		Packing: []wirebench.Class{{Name: "parameters, float32", Width: 4, Packed: 3.37, Pack: 1200, Unpack: 1700.4,
+			Pays: true}},
 	}
 	const want = `webtransport, QUIC: round trip 41 us, behind a bulk transfer 123 ms
 

@@ -31,7 +31,8 @@ func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 			if err == nil || !strings.HasPrefix(err.Error(), who) {
 				t.Fatalf("error %v, want one about %s", err, who)
 			}
-			if what := strings.TrimPrefix(err.Error(), who); !strings.HasSuffix(what, c.want[0]) && !strings.HasSuffix(what, c.want[len(c.want)-1]) {
+			what := strings.TrimPrefix(err.Error(), who)
+			if !strings.HasSuffix(what, c.want[0]) && !strings.HasSuffix(what, c.want[len(c.want)-1]) {
 				t.Errorf("error %v, want %q", err, c.want)
 			}
 			checkGone(t, pids)
@@ -48,7 +49,8 @@ func TestNoAddress(t *testing.T) {
 	p.line(t, "1 of 2 peers")
 	p.cmd.Process.Signal(os.Interrupt)
 	p.end(t, patient)
-	if got := p.stderr.String(); !strings.HasPrefix(got, "shoal: this machine has no network address that others can reach") {
+	got := p.stderr.String()
+	if !strings.HasPrefix(got, "shoal: this machine has no network address that others can reach") {
 		t.Errorf("stderr is %q", got)
 	}
 }

@@ -98,13 +98,16 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 		least = 0.05
 	}
 	for _, p := range r.Peers {
-		t.Logf("rank %d: %s, %s, owns %d parameters, %.1f%% of the samples", p.Rank, p.Kind, p.Backend, p.ParametersOwned, 100*float64(p.Samples)/float64(all))
+		t.Logf("rank %d: %s, %s, owns %d parameters, %.1f%% of the samples",
+			p.Rank, p.Kind, p.Backend, p.ParametersOwned, 100*float64(p.Samples)/float64(all))
 		if p.Kind != "browser" {
 			continue
 		}
 		found++
-		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 || float64(p.Samples) < least*float64(all) {
-			t.Errorf("a tab computes with %s, owns %d parameters, and did %d of %d samples, want at least %.0f%%", p.Backend, p.ParametersOwned, p.Samples, all, 100*least)
+		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 ||
+			float64(p.Samples) < least*float64(all) {
+			t.Errorf("a tab computes with %s, owns %d parameters, and did %d of %d samples, want at least %.0f%%",
+				p.Backend, p.ParametersOwned, p.Samples, all, 100*least)
 		}
 	}
 	if found != tabs {
@@ -153,7 +156,8 @@ func TestTabKilled(t *testing.T) {
 		t.Errorf("%d faults, %d peers at the end, want 2 and 2", len(r.Faults), len(r.Peers))
 	}
 	for _, f := range r.Faults {
-		t.Logf("killed at %s of step %d: the next commit after %.0f ms, %d steps lost, %d samples lost", f.Phase, f.Step, float64(f.NextCommitMS), f.StepsLost, f.SamplesLost)
+		t.Logf("killed at %s of step %d: the next commit after %.0f ms, %d steps lost, %d samples lost",
+			f.Phase, f.Step, float64(f.NextCommitMS), f.StepsLost, f.SamplesLost)
 		if f.StepsLost != 0 || f.SamplesLost != 0 {
 			t.Errorf("the kill of peer %d cost %d steps and %d samples", f.Peer, f.StepsLost, f.SamplesLost)
 		}
@@ -164,7 +168,8 @@ func TestTabKilled(t *testing.T) {
 func TestTabStoppedForLong(t *testing.T) {
 	needBrowser(t)
 	needLong(t)
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+		"--page", "none")
 	link := up.line(t, "shoal:")
 	startProgram(t, "join", link, "--listen", "127.0.0.1:0")
 	up.line(t, "step ")
@@ -206,7 +211,8 @@ func startTab(t *testing.T, link string, front ...string) (tab *program) {
 		os.RemoveAll(profile) // may fail: the browser outlives the tab briefly and may still write
 	})
 	defer in.Close()
-	line := append(front, self(t), "tab", link, "--dist", dist(t), "--memory", "256MiB", "--cores", "1", "--profile", profile)
+	line := append(front, self(t), "tab", link, "--dist", dist(t), "--memory", "256MiB", "--cores", "1",
+		"--profile", profile)
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Stdin = in
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the browser's processes are in its group
@@ -230,7 +236,8 @@ func TestTabInNode(t *testing.T) {
 	needBrowser(t)
 	node := browsertest.NeedNode(t)
 	script := nodeFolder(t)
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+		"--page", "none")
 	link := up.line(t, "shoal:")
 	p := startCommand(t, node, script, link, "--cores", "1", "--memory", "256MiB", "--json")
 	p.says(t, `"state":"computing"`)
@@ -275,7 +282,8 @@ func nodeFolder(t *testing.T) (script string) {
 func TestTabOutlivesDaemon(t *testing.T) {
 	needBrowser(t)
 	dist(t) // build before timing starts
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0", "--page", "none")
+	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+		"--page", "none")
 	link := up.line(t, "shoal:")
 	join := startProgram(t, "join", link, "--listen", "127.0.0.1:0")
 	_, through, _ := strings.Cut(join.says(t, "shoal join "), "shoal join ")
@@ -357,7 +365,8 @@ func TestTabMemory(t *testing.T) {
 		until(steps/3 + (i+1)*steps/9)
 	}
 	program2, tensors2 := until(steps - 100)
-	t.Logf("program %.1f MiB, later %.1f; tensors %.2f MiB, later %.2f", float64(program)/(1<<20), float64(program2)/(1<<20), float64(tensors)/(1<<20), float64(tensors2)/(1<<20))
+	t.Logf("program %.1f MiB, later %.1f; tensors %.2f MiB, later %.2f",
+		float64(program)/(1<<20), float64(program2)/(1<<20), float64(tensors)/(1<<20), float64(tensors2)/(1<<20))
 	if program == 0 || tensors == 0 || program2 > program+program/4 || tensors2 > 2*tensors {
 		t.Errorf("the program has %d bytes after %d, its tensors %d after %d", program2, program, tensors2, tensors)
 	}
@@ -408,7 +417,8 @@ func TestPage(t *testing.T) {
 	if code, text := get("", ""); code != http.StatusOK || !strings.HasPrefix(string(text), "<!doctype html>") {
 		t.Errorf("the page: %d, %.100s", code, text)
 	}
-	if code, text := get("run.json", page.Authorization("another secret")); code != http.StatusUnauthorized || strings.Contains(string(text), l.Run) {
+	if code, text := get("run.json", page.Authorization("another secret")); code != http.StatusUnauthorized ||
+		strings.Contains(string(text), l.Run) {
 		t.Errorf("run.json with a wrong secret: %d, %.100s", code, text)
 	}
 	var about shoal.About
@@ -416,13 +426,17 @@ func TestPage(t *testing.T) {
 	if err := json.Unmarshal(text, &about); err != nil || code != http.StatusOK {
 		t.Fatalf("run.json: %d, %v, %.100s", code, err, text)
 	}
-	if r := about.Run; r.ID != l.Run || r.Steps != 1_000_000 || r.Parameters == 0 || r.Data != "digits" || about.Status.Step == 0 || len(about.Losses) == 0 || about.PeersSeen != 1 {
-		t.Errorf("run.json has %+v, step %d, %d losses, %d peers seen", r, about.Status.Step, len(about.Losses), about.PeersSeen)
+	if r := about.Run; r.ID != l.Run || r.Steps != 1_000_000 || r.Parameters == 0 || r.Data != "digits" ||
+		about.Status.Step == 0 || len(about.Losses) == 0 || about.PeersSeen != 1 {
+		t.Errorf("run.json has %+v, step %d, %d losses, %d peers seen",
+			r, about.Status.Step, len(about.Losses), about.PeersSeen)
 	}
-	if fresh, err := peer.ParseLink(about.Link); err != nil || fresh.Peer != l.Peer || fresh.Secret != l.Secret || len(fresh.Addrs) == 0 {
+	if fresh, err := peer.ParseLink(about.Link); err != nil || fresh.Peer != l.Peer || fresh.Secret != l.Secret ||
+		len(fresh.Addrs) == 0 {
 		t.Errorf("run.json has the link %q (%v)", about.Link, err)
 	}
-	if j := about.Joining; j.ParameterBytes != 4*about.Run.Parameters/2 || j.DownloadBytes != 12*about.Run.Parameters || j.MemoryBytes < j.DownloadBytes {
+	if j := about.Joining; j.ParameterBytes != 4*about.Run.Parameters/2 || j.DownloadBytes != 12*about.Run.Parameters ||
+		j.MemoryBytes < j.DownloadBytes {
 		t.Errorf("joining: %+v of %d parameters", j, about.Run.Parameters)
 	}
 }
@@ -434,13 +448,14 @@ func TestTabsOfStoppedRun(t *testing.T) {
 	defer stop()
 	dir := filepath.Join(t.TempDir(), "kept")
 	var said bytes.Buffer
-	_, err := testnet.Run(ctx, testnet.Config{RunFile: holdingRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
-		PauseFolder: func() (string, error) { return dir, nil },
-		Progress: func(p shoal.Progress) {
-			if p.Step == 3 {
-				stop()
-			}
-		}})
+	_, err := testnet.Run(ctx,
+		testnet.Config{RunFile: holdingRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
+			PauseFolder: func() (string, error) { return dir, nil },
+			Progress: func(p shoal.Progress) {
+				if p.Step == 3 {
+					stop()
+				}
+			}})
 	var paused *shoal.PausedError
 	if !errors.As(err, &paused) || paused.Dir != dir || paused.Err != nil {
 		t.Errorf("the run ended with %v", err)

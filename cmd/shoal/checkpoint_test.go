@@ -18,7 +18,8 @@ import (
 // hashOf returns the state hash of an undisturbed run of file.
 func hashOf(t *testing.T, file string) string {
 	t.Helper()
-	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "1", "--json", "--checkpoint-every", "0", "--report", t.TempDir())
+	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "1", "--json", "--checkpoint-every", "0",
+		"--report", t.TempDir())
 	var r shoal.Report
 	if err := json.Unmarshal([]byte(stdout), &r); code != exitOK || err != nil {
 		t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)
@@ -87,14 +88,18 @@ func TestKilledWhileSaving(t *testing.T) {
 	file := writeRun(t, r)
 	want := hashOf(t, file)
 	dir, partial := killedWhileSaving(t, file)
-	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "2", "--checkpoint", dir, "--resume", "--report", t.TempDir())
-	for _, says := range []string{fmt.Sprintf("the checkpoint of step %d in %s was not finished and is removed\n", partial, dir),
-		fmt.Sprintf("going on from the checkpoint of step %d in %s\n", partial-5, dir)} {
+	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "2", "--checkpoint", dir,
+		"--resume", "--report", t.TempDir())
+	for _, says := range []string{
+		fmt.Sprintf("the checkpoint of step %d in %s was not finished and is removed\n", partial, dir),
+		fmt.Sprintf("going on from the checkpoint of step %d in %s\n", partial-5, dir),
+	} {
 		if !strings.Contains(stdout, says) {
 			t.Errorf("it says %q, want %q in it", stdout, says)
 		}
 	}
-	if says := fmt.Sprintf("resumed     from the checkpoint of step %d;", partial-5); code != exitOK || !strings.Contains(stdout, want) || !strings.Contains(stdout, says) {
+	says := fmt.Sprintf("resumed     from the checkpoint of step %d;", partial-5)
+	if code != exitOK || !strings.Contains(stdout, want) || !strings.Contains(stdout, says) {
 		t.Errorf("exit code %d, output %s%s, want the state hash %s", code, stdout, stderr, want)
 	}
 }
@@ -114,13 +119,15 @@ func TestCheckpointCommands(t *testing.T) {
 			t.Errorf("%q: exit code %d, want %d: %s", args, code, want, stderr)
 		}
 	}
-	says(exitOK, []string{"testnet", "--run", file, "--peers", "2", "--checkpoint", dir, "--checkpoint-every", "8", "--report", t.TempDir()}, "state hash")
+	says(exitOK, []string{"testnet", "--run", file, "--peers", "2", "--checkpoint", dir, "--checkpoint-every", "8",
+		"--report", t.TempDir()}, "state hash")
 	says(exitOK, []string{"checkpoint", "list", dir}, "step  run ", "8     digits  ", "16    digits  ", "step-000000016")
 	says(exitOK, []string{"checkpoint", "verify", dir}, "step 8: ok\nstep 16: ok\n")
 	says(exitOK, []string{"checkpoint", "export", dir, "--out", out, "--step", "8"}, "step 8 of digits")
 	says(exitOK, []string{"eval", out}, "accuracy")
 	says(exitOK, []string{"checkpoint", "export", dir, "--out", out}, "step 16 of digits")
-	says(exitWrongInput, []string{"checkpoint", "export", dir, "--out", out, "--step", "9"}, "--step: there is no checkpoint of step 9")
+	says(exitWrongInput, []string{"checkpoint", "export", dir, "--out", out, "--step", "9"},
+		"--step: there is no checkpoint of step 9")
 	says(exitWrongInput, []string{"checkpoint", "export", dir, "--out", out, "--step", "x"}, "--step: ")
 	says(exitWrongInput, []string{"checkpoint", "export", dir}, "--out: ")
 	says(exitWrongInput, []string{"checkpoint", "export", dir, "--out", file}, "--out: ")
@@ -128,7 +135,8 @@ func TestCheckpointCommands(t *testing.T) {
 	says(exitWrongInput, []string{"checkpoint", "verify", filepath.Join(dir, "none")}, "none")
 	says(exitWrongInput, []string{"checkpoint", "burn", dir}, `unknown command "burn"`)
 	says(exitWrongInput, []string{"testnet", "--run", file, "--resume"}, "--resume: ")
-	says(exitWrongInput, []string{"testnet", "--run", file, "--checkpoint-every", "5"}, "--checkpoint: the run saves its state every 5 steps")
+	says(exitWrongInput, []string{"testnet", "--run", file, "--checkpoint-every", "5"},
+		"--checkpoint: the run saves its state every 5 steps")
 	says(exitWrongInput, []string{"up", file, "--resume"}, "--resume: ")
 	list, err := filepath.Glob(filepath.Join(dir, "step-000000016", "unit-0001.rank-01.*"))
 	if err != nil || len(list) != 1 {
@@ -138,7 +146,8 @@ func TestCheckpointCommands(t *testing.T) {
 	if err := os.Truncate(bad, 1000); err != nil {
 		t.Fatal(err)
 	}
-	says(exitFailed, []string{"checkpoint", "verify", dir}, "step 8: ok\nstep 16: "+bad, "1 of 2 checkpoints can't be used")
+	says(exitFailed, []string{"checkpoint", "verify", dir}, "step 8: ok\nstep 16: "+bad,
+		"1 of 2 checkpoints can't be used")
 	says(exitFailed, []string{"checkpoint", "export", dir, "--out", out}, bad)
 	says(exitOK, []string{"checkpoint", "export", dir, "--out", out, "--step", "8"}, "step 8 of digits")
 }
@@ -157,7 +166,8 @@ func TestGoingBackIsReported(t *testing.T) {
 	if want := hashOf(t, file); got.StateHash != want || got.ResumedStep != 40 {
 		t.Errorf("state hash %s, want %s; it resumed from step %d, want 40", got.StateHash, want, got.ResumedStep)
 	}
-	if len(got.Faults) != 1 || got.Faults[0].StepsLost != 9 || got.Faults[0].SamplesLost != 9*16 || got.Faults[0].SamplesDoubled != 0 {
+	if len(got.Faults) != 1 || got.Faults[0].StepsLost != 9 || got.Faults[0].SamplesLost != 9*16 ||
+		got.Faults[0].SamplesDoubled != 0 {
 		t.Errorf("faults %+v, want one with 9 steps and 144 samples lost", got.Faults)
 	}
 }
@@ -170,7 +180,8 @@ func TestCheckpointsWhilePeersChange(t *testing.T) {
 	file := writeRun(t, r)
 	train := func(args ...string) (rep shoal.Report, said string) {
 		t.Helper()
-		code, stdout, stderr := command(t, append([]string{"testnet", "--run", file, "--json", "--report", t.TempDir()}, args...)...)
+		code, stdout, stderr := command(t,
+			append([]string{"testnet", "--run", file, "--json", "--report", t.TempDir()}, args...)...)
 		if err := json.Unmarshal([]byte(stdout), &rep); code != exitOK || err != nil {
 			t.Fatalf("%q: exit code %d, %v, stderr %s", args, code, err, stderr)
 		}
@@ -189,7 +200,10 @@ func TestCheckpointsWhilePeersChange(t *testing.T) {
 		return got
 	}
 	kept := map[string]string{}
-	for peers, faults := range map[string][]string{"1": nil, "4": {"--kill", "2@step:20:checkpoint", "--join", "1@step:24", "--kill", "leader@step:40:checkpoint", "--join", "1@step:44"}} {
+	for peers, faults := range map[string][]string{
+		"1": nil,
+		"4": {"--kill", "2@step:20:checkpoint", "--join", "1@step:24", "--kill", "leader@step:40:checkpoint", "--join", "1@step:44"},
+	} {
 		dir := filepath.Join(t.TempDir(), "kept")
 		kept[peers] = dir
 		same(append([]string{"--peers", peers, "--checkpoint", dir}, faults...)...)

@@ -51,7 +51,8 @@ func TestContainer(t *testing.T) {
 		plan, runs string
 	}{
 		{"small", func(*shoal.RunFile) {}, "", "state hash"},
-		{"many parameters", func(r *shoal.RunFile) { r.Model.Dim, r.Model.Depth = 256, 10 }, "plan more peers", "start the run with more peers"},
+		{"many parameters", func(r *shoal.RunFile) { r.Model.Dim, r.Model.Depth = 256, 10 }, "plan more peers",
+			"start the run with more peers"},
 		{"many activations", func(r *shoal.RunFile) {
 			r.Data.Samples, r.Train.Batch, r.Train.Microbatch = 8192, 8192, 8192
 		}, "take a smaller train.microbatch", "take a smaller train.microbatch"},
@@ -65,7 +66,8 @@ func TestContainer(t *testing.T) {
 					t.Errorf("plan: exit code %d, %s; want %q", code, out, c.plan)
 				}
 			}
-			if code, out := runIn(t, dir, "up", file, "--page", "none", "--listen", "127.0.0.1:0"); !strings.Contains(out, c.runs) {
+			code, out := runIn(t, dir, "up", file, "--page", "none", "--listen", "127.0.0.1:0")
+			if !strings.Contains(out, c.runs) {
 				t.Errorf("up: exit code %d, %s; want %q", code, out, c.runs)
 			}
 		})

@@ -19,14 +19,16 @@ func TestManyAtOneAddress(t *testing.T) {
 	link := up.line(t, "shoal:")
 	began := time.Now()
 	for range 8 {
-		startCommand(t, "ip", "netns", "exec", l.machines[1], node, script, link, "--cores", "1", "--memory", "256MiB", "--json")
+		startCommand(t, "ip", "netns", "exec", l.machines[1], node, script, link, "--cores", "1", "--memory", "256MiB",
+			"--json")
 	}
 	for range 23 {
 		l.start(1, "join", link, "--cores", "1", "--memory", "256MiB")
 	}
 	up.line(t, "32 of 32 peers")
 	t.Logf("all are there after %.1f s", time.Since(began).Seconds())
-	l.start(1, "join", link, "--cores", "1", "--memory", "256MiB").refused(t, "the run has 32 peers, which is the most that it can have")
+	l.start(1, "join", link, "--cores", "1", "--memory", "256MiB").
+		refused(t, "the run has 32 peers, which is the most that it can have")
 	up.line(t, "step ")
 	t.Logf("the first step is committed after %.1f s", time.Since(began).Seconds())
 }

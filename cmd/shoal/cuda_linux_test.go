@@ -28,7 +28,8 @@ func TestGPUPeer(t *testing.T) {
 			device, _, _ := strings.Cut(p.Backend, "/")
 			backends[device]++
 		}
-		if !maps.Equal(backends, map[string]int{"cuda": 1, "cpu": 2}) || slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.Samples == 0 }) {
+		if !maps.Equal(backends, map[string]int{"cuda": 1, "cpu": 2}) ||
+			slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.Samples == 0 }) {
 			t.Errorf("offload %s: peers compute on %v", offload, backends)
 		}
 		if r.StateHash != want {
@@ -49,7 +50,8 @@ func TestGPUVanishes(t *testing.T) {
 	other := startProgram(t, "join", link, "--device", "cpu", "--listen", "127.0.0.1:0")
 	gpu := startProgram(t, "join", link, "--listen", "127.0.0.1:0") // auto
 	gpu.line(t, "computing on GPU 0, test driver")
-	if code := gpu.end(t, patient); code != exitFailed || strings.Count(gpu.stderr.String(), "shoal: ") != 1 || !strings.Contains(gpu.stderr.String(), "shoal: cuda: GPU 0, test driver: ") {
+	if code := gpu.end(t, patient); code != exitFailed || strings.Count(gpu.stderr.String(), "shoal: ") != 1 ||
+		!strings.Contains(gpu.stderr.String(), "shoal: cuda: GPU 0, test driver: ") {
 		t.Errorf("without its GPU the peer ends with exit code %d and %q", code, gpu.stderr)
 	}
 	for _, p := range []*program{up, other} {
@@ -68,7 +70,8 @@ func TestUselessGPU(t *testing.T) {
 		faults         []testdriver.Fault
 	}{
 		{"97.7 KiB of its memory are free, and the run needs at least ", "memory=100000", nil},
-		{"it computes other bits than the processor", "", []testdriver.Fault{{File: "kernels/elementwise.cu", Old: "v.x > 0 ? v.y", New: "v.x > 1 ? v.y"}}},
+		{"it computes other bits than the processor", "",
+			[]testdriver.Fault{{File: "kernels/elementwise.cu", Old: "v.x > 0 ? v.y", New: "v.x > 1 ? v.y"}}},
 	} {
 		t.Setenv("LD_LIBRARY_PATH", testdriver.BuildWith(t, c.faults...))
 		t.Setenv("SHOAL_TESTDRIVER", c.settings)
@@ -85,7 +88,8 @@ func TestUselessGPU(t *testing.T) {
 			t.Errorf("eval ends with exit code %d, %q, want %q", code, eval.stderr, c.want)
 		}
 		asked := startProgram(t, "up", file, "--device", "cuda", "--listen", "127.0.0.1:0")
-		if code := asked.end(t, patient); code != exitWrongInput || !strings.Contains(asked.stderr.String(), "shoal: --device: GPU 0, test driver: "+c.want) {
+		if code := asked.end(t, patient); code != exitWrongInput ||
+			!strings.Contains(asked.stderr.String(), "shoal: --device: GPU 0, test driver: "+c.want) {
 			t.Errorf("--device cuda ends with exit code %d, %q", code, asked.stderr)
 		}
 	}
@@ -102,7 +106,8 @@ func TestDevicesWithGPU(t *testing.T) {
 		folder, settings string
 		want             []string
 	}{
-		{driver, "devices=2 capability=75", []string{"cuda:0   can't be used", "cuda:1   cuda/exact ", "compute capability 7.5, the kernels need 8.0", driver + "/libcuda.so.1"}},
+		{driver, "devices=2 capability=75", []string{"cuda:0   can't be used", "cuda:1   cuda/exact ",
+			"compute capability 7.5, the kernels need 8.0", driver + "/libcuda.so.1"}},
 		{damaged, "", []string{"libcuda.so.1: file too short"}},
 	} {
 		t.Setenv("LD_LIBRARY_PATH", c.folder)
@@ -123,7 +128,8 @@ func TestGPUOffersWhatItHas(t *testing.T) {
 	run.Model.Image, run.Model.Dim, run.Model.Depth, run.Train.Batch, run.Mesh.Backups, run.Data.Eval = 14, 64, 12, 8, 0, 0
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("SHOAL_TESTDRIVER", "memory=13000000")
-	up := startProgram(t, "up", writeRun(t, run), "--peers", "2", "--device", "cpu", "--memory", "12MiB", "--listen", "127.0.0.1:0")
+	up := startProgram(t, "up", writeRun(t, run), "--peers", "2", "--device", "cpu", "--memory", "12MiB",
+		"--listen", "127.0.0.1:0")
 	gpu := startProgram(t, "join", up.line(t, "shoal:"), "--device", "cuda", "--memory", "8GiB", "--listen", "127.0.0.1:0")
 	for _, p := range []*program{up, gpu} {
 		if code := p.end(t, patient); code != exitOK {

@@ -54,7 +54,8 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	case kind == "":
 		kind, err := source.Guess(paths)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s", strings.Join(data, " "), runfile.Places())
+			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s",
+				strings.Join(data, " "), runfile.Places())
 		}
 		if err != nil {
 			return wrongInput{err}

@@ -56,7 +56,8 @@ func TestInitForData(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	for path, want := range map[string]string{"a/My corpus (2).txt": "My-corpus--2", "/b": "b", "wiki.en.txt": "wiki-en",
-		"Mein Tagebuch über Köln.txt": "Mein-Tagebuch-uber-Koln", "Ko\u0308ln.txt": "Koln", "Дневник.txt": "Dnevnik", "Ημερολόγιο.txt": "Imerologio", "Łódź.txt": "Lodz",
+		"Mein Tagebuch über Köln.txt": "Mein-Tagebuch-uber-Koln", "Ko\u0308ln.txt": "Koln", "Дневник.txt": "Dnevnik",
+		"Ημερολόγιο.txt": "Imerologio", "Łódź.txt": "Lodz",
 		"港口 2.txt": "2", "港口.txt": "text"} {
 		if got := nameFor(&runfile.Data{Source: "text", Path: path}); got != want {
 			t.Errorf("a run on %s is named %q, want %q", path, got, want)
@@ -74,7 +75,8 @@ func TestInitLooksAtData(t *testing.T) {
 		if err := os.WriteFile(name, []byte(c.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, stdout, stderr := command(t, "init", "--data", name); code != exitWrongInput || stdout != "" || !strings.Contains(stderr, c.want) {
+		if code, stdout, stderr := command(t, "init", "--data", name); code != exitWrongInput || stdout != "" ||
+			!strings.Contains(stderr, c.want) {
 			t.Errorf("%s: exit code %d, stderr %q, stdout %q", name, code, stderr, stdout)
 		}
 	}
@@ -126,9 +128,11 @@ func TestForms(t *testing.T) {
 		run  string // name
 	}{
 		{[]string{at("text.txt")}, "text.txt: 18,907 bytes, 133 samples of 128 tokens, the last tenth held out", "text"},
-		{[]string{"text:" + at("text.txt")}, "text.txt: 18,907 bytes, 133 samples of 128 tokens, the last tenth held out", "text"},
+		{[]string{"text:" + at("text.txt")},
+			"text.txt: 18,907 bytes, 133 samples of 128 tokens, the last tenth held out", "text"},
 		{[]string{at("more")}, "more: 18,909 bytes, 133 samples of 128 tokens, the last tenth held out", "more"},
-		{[]string{"text:" + at("more/a.txt"), "text:" + at("more/b.txt")}, "a.txt and 1 more: 18,909 bytes, 133 samples", "a"},
+		{[]string{"text:" + at("more/a.txt"), "text:" + at("more/b.txt")},
+			"a.txt and 1 more: 18,909 bytes, 133 samples", "a"},
 		{[]string{"text:" + at("more/*.txt")}, "a.txt and 1 more: 18,909 bytes, 133 samples", "a"},
 		{[]string{at("ids.bin")}, "ids.bin: 6,000 tokens, 43 samples of 128 tokens, the last tenth held out", "ids"},
 		{[]string{at("pictures")}, "pictures: 36 images of 12 x 12, evaluated on 4 others", "pictures"},
@@ -154,14 +158,18 @@ func TestForms(t *testing.T) {
 			t.Errorf("%v: the first line is %q, want %q", c.data, first, c.want)
 		}
 	}
-	shoalOut(t, "testnet", "--peers", "1", "--steps", "1", "--batch", "2", "--report", t.TempDir(), "--out", at("model"), "--data", at("pictures"))
-	if config, err := os.ReadFile(at("model/config.json")); err != nil || !strings.Contains(string(config), "\"id2label\": {\n    \"0\": \"a\",\n    \"1\": \"b\"\n  }") {
+	shoalOut(t, "testnet", "--peers", "1", "--steps", "1", "--batch", "2", "--report", t.TempDir(), "--out", at("model"),
+		"--data", at("pictures"))
+	if config, err := os.ReadFile(at("model/config.json")); err != nil ||
+		!strings.Contains(string(config), "\"id2label\": {\n    \"0\": \"a\",\n    \"1\": \"b\"\n  }") {
 		t.Errorf("the model doesn't name its classes: %s, %v", config, err)
 	}
 	for want, data := range map[string][]string{
 		"is not a file, a folder or a data.source: give digits, a path, or mnist:DIR": {at("txet.txt")},
-		"text and tokens can't be mixed, give one kind of data":                       {"text:" + at("text.txt"), "tokens:" + at("ids.bin")},
-		"ids.bin: it is numbers of several bytes, not a text":                         {"text:" + at("text.txt"), at("ids.bin")},
+		"text and tokens can't be mixed, give one kind of data": {"text:" + at("text.txt"),
+			"tokens:" + at("ids.bin")},
+		"ids.bin: it is numbers of several bytes, not a text": {"text:" + at("text.txt"),
+			at("ids.bin")},
 	} {
 		args := []string{"testnet", "--peers", "1", "--report", t.TempDir()}
 		for _, d := range data {
@@ -188,7 +196,8 @@ func TestRelease1PackedText(t *testing.T) {
 		{[]string{"--checkpoint", dir, "--resume"}, true},
 		{[]string{"--checkpoint", t.TempDir()}, false},
 	} {
-		args := append([]string{"testnet", "--run", filepath.Join(release1, "packed.yaml"), "--peers", "2", "--json", "--report", t.TempDir()}, c.args...)
+		args := append([]string{"testnet", "--run", filepath.Join(release1, "packed.yaml"), "--peers", "2",
+			"--json", "--report", t.TempDir()}, c.args...)
 		code, stdout, stderr := command(t, args...)
 		var r shoal.Report
 		if err := json.Unmarshal([]byte(stdout), &r); code != exitOK || err != nil || (r.StateHash == want) != c.same {

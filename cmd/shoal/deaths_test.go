@@ -105,7 +105,8 @@ func TestWhoDoesNotVoteIsKilled(t *testing.T) {
 	const steps = 400
 	hash := undisturbed(t, steps)
 	all, _, _ := processesUp(t, 2, smallRun(steps), 0)
-	s := all[0].until(t, "there is a backup of everything", func(s *shoal.Status) bool { return s.Redundancy == 1 && s.Step > 0 })
+	s := all[0].until(t, "there is a backup of everything",
+		func(s *shoal.Status) bool { return s.Redundancy == 1 && s.Step > 0 })
 	if s.Voters != 1 {
 		t.Fatalf("%d voters: %+v", s.Voters, s.Members)
 	}
@@ -141,7 +142,8 @@ func TestJoinWithoutTheCreator(t *testing.T) {
 	link := up.line(t, "shoal:")
 	invitation := strings.Fields(up.line(t, "or, knowing the address of any peer: shoal join "))[9]
 	address := freeAddress(t)
-	all := []*program{startProgram(t, "join", link, "--listen", address, "--cores", "1"), startProgram(t, "join", link, "--listen", "127.0.0.1:0", "--cores", "1")}
+	all := []*program{startProgram(t, "join", link, "--listen", address, "--cores", "1"),
+		startProgram(t, "join", link, "--listen", "127.0.0.1:0", "--cores", "1")}
 	up.safe(t, 1)
 	up.cmd.Process.Kill()
 	<-up.exited

@@ -57,7 +57,8 @@ func printDevices(w io.Writer, l *device.List) error {
 			note("", d.Problem)
 			continue
 		}
-		fmt.Fprintf(&b, "%-8s %-12s %10s %8s GFLOP/s  %s\n", d.Name, d.Kernels, report.Bytes(d.Memory), threeDigits(d.GFLOPS), d.Fingerprint)
+		fmt.Fprintf(&b, "%-8s %-12s %10s %8s GFLOP/s  %s\n",
+			d.Name, d.Kernels, report.Bytes(d.Memory), threeDigits(d.GFLOPS), d.Fingerprint)
 		if d.Fast != "" {
 			note("", fmt.Sprintf("%s GFLOP/s with precision.compute: bf16, by %s", threeDigits(d.FastGFLOPS), d.Fast))
 		}

@@ -14,13 +14,15 @@ import (
 func stopClock(t *testing.T, width int) (d *display, out *bytes.Buffer, now *time.Time) {
 	out, now = new(bytes.Buffer), new(time.Time)
 	*now = time.Unix(1000, 0)
-	d = &display{w: out, width: func() int { return width }, now: func() time.Time { return *now }, stop: make(chan struct{})}
+	d = &display{w: out, width: func() int { return width }, now: func() time.Time { return *now },
+		stop: make(chan struct{})}
 	t.Cleanup(d.Close)
 	return d, out, now
 }
 
 func step(n int) shoal.Progress {
-	return shoal.Progress{Step: n, Steps: 450, Loss: 1.5, Samples: int64(64 * n), Elapsed: time.Duration(n) * 200 * time.Millisecond, Peers: 4}
+	return shoal.Progress{Step: n, Steps: 450, Loss: 1.5, Samples: int64(64 * n),
+		Elapsed: time.Duration(n) * 200 * time.Millisecond, Peers: 4}
 }
 
 func TestDisplayInPipe(t *testing.T) {
@@ -54,7 +56,8 @@ func TestDisplayInPipe(t *testing.T) {
 			t.Errorf("line %d is %q, want %q", i, lines[i], w)
 		}
 	}
-	if last := strings.Join(lines[len(lines)-3:], "|"); last != "step 450/450  loss 1.5000  320 samples/s  4 peers|evaluating on held-out samples|writing the model" {
+	last := strings.Join(lines[len(lines)-3:], "|")
+	if last != "step 450/450  loss 1.5000  320 samples/s  4 peers|evaluating on held-out samples|writing the model" {
 		t.Errorf("last lines are %q", last)
 	}
 	if len(lines) > 4+90/5+4 {
@@ -107,7 +110,9 @@ func TestDisplayOnTerminal(t *testing.T) {
 		}
 		rows = append(rows, strings.TrimRight(string(cells), " "))
 	}
-	want := []string{"step 2/450  loss 1.5000  320 samples/s", "a line that stays", "evaluating on held-out samples, 3 s", ""}
+	want := []string{
+		"step 2/450  loss 1.5000  320 samples/s", "a line that stays", "evaluating on held-out samples, 3 s", "",
+	}
 	if strings.Join(rows, "|") != strings.Join(want, "|") {
 		t.Errorf("the terminal shows %q, want %q", rows, want)
 	}
@@ -123,7 +128,8 @@ func TestProgressLine(t *testing.T) {
 		want string
 	}{
 		{"one peer", []shoal.Progress{{Step: 1, Steps: 2, Loss: 2, Peers: 1}}, "step 1/2  loss 2.0000  1 peer"},
-		{"not finite", []shoal.Progress{{Step: 1, Steps: 2, Loss: math.NaN(), Peers: 2}}, "step 1/2  loss not finite  2 peers"},
+		{"not finite", []shoal.Progress{{Step: 1, Steps: 2, Loss: math.NaN(), Peers: 2}},
+			"step 1/2  loss not finite  2 peers"},
 		{"only the last seconds count", []shoal.Progress{
 			{Step: 1, Steps: 10, Elapsed: time.Second, Samples: 1},
 			{Step: 2, Steps: 10, Elapsed: 100 * time.Second, Samples: 100, Peers: 2},

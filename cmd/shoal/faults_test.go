@@ -110,7 +110,9 @@ func TestWrongFaultFlags(t *testing.T) {
 		want string
 	}{
 		{[]string{"--kill", "2"}, `--kill: "2": write it as in 2@step:40:backward`},
-		{[]string{"--kill", "2@step:40:lunch"}, "there is no phase \"lunch\", use gather, forward, backward, reduce, ready, commit, update, fill, checkpoint, evaluate"},
+		{[]string{"--kill", "2@step:40:lunch"},
+			"there is no phase \"lunch\", " +
+				"use gather, forward, backward, reduce, ready, commit, update, fill, checkpoint, evaluate"},
 		{[]string{"--kill", "9@step:40"}, "there is no peer 9, the run has 4"},
 		{[]string{"--kill", "2@step:4000"}, "the run has only"},
 		{[]string{"--peers", "1", "--kill", "1@step:40"}, "it is the only peer"},
@@ -135,7 +137,8 @@ func TestWrongFaultFlags(t *testing.T) {
 func TestChildFlagsAreHidden(t *testing.T) {
 	for _, command := range []string{"up", "join"} {
 		out, err := exec.Command(self(t), command, "--help").Output()
-		if err != nil || strings.Contains(string(out), "--pause") || strings.Contains(string(out), "--slow") || strings.Contains(string(out), "--child") {
+		if err != nil || strings.Contains(string(out), "--pause") || strings.Contains(string(out), "--slow") ||
+			strings.Contains(string(out), "--child") {
 			t.Errorf("shoal %s --help (%v) shows a hidden flag:\n%s", command, err, out)
 		}
 	}

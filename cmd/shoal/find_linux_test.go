@@ -50,8 +50,9 @@ func TestNobodyFindsTheRun(t *testing.T) {
 	for want, args := range map[string][]string{
 		"the secret is not that of the run": {"join", run + "." + strings.Repeat("0", 32), "--via", "127.0.0.1:4001"},
 		"there is digits":                   {"join", "--lan", "letters"},
-		"no node knows a member":            {"join", strings.Repeat("0", 32) + "." + strings.Repeat("0", 32), "--via", "127.0.0.1:4001"},
-		"connection refused":                {"join", invitation, "--via", "127.0.0.1:1"},
+		"no node knows a member": {"join", strings.Repeat("0", 32) + "." + strings.Repeat("0", 32),
+			"--via", "127.0.0.1:4001"},
+		"connection refused": {"join", invitation, "--via", "127.0.0.1:1"},
 	} {
 		p := in(args...)
 		if args[1] == "--lan" {

@@ -28,7 +28,8 @@ func TestFoldersAreCheckedFirst(t *testing.T) {
 	} {
 		flag := args[len(args)-2]
 		code, stdout, stderr := command(t, args...)
-		if code != exitWrongInput || stdout != "" || !strings.HasPrefix(stderr, "shoal: "+flag+": ") || strings.Count(stderr, "\n") != 1 {
+		if code != exitWrongInput || stdout != "" || !strings.HasPrefix(stderr, "shoal: "+flag+": ") ||
+			strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}
 	}
@@ -46,11 +47,13 @@ func TestPlaceForModelIsCheckedFirst(t *testing.T) {
 		{"testnet", "--run", file, "--peers", "1", "--report", filepath.Join(top, "r", "s"), "--out", taken},
 	} {
 		code, stdout, stderr := command(t, args...)
-		if code == exitOK || stdout != "" || !strings.Contains(stderr, "model.safetensors is no file") || strings.Count(stderr, "\n") != 1 {
+		if code == exitOK || stdout != "" || !strings.Contains(stderr, "model.safetensors is no file") ||
+			strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}
 	}
-	code, _, stderr := command(t, "up", file, "--listen", "127.0.0.1:0", "--data", "mnist:/nowhere", "--out", filepath.Join(top, "a", "b"))
+	code, _, stderr := command(t, "up", file, "--listen", "127.0.0.1:0", "--data", "mnist:/nowhere",
+		"--out", filepath.Join(top, "a", "b"))
 	if code != exitWrongInput {
 		t.Errorf("no data: exit code %d, %q", code, stderr)
 	}
@@ -92,15 +95,18 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 	}{
 		{"report", []string{"--report", blocked("report.html")}, false, "", "write report: "},
 		{"report as JSON", []string{"--json", "--report", blocked("report.json")}, true, "", "write report: "},
-		{"model", []string{"--report", t.TempDir(), "--out", t.TempDir()}, false, "model.safetensors", "the trained model is in "},
-		{"both", []string{"--report", blocked("loss.svg"), "--out", t.TempDir()}, false, "config.json", "the trained model is in "},
+		{"model", []string{"--report", t.TempDir(), "--out", t.TempDir()}, false, "model.safetensors",
+			"the trained model is in "},
+		{"both", []string{"--report", blocked("loss.svg"), "--out", t.TempDir()}, false, "config.json",
+			"the trained model is in "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errOut afterFirst
 			if c.late != "" {
 				out.f = func() { block(c.args[len(c.args)-1], c.late) }
 			}
-			code := run(t.Context(), withoutModel(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)), strings.NewReader(""), &out, &errOut)
+			code := run(t.Context(), withoutModel(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)),
+				strings.NewReader(""), &out, &errOut)
 			stdout, stderr := out.String(), errOut.String()
 			errs := stderr[strings.Index(stderr, "shoal: "):] // skip the progress lines, which --json sends to stderr
 			if code != exitFailed || !strings.Contains(errs, c.want) || strings.Count(errs, "\n") != 1 {
@@ -118,7 +124,8 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 				t.Errorf("stdout lacks the result: %q", stdout)
 			}
 			var r shoal.Report
-			if err := json.NewDecoder(bytes.NewBufferString(stdout)).Decode(&r); c.json && (err != nil || len(r.StateHash) != 64) {
+			err := json.NewDecoder(bytes.NewBufferString(stdout)).Decode(&r)
+			if c.json && (err != nil || len(r.StateHash) != 64) {
 				t.Errorf("stdout is not a report: %v", err)
 			}
 		})

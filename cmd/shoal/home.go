@@ -19,7 +19,8 @@ var pathFlags = []string{
 // tilde matches a leading ~ in a path, with an optional source prefix as in --data.
 var tilde = regexp.MustCompile(`^([a-z0-9]+:)?~([/\\]|$)`)
 
-// expandHome expands a leading ~ to the user's home folder. Shells don't expand it in --out=~/model or text:~/corpus.txt.
+// expandHome expands a leading ~ to the user's home folder. Shells don't expand it in --out=~/model or
+// text:~/corpus.txt.
 func expandHome(path string) (string, error) {
 	at := tilde.FindStringSubmatch(path)
 	if at == nil || at[2] == `\` && filepath.Separator == '/' {

@@ -18,7 +18,8 @@ func TestInHome(t *testing.T) {
 	t.Setenv("USERPROFILE", home) // Windows
 	for path, want := range map[string]string{
 		"~/a/b": filepath.Join(home, "a", "b"), "~": home, "~/": home, "text:~/a.txt": "text:" + filepath.Join(home, "a.txt"),
-		"": "", "a/~/b": "a/~/b", "./~/b": "./~/b", "~a/b": "~a/b", "text:a~/b": "text:a~/b", "shoal:abc": "shoal:abc", "-": "-",
+		"": "", "a/~/b": "a/~/b", "./~/b": "./~/b", "~a/b": "~a/b", "text:a~/b": "text:a~/b", "shoal:abc": "shoal:abc",
+		"-": "-",
 	} {
 		if got, err := expandHome(path); err != nil || got != want {
 			t.Errorf("%q is %q, %v, want %q", path, got, err, want)
@@ -54,7 +55,8 @@ func TestPathFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := "name: a\nmodel: {dim: 8, depth: 1, heads: 1, context: 16}\ndata: {path: ~/text.txt, eval: 8}\ntrain: {steps: 2, batch: 2}\ncheckpoint: {every: 1}"
+	run := "name: a\nmodel: {dim: 8, depth: 1, heads: 1, context: 16}\n" +
+		"data: {path: ~/text.txt, eval: 8}\ntrain: {steps: 2, batch: 2}\ncheckpoint: {every: 1}"
 	for name, content := range map[string]string{"text.txt": string(text), "run.yaml": run} {
 		if err := os.WriteFile(filepath.Join(home, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -62,7 +64,8 @@ func TestPathFlags(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	for _, data := range [][]string{nil, {"--data", "text:~/text.txt"}} {
-		shoalOut(t, append([]string{"up", "~/run.yaml", "--listen", "127.0.0.1:0", "--page", "none", "--out=~/model", "--checkpoint=~/kept", "--report=~/report", "--identity=~/key"}, data...)...)
+		shoalOut(t, append([]string{"up", "~/run.yaml", "--listen", "127.0.0.1:0", "--page", "none", "--out=~/model",
+			"--checkpoint=~/kept", "--report=~/report", "--identity=~/key"}, data...)...)
 		for _, made := range []string{"model/config.json", "kept/run.json", "report/report.json", "key"} {
 			if err := os.Remove(filepath.Join(home, made)); err != nil {
 				t.Error(err)

@@ -16,7 +16,8 @@ import (
 func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), []string{"completion", shell}, nil, &stdout, &stderr); code != exitOK || !strings.Contains(stdout.String(), "shoal") {
+		if code := run(t.Context(), []string{"completion", shell}, nil, &stdout, &stderr); code != exitOK ||
+			!strings.Contains(stdout.String(), "shoal") {
 			t.Errorf("%s: exit code %d, %d bytes, stderr %q", shell, code, stdout.Len(), &stderr)
 		}
 	}

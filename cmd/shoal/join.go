@@ -42,10 +42,12 @@ func (a *app) joinCommand() *cobra.Command {
 	n.add(cmd)
 	cmd.Flags().Lookup("out").Usage += ", or none (default: a new folder named after the run, " +
 		"used only if no other peer is left to keep the model)"
-	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer to ask for the run RUN-ID.SECRET, host:port or multiaddr; it may belong to any run")
+	cmd.Flags().StringSliceVar(&n.via, "via", nil,
+		"`address` of a peer to ask for the run RUN-ID.SECRET, host:port or multiaddr; it may belong to any run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` of the run on the local network, instead of a link")
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: fetch them from other members)")
-	cmd.Flags().StringVar(&cache, "cache", "", "`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
+	cmd.Flags().StringVar(&cache, "cache", "",
+		"`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
 	return cmd
 }
 

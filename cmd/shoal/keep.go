@@ -27,8 +27,8 @@ func fallbackDirs() []string {
 	return append(list, os.TempDir())
 }
 
-// newFolder creates a folder in the first of the fallbackDirs that fits accepts. If that is not the current folder, it also
-// returns the reason as err.
+// newFolder creates a folder in the first of the fallbackDirs that fits accepts. If that is not the current folder, it
+// also returns the reason as err.
 func newFolder(name string, fits func(dir string) error) (dir string, err error) {
 	for _, place := range fallbackDirs() {
 		dir, failed := durable.NewFolder(filepath.Join(place, name))

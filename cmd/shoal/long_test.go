@@ -12,7 +12,8 @@ import (
 	"shoal/testnet"
 )
 
-var long = flag.Bool("long", false, "run the tests that take minutes: the default run and the run of 64 million parameters")
+var long = flag.Bool("long", false,
+	"run the tests that take minutes: the default run and the run of 64 million parameters")
 
 func needLong(t *testing.T) {
 	if !*long {
@@ -27,8 +28,8 @@ func runLong(t *testing.T, cfg testnet.Config) *shoal.Report {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d peers: %.1f s, %.0f samples/s, accuracy %.2f%%, state hash %s", len(r.Peers), r.WallSeconds, r.SamplesPerSecond,
-		100*r.Eval.Accuracy, r.StateHash)
+	t.Logf("%d peers: %.1f s, %.0f samples/s, accuracy %.2f%%, state hash %s",
+		len(r.Peers), r.WallSeconds, r.SamplesPerSecond, 100*r.Eval.Accuracy, r.StateHash)
 	return r
 }
 
@@ -77,13 +78,16 @@ func TestMemoryOf64Million(t *testing.T) {
 	}
 	for _, p := range reports[4].Peers {
 		share := func(a, b int64) float64 { return float64(a) / float64(b) }
-		t.Logf("rank %d: peak RSS %.1f%% of one peer's; at rest parameters %.1f%%, gradient %.1f%%, optimizer state %.1f%%", p.Rank,
-			100*share(p.RSSPeakBytes, one.RSSPeakBytes), 100*share(p.ParameterBytes, one.ParameterBytes),
+		t.Logf("rank %d: peak RSS %.1f%% of one peer's; at rest parameters %.1f%%, gradient %.1f%%, optimizer state %.1f%%",
+			p.Rank, 100*share(p.RSSPeakBytes, one.RSSPeakBytes), 100*share(p.ParameterBytes, one.ParameterBytes),
 			100*share(p.GradientBytes, one.GradientBytes), 100*share(p.OptimizerBytes, one.OptimizerBytes))
 		if s := share(p.RSSPeakBytes, one.RSSPeakBytes); s > 0.45 {
 			t.Errorf("rank %d: peak RSS is %.1f%% of one peer's, want at most 45%%", p.Rank, 100*s)
 		}
-		for _, s := range []float64{share(p.ParameterBytes, one.ParameterBytes), share(p.GradientBytes, one.GradientBytes), share(p.OptimizerBytes, one.OptimizerBytes)} {
+		for _, s := range []float64{
+			share(p.ParameterBytes, one.ParameterBytes), share(p.GradientBytes, one.GradientBytes),
+			share(p.OptimizerBytes, one.OptimizerBytes),
+		} {
 			if s < 0.225 || s > 0.275 {
 				t.Errorf("rank %d: holds %.1f%% of one peer's at rest, want a quarter within 10%%", p.Rank, 100*s)
 			}

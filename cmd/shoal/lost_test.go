@@ -144,7 +144,8 @@ func TestLostShards(t *testing.T) {
 		left := k.killed(t, 2)
 		if peers == 3 { // the survivor still holds the folder's lock
 			dir := k.dirs[2]
-			startProgram(t, "up", k.file, "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0").refused(t, dir+" is in use by run ")
+			startProgram(t, "up", k.file, "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0").
+				refused(t, dir+" is in use by run ")
 		}
 		for _, p := range left {
 			p.refused(t, "ranges of the model that peer ")
@@ -226,7 +227,8 @@ func TestResumeWhenAllAreGone(t *testing.T) {
 	again := startProgram(t, "up", file, "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0")
 	again.line(t, "going on from the checkpoint of step ")
 	ends(t, hash, again)
-	again = startProgram(t, "up", file, "--checkpoint", filepath.Join(t.TempDir(), "none"), "--resume", "--listen", "127.0.0.1:0")
+	again = startProgram(t, "up", file, "--checkpoint", filepath.Join(t.TempDir(), "none"),
+		"--resume", "--listen", "127.0.0.1:0")
 	again.says(t, "the run begins afresh")
 	ends(t, hash, again)
 }
@@ -266,7 +268,8 @@ func TestLostData(t *testing.T) {
 	up.cmd.Process.Kill()
 	waits, goes := "waiting for somebody who has the run's data", "the data are there, the run goes on"
 	waiting := either(t, waits, first, second)
-	with := startProgram(t, "join", link.Run+"."+link.Secret, "--via", address, "--listen", "127.0.0.1:0", "--data", "text:"+file)
+	with := startProgram(t, "join", link.Run+"."+link.Secret, "--via", address, "--listen", "127.0.0.1:0",
+		"--data", "text:"+file)
 	waiting.says(t, goes)
 	ends(t, hash, first, second, with)
 }

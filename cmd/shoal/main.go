@@ -200,7 +200,8 @@ Global flags:
 func onlyCommands(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		_, name, _ := strings.Cut(cmd.CommandPath(), " ")
-		return wrongInput{fmt.Errorf("unknown command %q%s, see `%s`", args[0], unknownCommand(cmd, args[0]), strings.TrimSpace("shoal help "+name))}
+		return wrongInput{fmt.Errorf("unknown command %q%s, see `%s`",
+			args[0], unknownCommand(cmd, args[0]), strings.TrimSpace("shoal help "+name))}
 	}
 	return cmd.Help()
 }

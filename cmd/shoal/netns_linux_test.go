@@ -64,8 +64,7 @@ func (l *lan) ip(args ...string) {
 }
 
 // namespace creates a network namespace. It uses Linux's default congestion control, CUBIC, or else Reno, whatever the
-// host is set to. For the reason,
-// see RATIONALE.md, "Why do four peers not fill a slow link?".
+// host is set to. See RATIONALE.md, "Why do four peers not fill a slow link?".
 func (l *lan) namespace(name string) string {
 	l.t.Helper()
 	name = fmt.Sprintf("%s%d-%s", namespacePrefix(), l.number, name)
@@ -145,7 +144,8 @@ func TestLinkOfAnotherNetwork(t *testing.T) {
 	link := home.start(0, "up", writeRun(t, smallRun(6)), "--peers", "2").line(t, "shoal:")
 	self, other := away.start(0, "join", link), away.start(1, "join", link)
 	self.refused(t, "this machine itself refuses (10.77.0.1:")
-	if text := self.stderr.String(); !strings.Contains(text, "--announce HOST:PORT") || strings.Contains(text, "is the run over") {
+	if text := self.stderr.String(); !strings.Contains(text, "--announce HOST:PORT") ||
+		strings.Contains(text, "is the run over") {
 		t.Errorf("stderr is %q", text)
 	}
 	other.refused(t, "is the run over, or a firewall in between?")

@@ -56,18 +56,21 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.IntVar(&n.cores, "cores", 0, "number of cores to use (default: all)")
 	f.StringVar(&n.kernel, "kernel", "", kernelUsage)
 	f.StringVar(&n.device, "device", "", deviceUsage)
-	f.StringSliceVar(&n.listen, "listen", nil, "`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
+	f.StringSliceVar(&n.listen, "listen", nil,
+		"`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
 	f.StringSliceVar(&n.announce, "announce", nil, "additional `address` at which others can dial this peer, host:port")
 	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
 	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's part of each checkpoint"+checkpointUsage)
-	f.StringVar(&n.metrics, "metrics", "", "`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
+	f.StringVar(&n.metrics, "metrics", "",
+		"`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
 	f.StringVar(&n.page, "page", n.page, "`address` to serve the join page for browsers on, or none")
 	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.BoolVar(&n.child, "child", false, "run under testnet: print events on stdout, exit when stdin closes")
 	f.StringVar(&n.heir, "heir", "", "with --child: `folder` for the trained model if the peer meant to keep it is gone")
-	f.StringArrayVar(&n.pauses, "pause", nil, "with --child: wait at this `point`, ROLE@step:N[:PHASE], until the parent acts")
+	f.StringArrayVar(&n.pauses, "pause", nil,
+		"with --child: wait at this `point`, ROLE@step:N[:PHASE], until the parent acts")
 	f.Float64Var(&n.slow, "slow", 0, "compute this `many` times slower, to try out unequal peers")
 	for _, name := range []string{"child", "heir", "pause", "slow"} {
 		f.Lookup(name).Hidden = true
@@ -133,7 +136,8 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		}
 		d.Link(link, append(lines, self)...)
 		if cfg.Peers > 1 && len(cfg.Listen)+len(cfg.Announce) == 0 && reach == thisMachine {
-			fmt.Fprintln(a.stderr, "shoal: this machine has no network address that others can reach: only processes on this machine can join")
+			fmt.Fprintln(a.stderr,
+				"shoal: this machine has no network address that others can reach: only processes on this machine can join")
 		}
 	}
 	var err error

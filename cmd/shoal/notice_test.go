@@ -37,7 +37,8 @@ func TestResultDependsOnPeers(t *testing.T) {
 			t.Errorf("%s: exit code %d, %s", who, code, p.stderr)
 		}
 	}
-	if _, stdout, _ := command(t, "up", writeRun(t, smallRun(1)), "--listen", "127.0.0.1:0"); strings.Contains(stdout, words) {
+	_, stdout, _ = command(t, "up", writeRun(t, smallRun(1)), "--listen", "127.0.0.1:0")
+	if strings.Contains(stdout, words) {
 		t.Errorf("fixed32: %q", stdout)
 	}
 }

@@ -39,7 +39,8 @@ func TestPackingPays(t *testing.T) {
 				t.Logf("%d steps: %s raw, %.2f of it with packing auto", link.steps, seconds(took["off"]), ratios[i])
 			}
 			if slices.SortFunc(ratios, cmp.Compare[float64]); ratios[rounds/2] > link.most {
-				t.Errorf("with packing auto steps take %.2f times as long as without, want at most %.2f", ratios[rounds/2], link.most)
+				t.Errorf("with packing auto steps take %.2f times as long as without, want at most %.2f",
+					ratios[rounds/2], link.most)
 			}
 		})
 	}

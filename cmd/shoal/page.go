@@ -25,7 +25,8 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 		return nil, nil
 	}
 	wrong := func(err error) error {
-		return wrongInput{fmt.Errorf("--page: %w: give an address of this machine with a free port, as in :4780, or none", err)}
+		return wrongInput{fmt.Errorf("--page: %w: "+
+			"give an address of this machine with a free port, as in :4780, or none", err)}
 	}
 	h, err := page.NewHandler(page.Config{})
 	if errors.Is(err, page.ErrNotBuilt) && n.page == "" {

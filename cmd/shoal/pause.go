@@ -96,7 +96,8 @@ type pauseFolders struct {
 	err  error    // the first reason why a folder was rejected
 }
 
-// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the fallbackDirs.
+// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the
+// fallbackDirs.
 func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 	if given != "" {
 		if p.err = fits(given); p.err == nil {
@@ -133,8 +134,8 @@ func (p *pauseFolders) tidy() {
 	}
 }
 
-// recoverAlone recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if l
-// holds the whole model. Otherwise it tells the user about the newest checkpoint.
+// recoverAlone recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if
+// l holds the whole model. Otherwise it tells the user about the newest checkpoint.
 func recoverAlone(ctx context.Context, l *shoal.Live, checkpoints string, notice func(string)) bool {
 	if l.Status().Stuck == "" {
 		return false
@@ -230,8 +231,8 @@ func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 	return p.PausedError
 }
 
-// resumeCommand returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or that read
-// the run file from stdin, has no run file on disk, so the function writes one next to the checkpoint.
+// resumeCommand returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or
+// that read the run file from stdin, has no run file on disk, so the function writes one next to the checkpoint.
 func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string) string {
 	return func(dir string) string {
 		up, files := cmd, slices.Clone(args)

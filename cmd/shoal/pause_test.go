@@ -29,7 +29,8 @@ func TestStoppedRunGoesOn(t *testing.T) {
 		start  func() *program
 		signal os.Signal
 	}{
-		"up": {func() *program { return startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page=none") }, os.Interrupt},
+		"up": {func() *program { return startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page=none") },
+			os.Interrupt},
 		"up with a folder": {func() *program {
 			return startProgram(t, "up", file, "--checkpoint", "my folder", "--listen=127.0.0.1:0", "--out", "none")
 		}, syscall.SIGTERM},

@@ -74,13 +74,15 @@ func (a *app) planCommand() *cobra.Command {
 // printPlan prints p in a table of at most 80 columns.
 func printPlan(w io.Writer, p *shoal.Plan) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n%s\n%s, %s, %s\n\n", p.Name, p.Model, p.Strategy, counted(p.Backups, "backup"), counted(p.Peers, "peer"))
+	fmt.Fprintf(&b, "%s\n%s\n%s, %s, %s\n\n",
+		p.Name, p.Model, p.Strategy, counted(p.Backups, "backup"), counted(p.Peers, "peer"))
 	row := func(name, value, note string) {
 		fmt.Fprintln(&b, strings.TrimRight(fmt.Sprintf("%-23s %14s  %s", name, value, note), " "))
 	}
 	row("parameters", report.Count(p.ModelParameters), "")
 	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
-	row("memory in a step", report.Bytes(p.PeakBytes), "per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes)))
+	row("memory in a step", report.Bytes(p.PeakBytes),
+		"per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes)))
 	fits := "this is enough"
 	if !p.Fits {
 		fits = "THIS IS TOO LITTLE"
@@ -90,7 +92,8 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	row("received in the run", report.Bytes(p.RunTraffic), "with retry and evaluation")
 	row("packed to", fmt.Sprintf("%.0f%%", 100*p.Packed), "wire.packing: "+p.Packing)
 	row("microbatches", fmt.Sprintf("%d of %d", p.Share, p.Microbatches), "per step, on the busiest peer")
-	row("computing", seconds(p.ComputeSeconds), fmt.Sprintf("%s, %s, %s here", p.Backend, counted(p.Cores, "core"), counted(p.Here, "peer")))
+	row("computing", seconds(p.ComputeSeconds),
+		fmt.Sprintf("%s, %s, %s here", p.Backend, counted(p.Cores, "core"), counted(p.Here, "peer")))
 	if p.NetworkSeconds == nil {
 		row("network", "left out", "say how fast it is with --link")
 	} else {

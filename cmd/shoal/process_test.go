@@ -63,7 +63,8 @@ func leftBehind() (list []string) {
 			continue
 		}
 		text, err := os.ReadFile(file)
-		if err == nil && slices.ContainsFunc(bytes.Split(text, []byte{0}), func(v []byte) bool { return bytes.Equal(v, mark) }) {
+		if err == nil &&
+			slices.ContainsFunc(bytes.Split(text, []byte{0}), func(v []byte) bool { return bytes.Equal(v, mark) }) {
 			list = append(list, "process "+filepath.Base(filepath.Dir(file)))
 		}
 	}
@@ -404,7 +405,8 @@ func TestWrongLinks(t *testing.T) {
 	}{
 		{"link of another run", func(l *peer.Link) { l.Run = strings.Repeat("0", len(l.Run)) }, "run"},
 		{"wrong secret", func(l *peer.Link) { l.Secret = peer.NewSecret() }, "secret"},
-		{"nobody there", func(l *peer.Link) { l.Addrs = []string{"/ip4/127.0.0.1/tcp/1"} }, "refused): it has ended, or it is on another machine"},
+		{"nobody there", func(l *peer.Link) { l.Addrs = []string{"/ip4/127.0.0.1/tcp/1"} },
+			"refused): it has ended, or it is on another machine"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			link := good

@@ -77,14 +77,16 @@ func (p *program) until(t *testing.T, what string, fits func(*shoal.Status) bool
 // safe waits until the run can survive the given number of simultaneous deaths.
 func (p *program) safe(t *testing.T, deaths int) *shoal.Status {
 	t.Helper()
-	return p.until(t, fmt.Sprintf("the run survives %d deaths", deaths), func(s *shoal.Status) bool { return s.Survives >= deaths && s.Step > 0 })
+	return p.until(t, fmt.Sprintf("the run survives %d deaths", deaths),
+		func(s *shoal.Status) bool { return s.Survives >= deaths && s.Step > 0 })
 }
 
 // after waits until the program has committed the given number of additional steps.
 func (p *program) after(t *testing.T, steps int) *shoal.Status {
 	t.Helper()
 	first := p.status(t)
-	return p.until(t, fmt.Sprintf("%d steps more are done", steps), func(s *shoal.Status) bool { return s.Step >= first.Step+steps })
+	return p.until(t, fmt.Sprintf("%d steps more are done", steps),
+		func(s *shoal.Status) bool { return s.Step >= first.Step+steps })
 }
 
 // said returns the unread lines of output without blocking.

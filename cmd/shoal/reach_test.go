@@ -19,7 +19,8 @@ func TestReachOfLink(t *testing.T) {
 		{[]string{"/ip4/192.168.1.10/tcp/4001", "/dns/example.org/tcp/4001"}, anywhere},
 		{[]string{"/ip6/2001:db8::7/tcp/4001"}, anywhere},
 	} {
-		l := peer.Link{Peer: "12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp", Addrs: tc.addrs, Run: "run", Secret: peer.NewSecret()}
+		l := peer.Link{Peer: "12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp", Addrs: tc.addrs, Run: "run",
+			Secret: peer.NewSecret()}
 		if got := reachOf(l.String()); got != tc.want {
 			t.Errorf("%v: %d, want %d", tc.addrs, got, tc.want)
 		}

@@ -73,7 +73,8 @@ func (a *app) recover(ctx context.Context, p *localapi.Process, yes bool) error 
 		return fmt.Errorf("not recovered: %w", err)
 	}
 	n := st.InView()
-	_, err = fmt.Fprintf(a.stdout, "the run continues with %s, in generation %d of its log\n", counted(n, "peer"), st.Generation)
+	_, err = fmt.Fprintf(a.stdout, "the run continues with %s, in generation %d of its log\n",
+		counted(n, "peer"), st.Generation)
 	return unlessGone(err)
 }
 

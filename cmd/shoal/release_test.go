@@ -48,14 +48,16 @@ func TestRelease1Resumes(t *testing.T) {
 			if err := os.CopyFS(dir, os.DirFS(filepath.Join(release1, c.kept))); err != nil {
 				t.Fatal(err)
 			}
-			code, stdout, stderr := command(t, append([]string{"testnet", "--run", filepath.Join(release1, c.run), "--peers", "1", "--json",
-				"--checkpoint", dir, "--resume", "--report", t.TempDir()}, c.args...)...)
+			code, stdout, stderr := command(t,
+				append([]string{"testnet", "--run", filepath.Join(release1, c.run), "--peers", "1", "--json",
+					"--checkpoint", dir, "--resume", "--report", t.TempDir()}, c.args...)...)
 			var got shoal.Report
 			if err := json.Unmarshal([]byte(stdout), &got); code != exitOK || err != nil {
 				t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)
 			}
 			if got.ResumedStep != 20 || got.Steps != want.Steps || got.StateHash != want.StateHash {
-				t.Errorf("from step %d to step %d with state hash %s, want 20, %d and %s", got.ResumedStep, got.Steps, got.StateHash, want.Steps, want.StateHash)
+				t.Errorf("from step %d to step %d with state hash %s, want 20, %d and %s",
+					got.ResumedStep, got.Steps, got.StateHash, want.Steps, want.StateHash)
 			}
 		})
 	}
@@ -80,8 +82,8 @@ func TestRelease1Models(t *testing.T) {
 
 // A run accepts the first release's plan, which identifies its run file by hash.
 func TestRelease1Plan(t *testing.T) {
-	code, stdout, stderr := command(t, "testnet", "--run", filepath.Join(release1, "small.yaml"), "--peers", "2", "--json", "--checkpoint", t.TempDir(),
-		"--plan", filepath.Join(release1, "plan.json"), "--report", t.TempDir())
+	code, stdout, stderr := command(t, "testnet", "--run", filepath.Join(release1, "small.yaml"), "--peers", "2",
+		"--json", "--checkpoint", t.TempDir(), "--plan", filepath.Join(release1, "plan.json"), "--report", t.TempDir())
 	var got shoal.Report
 	if err := json.Unmarshal([]byte(stdout), &got); code != exitOK || err != nil {
 		t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)

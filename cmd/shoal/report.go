@@ -64,7 +64,8 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 		fmt.Fprintf(&b, "accuracy    %.2f%% on held-out samples, loss %.4f\n", 100*e.Accuracy, float64(e.Loss))
 	}
 	if r.ResumedStep > 0 {
-		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples count from there\n", r.ResumedStep)
+		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples count from there\n",
+			r.ResumedStep)
 	}
 	fmt.Fprintf(&b, "time        %.1f s, %.0f samples/s\n", r.WallSeconds, r.SamplesPerSecond)
 	if p := r.Plan; p != nil && p.Step != nil {

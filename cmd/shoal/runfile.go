@@ -201,7 +201,8 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 		}
 		// Name the run after its data. Runs that earlier releases accepted keep their names, so that their checkpoints
 		// still match.
-		if data := d.Data(); path == "" && !slices.Contains([]string{"", "digits", "mnist"}, data.Source) && !o.cmd.Flags().Changed("model") {
+		if data := d.Data(); path == "" && !slices.Contains([]string{"", "digits", "mnist"}, data.Source) &&
+			!o.cmd.Flags().Changed("model") {
 			d.DefaultName(nameFor(&data))
 		}
 	}

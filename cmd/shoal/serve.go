@@ -22,7 +22,8 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 	var exporter *metrics.Exporter
 	if metricsAt != "" {
 		if exporter, err = metrics.Serve(metricsAt, version.Version); err != nil {
-			return nil, wrongInput{fmt.Errorf("--metrics: %w: give an address of this machine with a free port, as in 127.0.0.1:9464", err)}
+			return nil, wrongInput{fmt.Errorf("--metrics: %w: "+
+				"give an address of this machine with a free port, as in 127.0.0.1:9464", err)}
 		}
 		notice("metrics are at " + exporter.URL())
 		traced := cfg.Trace

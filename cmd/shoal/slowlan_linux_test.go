@@ -55,7 +55,8 @@ func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN 
 	if _, err := exec.LookPath("tc"); err != nil {
 		t.Skip("slow links need the program tc (package iproute2)")
 	}
-	l := &slowLAN{lan: newLAN(t, n), delay: delay, homes: map[[6]byte]*slowPort{}, stop: make(chan struct{}), ended: make(chan struct{})}
+	l := &slowLAN{lan: newLAN(t, n), delay: delay, homes: map[[6]byte]*slowPort{}, stop: make(chan struct{}),
+		ended: make(chan struct{})}
 	for i, machine := range l.machines {
 		l.ip("-n", l.hub, "link", "set", port(i), "nomaster")
 		l.shape(machine, "shoal0", rate)
@@ -84,7 +85,8 @@ func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN 
 // shape limits a device's outgoing rate.
 func (l *slowLAN) shape(namespace, device, rate string) {
 	l.t.Helper()
-	out, err := exec.Command("tc", "-n", namespace, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "64kb", "latency", "50ms").CombinedOutput()
+	out, err := exec.Command("tc", "-n", namespace, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
+		"burst", "64kb", "latency", "50ms").CombinedOutput()
 	if err != nil {
 		l.t.Skipf("this system can't create slow links: %s", out)
 	}

@@ -41,7 +41,8 @@ func reportOf(t *testing.T, l *lan, run *shoal.RunFile) *shoal.Report {
 func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report {
 	t.Helper()
 	dir := t.TempDir()
-	up := l.start(0, "up", file, "--peers", strconv.Itoa(len(l.machines)), "--cores", "1", "--page", "none", "--report", dir)
+	up := l.start(0, "up", file, "--peers", strconv.Itoa(len(l.machines)), "--cores", "1", "--page", "none",
+		"--report", dir)
 	all := []*program{up}
 	link := up.line(t, "shoal:")
 	for i := 1; i < len(l.machines); i++ {
@@ -91,8 +92,9 @@ func TestSlowLink(t *testing.T) {
 					step, computing := slow.StepSeconds(), fast.StepSeconds()
 					travelling := 8 * float64(busiest) / bits / float64(run.Train.Steps-1)
 					over = append(over, step/max(computing, travelling)-1)
-					t.Logf("a step takes %s; computing takes %s, bytes %s: %+.0f%%; the first step took %.1f s", seconds(step), seconds(computing),
-						seconds(travelling), 100*over[len(over)-1], slow.Peers[0].FirstMS/1e3)
+					t.Logf("a step takes %s; computing takes %s, bytes %s: %+.0f%%; the first step took %.1f s",
+						seconds(step), seconds(computing), seconds(travelling), 100*over[len(over)-1],
+						slow.Peers[0].FirstMS/1e3)
 					for _, p := range slow.Peers {
 						t.Logf("rank %d: %+v, payload %.2f", p.Rank, p.StepMS(), float64(p.PayloadWireBytes)/float64(p.PayloadRawBytes))
 					}

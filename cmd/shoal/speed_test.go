@@ -68,7 +68,8 @@ func TestJoinSpeed(t *testing.T) {
 	}
 	first := time.Duration(float64(r.Faults[0].NextCommitMS) * float64(time.Millisecond))
 	filling, after := medianOf(done, joined+1, settled), medianOf(done, settled+2, cfg.RunFile.Train.Steps)
-	t.Logf("first commit %v after the start of the process; a step of four takes %v, of five while the fifth is filled (%d steps) %v, later %v",
+	t.Logf("first commit %v after the start of the process; "+
+		"a step of four takes %v, of five while the fifth is filled (%d steps) %v, later %v",
 		first, medianOf(done, 3, at), settled-joined, filling, after)
 	if first > 3*time.Second {
 		t.Errorf("the newcomer's first commit came after %v, want at most 3s", first)

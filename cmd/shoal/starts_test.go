@@ -23,7 +23,8 @@ func startAll(t *testing.T, runs, peers int) []*start {
 	file := writeRun(t, smallRun(3))
 	all := make([]*start, runs)
 	for i := range all {
-		all[i] = &start{up: startProgram(t, "up", file, "--peers", strconv.Itoa(peers), "--listen", "127.0.0.1:0", "--cores", "1", "--memory", "1GiB")}
+		all[i] = &start{up: startProgram(t, "up", file, "--peers", strconv.Itoa(peers), "--listen", "127.0.0.1:0",
+			"--cores", "1", "--memory", "1GiB")}
 	}
 	var links []string
 	for _, s := range all {
@@ -31,7 +32,8 @@ func startAll(t *testing.T, runs, peers int) []*start {
 	}
 	for range peers - 1 {
 		for i, s := range all {
-			s.joins = append(s.joins, startProgram(t, "join", links[i], "--listen", "127.0.0.1:0", "--cores", "1", "--memory", "1GiB", "--json"))
+			s.joins = append(s.joins,
+				startProgram(t, "join", links[i], "--listen", "127.0.0.1:0", "--cores", "1", "--memory", "1GiB", "--json"))
 		}
 	}
 	return all

@@ -98,5 +98,6 @@ func severalError(list []localapi.Process) error {
 	if len(list) > most {
 		pids = append(pids, "...")
 	}
-	return wrongInput{fmt.Errorf("%d processes are in a run, choose one with --pid: %s", len(list), strings.Join(pids, ", "))}
+	return wrongInput{fmt.Errorf("%d processes are in a run, choose one with --pid: %s",
+		len(list), strings.Join(pids, ", "))}
 }

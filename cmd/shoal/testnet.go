@@ -53,7 +53,8 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.DurationVar(&cfg.Timeout, "timeout", 0, "give up after this `time`, as in 90s or 10m (default: never)")
 	f.StringVar(&kernel, "kernel", "", kernelUsage)
-	f.StringArrayVar(&devices, "device", nil, "`device` for all peers (cpu, cuda, cuda:N or auto), or PEER=DEVICE for one, as in 1=cuda (default: cpu)")
+	f.StringArrayVar(&devices, "device", nil,
+		"`device` for all peers (cpu, cuda, cuda:N or auto), or PEER=DEVICE for one, as in 1=cuda (default: cpu)")
 	f.StringVar(&plan, "plan", "", "`file` from shoal plan --json, to compare with in the report (default: none)")
 	faults.add(cmd)
 	f.IntVar(&soak, "soak", 0, "`number` of random kills, stops and leaves to inject into a tiny run; --seed picks them")

@@ -17,7 +17,8 @@ func openTrained(dir string) (*shoal.Trained, error) {
 		return t, nil
 	}
 	if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
-		err = fmt.Errorf("%s has checkpoints: `shoal checkpoint export %[1]s --out model/` writes the model of the newest one", dir)
+		err = fmt.Errorf("%s has checkpoints: "+
+			"`shoal checkpoint export %[1]s --out model/` writes the model of the newest one", dir)
 	} else if file, other := os.Stat(dir); other == nil && !file.IsDir() {
 		err = fmt.Errorf("%s is a file: give the folder that it is in", dir)
 	}

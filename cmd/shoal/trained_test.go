@@ -25,7 +25,8 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 
 // withoutModel adds --out none unless args has --out, so that runs don't write models into the source tree.
 func withoutModel(args []string) []string {
-	if (args[0] == "up" || args[0] == "testnet") && !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--out") }) {
+	if (args[0] == "up" || args[0] == "testnet") &&
+		!slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--out") }) {
 		return append(slices.Clone(args), "--out", "none")
 	}
 	return args
@@ -114,7 +115,8 @@ func TestTrainedModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, errs = command(t, "eval", dir, "--data", "text:"+other)
-	if code != exitWrongInput || !strings.Contains(errs, "--data: these are not the data that the run learned from: text has 4200 bytes, not 4800") {
+	if code != exitWrongInput ||
+		!strings.Contains(errs, "--data: these are not the data that the run learned from: text has 4200 bytes, not 4800") {
 		t.Errorf("eval on other data: exit code %d, %q", code, errs)
 	}
 	code, out, errs = command(t, "eval", dir, "--data", "text:"+other, "--other-data")
@@ -130,7 +132,8 @@ func TestTrainedModel(t *testing.T) {
 		{`"model_type": "gpt2"`, `"model_type": "vit"`, "model_type is vit"},
 		{`"tie_word_embeddings": true`, `"tie_word_embeddings": false`, "tie_word_embeddings is false"},
 	} {
-		if err := os.WriteFile(filepath.Join(dir, "config.json"), bytes.Replace(config, []byte(c[0]), []byte(c[1]), 1), 0o600); err != nil {
+		edited := bytes.Replace(config, []byte(c[0]), []byte(c[1]), 1)
+		if err := os.WriteFile(filepath.Join(dir, "config.json"), edited, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if code, _, errs := command(t, "sample", dir); code != exitWrongInput || !strings.Contains(errs, c[2]) {
@@ -157,7 +160,8 @@ func TestTrainedModel(t *testing.T) {
 func TestNoTrainedModel(t *testing.T) {
 	kept := filepath.Join(release1, "gpt-checkpoints")
 	for dir, want := range map[string]string{
-		kept: kept + " has checkpoints: `shoal checkpoint export " + kept + " --out model/` writes the model of the newest one",
+		kept: kept + " has checkpoints: `shoal checkpoint export " + kept +
+			" --out model/` writes the model of the newest one",
 		filepath.Join(release1, "gpt-model", "model.safetensors"): "is a file: give the folder that it is in",
 		t.TempDir(): "no trained model",
 	} {

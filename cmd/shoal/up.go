@@ -57,11 +57,14 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().Lookup("out").Usage += ", or none (default: a new folder named after the run)"
 	o = &overrides{cmd: cmd}
 	overrideData(o)
-	cmd.Flags().StringSliceVar(&n.via, "via", nil, "`address` of a peer, in any run, through which others can find this run")
+	cmd.Flags().StringSliceVar(&n.via, "via", nil,
+		"`address` of a peer, in any run, through which others can find this run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` that lets anyone on the local network find and join this run")
-	cmd.Flags().BoolVar(&resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder, which must hold all peers' files")
+	cmd.Flags().BoolVar(&resume, "resume", false,
+		"resume from the newest checkpoint in the --checkpoint folder, which must hold all peers' files")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
 	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
-	cmd.Flags().StringVar(&plan, "plan", "", "`file` from shoal plan --json, to compare with in the report (default: none)")
+	cmd.Flags().StringVar(&plan, "plan", "",
+		"`file` from shoal plan --json, to compare with in the report (default: none)")
 	return cmd
 }

@@ -107,7 +107,8 @@ func list(t *testing.T, want int) []Process {
 func TestAsk(t *testing.T) {
 	cache(t)
 	list(t, 0)
-	f := &fake{st: status.Status{RunID: "5f0c", Name: "digits", Step: 7, Stuck: "who knows", Members: []status.Member{{Peer: "a"}}}}
+	f := &fake{st: status.Status{RunID: "5f0c", Name: "digits", Step: 7, Stuck: "who knows",
+		Members: []status.Member{{Peer: "a"}}}}
 	s := serve(t, f)
 	p := list(t, 1)[0]
 	if p.RunID != "5f0c" || p.Name != "digits" || p.PID != os.Getpid() || len(p.Token) < 26 {
@@ -145,7 +146,8 @@ func TestToken(t *testing.T) {
 	if info, err := os.Stat(s.file); err != nil || runtime.GOOS != "windows" && info.Mode() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
-	if info, err := os.Stat(filepath.Dir(s.file)); err != nil || runtime.GOOS != "windows" && info.Mode() != fs.ModeDir|0o700 {
+	if info, err := os.Stat(filepath.Dir(s.file)); err != nil ||
+		runtime.GOOS != "windows" && info.Mode() != fs.ModeDir|0o700 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	for _, token := range []string{"", p.Token[1:], p.Token + "x", strings.ToLower(p.Token)} {
@@ -173,7 +175,8 @@ func TestToken(t *testing.T) {
 	// The token is never sent to another machine, whatever the file says.
 	for _, address := range []string{"192.0.2.1:80", "example.org:80", "", "0.0.0.0:1"} {
 		p.Address = address
-		if _, err := p.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "not an address of this machine") {
+		if _, err := p.Status(testContext(t)); err == nil ||
+			!strings.Contains(err.Error(), "not an address of this machine") {
 			t.Errorf("%q: %v", address, err)
 		}
 	}
@@ -227,7 +230,9 @@ func TestForeignFiles(t *testing.T) {
 	if err := far.write(filepath.Join(dir, fileName(far.PID))); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"notes.txt": "x", "0012.json": "{}", "1.json.bak": "{}", "-3.json": "{}", "2147483646.json": "{"} {
+	for name, text := range map[string]string{
+		"notes.txt": "x", "0012.json": "{}", "1.json.bak": "{}", "-3.json": "{}", "2147483646.json": "{",
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -305,7 +310,8 @@ func TestPick(t *testing.T) {
 		for _, p := range got {
 			pids = append(pids, p.PID)
 		}
-		if c.err == "" && err != nil || c.err != "" && (err == nil || !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), c.err)) {
+		if c.err == "" && err != nil ||
+			c.err != "" && (err == nil || !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%d %q: error %v", c.pid, c.run, err)
 		}
 		if len(pids) != len(c.want) || len(pids) > 0 && pids[0] != c.want[0] {

@@ -17,7 +17,8 @@ var (
 	runInfo = describe("shoal_run_info", "1, with the run and this peer as labels.", "run_id", "name", "peer")
 	// This counter keeps its own total, because a status lists only recent faults.
 	faultsTotal = describe("shoal_faults_total", "Peers removed from the run, as far as this peer knows.")
-	bytesTotal  = describe("shoal_bytes_total", "Bytes sent or received since this peer joined.", "class", "codec", "direction")
+	bytesTotal  = describe("shoal_bytes_total", "Bytes sent or received since this peer joined.",
+		"class", "codec", "direction")
 )
 
 // fromStatus lists the metrics that have no labels. NaN values are not exported.
@@ -34,25 +35,34 @@ var fromStatus = []metric{
 		func(s *status.Status) float64 { return float64(s.Retries) }),
 
 	gauge("shoal_view", "Number of the view.", func(s *status.Status) float64 { return float64(s.View) }),
-	gauge("shoal_generation", "Generation of the log: how often the run was recovered.", func(s *status.Status) float64 { return float64(s.Generation) }),
-	gauge("shoal_applied_entries", "Entries of the log that this peer has applied.", func(s *status.Status) float64 { return float64(s.Applied) }),
+	gauge("shoal_generation", "Generation of the log: how often the run was recovered.",
+		func(s *status.Status) float64 { return float64(s.Generation) }),
+	gauge("shoal_applied_entries", "Entries of the log that this peer has applied.",
+		func(s *status.Status) float64 { return float64(s.Applied) }),
 	gauge("shoal_members", "Peers in the view.", func(s *status.Status) float64 { return float64(s.InView()) }),
 	gauge("shoal_voters", "Daemons that keep the log.", func(s *status.Status) float64 { return float64(s.Voters) }),
-	gauge("shoal_leader", "1 if this peer leads the log.", func(s *status.Status) float64 { return truth(s.Leader != "" && s.Leader == s.Peer) }),
+	gauge("shoal_leader", "1 if this peer leads the log.",
+		func(s *status.Status) float64 { return truth(s.Leader != "" && s.Leader == s.Peer) }),
 	gauge("shoal_survivable_deaths", "Simultaneous deaths of any peers that the run survives.",
 		func(s *status.Status) float64 { return float64(s.Survives) }),
-	gauge("shoal_redundancy", "Fewest backups that any shard has.", func(s *status.Status) float64 { return float64(s.Redundancy) }),
-	gauge("shoal_redundancy_wanted", "Backups that each shard should have.", func(s *status.Status) float64 { return float64(s.Wanted) }),
-	gauge("shoal_fills_left", "Ranges that members have yet to receive.", func(s *status.Status) float64 { return float64(s.ToFill()) }),
-	gauge("shoal_waiting_for_peers", "Peers that this one waits for.", func(s *status.Status) float64 { return float64(len(s.Waiting)) }),
-	gauge("shoal_stuck", "1 while the run can't continue.", func(s *status.Status) float64 { return truth(s.Stuck != "") }),
+	gauge("shoal_redundancy", "Fewest backups that any shard has.",
+		func(s *status.Status) float64 { return float64(s.Redundancy) }),
+	gauge("shoal_redundancy_wanted", "Backups that each shard should have.",
+		func(s *status.Status) float64 { return float64(s.Wanted) }),
+	gauge("shoal_fills_left", "Ranges that members have yet to receive.",
+		func(s *status.Status) float64 { return float64(s.ToFill()) }),
+	gauge("shoal_waiting_for_peers", "Peers that this one waits for.",
+		func(s *status.Status) float64 { return float64(len(s.Waiting)) }),
+	gauge("shoal_stuck", "1 while the run can't continue.",
+		func(s *status.Status) float64 { return truth(s.Stuck != "") }),
 
 	gauge("shoal_owned_bytes", "Bytes of parameters and optimizer state that this peer owns.",
 		func(s *status.Status) float64 { return float64(own(s).Owned) }),
 	gauge("shoal_backed_up_bytes", "Bytes of parameters and optimizer state that this peer keeps for others.",
 		func(s *status.Status) float64 { return float64(own(s).BackedUp) }),
 	gauge("shoal_open_streams", "Open libp2p streams.", func(s *status.Status) float64 { return float64(s.Streams) }),
-	gauge("shoal_open_connections", "Open connections to other peers.", func(s *status.Status) float64 { return float64(s.Connections) }),
+	gauge("shoal_open_connections", "Open connections to other peers.",
+		func(s *status.Status) float64 { return float64(s.Connections) }),
 }
 
 func describe(name, help string, labels ...string) *prometheus.Desc {

@@ -55,8 +55,11 @@ func newExporter(version string) *Exporter {
 		Name: "shoal_phase_seconds", Help: "Time spent in one phase of a step, on one unit or on all.",
 		Buckets: prometheus.ExponentialBuckets(0.0005, 4, 9), // 0.5 ms to 33 s
 	}, []string{"phase"})
-	build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "shoal_build_info", Help: "1, with the program's version as a label.",
-		ConstLabels: prometheus.Labels{"version": version}})
+	build := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        "shoal_build_info",
+		Help:        "1, with the program's version as a label.",
+		ConstLabels: prometheus.Labels{"version": version},
+	})
 	build.Set(1)
 	e.registry.MustRegister(e.phases, build, e, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -125,6 +128,7 @@ func (e *Exporter) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(faultsTotal, prometheus.CounterValue, float64(e.faults.add(s.Faults)))
 	for _, t := range s.Traffic {
 		out <- prometheus.MustNewConstMetric(bytesTotal, prometheus.CounterValue, float64(t.Sent), t.Class, t.Codec, "sent")
-		out <- prometheus.MustNewConstMetric(bytesTotal, prometheus.CounterValue, float64(t.Received), t.Class, t.Codec, "received")
+		out <- prometheus.MustNewConstMetric(bytesTotal, prometheus.CounterValue, float64(t.Received),
+			t.Class, t.Codec, "received")
 	}
 }

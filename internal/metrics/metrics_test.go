@@ -23,12 +23,15 @@ import (
 
 func example() status.Status {
 	return status.Status{
-		RunID: "5f0c", Name: "digits", Peer: "me", Step: 120, Steps: 450, Loss: 1.25, Samples: 99680, SamplesAdded: 7680, SamplesPerSecond: 312.5, Retries: 2,
+		RunID: "5f0c", Name: "digits", Peer: "me", Step: 120, Steps: 450, Loss: 1.25, Samples: 99680, SamplesAdded: 7680,
+		SamplesPerSecond: 312.5, Retries: 2,
 		View: 7, Applied: 431, Leader: "me", Survives: 1, Redundancy: 1, Wanted: 2, Voters: 3, Streams: 12, Connections: 3,
-		Members: []status.Member{{Peer: "other", Rank: 0, ToFill: 4}, {Peer: "me", Rank: 1, Owned: 300, BackedUp: 200, ToFill: 5}, {Peer: "new", Rank: -1}},
+		Members: []status.Member{{Peer: "other", Rank: 0, ToFill: 4},
+			{Peer: "me", Rank: 1, Owned: 300, BackedUp: 200, ToFill: 5}, {Peer: "new", Rank: -1}},
 		Waiting: []string{"other"}, Stuck: "a voter is away",
-		Faults:  []status.Fault{{Peer: "x", Fence: 300}, {Peer: "y", Fence: 300}, {Peer: "z", Fence: 400}},
-		Traffic: []status.Traffic{{Class: "parameters", Codec: "packed", Sent: 5, Received: 6}, {Class: "control", Sent: 7, Received: 8}},
+		Faults: []status.Fault{{Peer: "x", Fence: 300}, {Peer: "y", Fence: 300}, {Peer: "z", Fence: 400}},
+		Traffic: []status.Traffic{{Class: "parameters", Codec: "packed", Sent: 5, Received: 6},
+			{Class: "control", Sent: 7, Received: 8}},
 	}
 }
 
@@ -64,7 +67,8 @@ func get(t *testing.T, url string) string {
 
 func TestScrape(t *testing.T) {
 	e := serve(t)
-	if text := get(t, e.URL()); strings.Contains(text, "shoal_step") || !strings.Contains(text, `shoal_build_info{version="v1"} 1`) {
+	if text := get(t, e.URL()); strings.Contains(text, "shoal_step") ||
+		!strings.Contains(text, `shoal_build_info{version="v1"} 1`) {
 		t.Errorf("before the run there is\n%s", text)
 	}
 	e.Run(example)
@@ -73,13 +77,19 @@ func TestScrape(t *testing.T) {
 	text := get(t, e.URL())
 	for _, want := range []string{
 		`shoal_run_info{name="digits",peer="me",run_id="5f0c"} 1`,
-		"shoal_step 120", "shoal_steps 450", "shoal_loss 1.25", "shoal_samples_total 7680", "shoal_samples_per_second 312.5", "shoal_retries_total 2",
-		"shoal_view 7", "shoal_generation 0", "shoal_applied_entries 431", "shoal_members 2", "shoal_voters 3", "shoal_leader 1",
-		"shoal_survivable_deaths 1", "shoal_redundancy 1", "shoal_redundancy_wanted 2", "shoal_fills_left 9", "shoal_waiting_for_peers 1", "shoal_stuck 1",
-		"shoal_owned_bytes 300", "shoal_backed_up_bytes 200", "shoal_open_streams 12", "shoal_open_connections 3", "shoal_faults_total 3",
-		`shoal_bytes_total{class="parameters",codec="packed",direction="sent"} 5`, `shoal_bytes_total{class="parameters",codec="packed",direction="received"} 6`,
+		"shoal_step 120", "shoal_steps 450", "shoal_loss 1.25", "shoal_samples_total 7680",
+		"shoal_samples_per_second 312.5", "shoal_retries_total 2",
+		"shoal_view 7", "shoal_generation 0", "shoal_applied_entries 431", "shoal_members 2", "shoal_voters 3",
+		"shoal_leader 1",
+		"shoal_survivable_deaths 1", "shoal_redundancy 1", "shoal_redundancy_wanted 2", "shoal_fills_left 9",
+		"shoal_waiting_for_peers 1", "shoal_stuck 1",
+		"shoal_owned_bytes 300", "shoal_backed_up_bytes 200", "shoal_open_streams 12", "shoal_open_connections 3",
+		"shoal_faults_total 3",
+		`shoal_bytes_total{class="parameters",codec="packed",direction="sent"} 5`,
+		`shoal_bytes_total{class="parameters",codec="packed",direction="received"} 6`,
 		`shoal_bytes_total{class="control",codec="",direction="received"} 8`,
-		`shoal_phase_seconds_bucket{phase="gather",le="0.008"} 1`, `shoal_phase_seconds_count{phase="gather"} 2`, `shoal_phase_seconds_sum{phase="gather"} 3600.003`,
+		`shoal_phase_seconds_bucket{phase="gather",le="0.008"} 1`, `shoal_phase_seconds_count{phase="gather"} 2`,
+		`shoal_phase_seconds_sum{phase="gather"} 3600.003`,
 		"go_goroutines ",
 	} {
 		if !strings.Contains(text, "\n"+want) {
@@ -90,7 +100,8 @@ func TestScrape(t *testing.T) {
 	s.Loss, s.Leader, s.Stuck, s.Members = report.Number(math.NaN()), "", "", nil
 	e.Run(func() status.Status { return s })
 	text = get(t, e.URL())
-	if strings.Contains(text, "\nshoal_loss") || !strings.Contains(text, "\nshoal_leader 0") || !strings.Contains(text, "\nshoal_stuck 0") || !strings.Contains(text, "\nshoal_owned_bytes 0") {
+	if strings.Contains(text, "\nshoal_loss") || !strings.Contains(text, "\nshoal_leader 0") ||
+		!strings.Contains(text, "\nshoal_stuck 0") || !strings.Contains(text, "\nshoal_owned_bytes 0") {
 		t.Errorf("metrics of a peer that is not a member:\n%s", text)
 	}
 }
