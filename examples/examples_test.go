@@ -50,6 +50,9 @@ func TestRunFiles(t *testing.T) {
 
 // The examples that train on files lower their loss in the first steps.
 func TestRunsOnFiles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("trains for seconds")
+	}
 	for path, files := range map[string]func() string{
 		"text.yaml":    func() string { return "text:harbour.txt" },
 		"harbour.yaml": func() string { return "text:harbour.txt" },

@@ -16,6 +16,14 @@ import (
 	"shoal/runfile"
 )
 
+// skipShort skips a test whose fakes run for seconds if -short is set.
+func skipShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}
+
 // fakes returns a Config that starts fake peers.
 func fakes(t *testing.T, peers, steps int, wrong string) Config {
 	t.Helper()
@@ -51,6 +59,7 @@ func checkRow(t *testing.T, r *shoal.Report, kind string, peer int, phase string
 
 // After the first peer is killed, progress and the report come from the others.
 func TestFaultsHappen(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 3, 1500, "good")
 	cfg.Faults = faults(t, "kill 1@step:400:backward", "join 2@step:450", "leave 3@step:900", "stop 2@step:940:ready:1")
 	var pids []int
@@ -81,6 +90,7 @@ func TestFaultsHappen(t *testing.T) {
 
 // Only the peer that has the role is hit, and no other peer is held up.
 func TestFaultByRole(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 5, 1200, "good")
 	cfg.Faults = faults(t, "kill leader@step:600:ready", "kill leader@step:700:commit", "kill backup@step:800:gather",
 		"kill owner@step:800:gather")
@@ -115,6 +125,7 @@ func TestFaultThatDoesNotHappen(t *testing.T) {
 }
 
 func TestNewcomerThatIsTooLate(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 1, 100, "good")
 	cfg.Faults = faults(t, "stop 1@step:50:1", "join 1@step:99")
 	r, err := Run(t.Context(), cfg)
@@ -125,6 +136,7 @@ func TestNewcomerThatIsTooLate(t *testing.T) {
 
 // If the peer in a newcomer's link dies too early, testnet starts another newcomer with a working link.
 func TestLinkOfOneWhoIsGone(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 3, 1500, "asks late")
 	cfg.Faults = faults(t, "join 1@step:380", "kill 1@step:400")
 	r, err := Run(t.Context(), cfg)
@@ -139,6 +151,7 @@ func TestLinkOfOneWhoIsGone(t *testing.T) {
 }
 
 func TestStoppedForEver(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 3, 1000, "good")
 	cfg.Faults = faults(t, "stop leader@step:500:update:0")
 	begin := time.Now()
@@ -193,6 +206,7 @@ func TestLostAfterTheLastStep(t *testing.T) {
 }
 
 func TestDoubledSamplesAreSeen(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 2, 1000, "doubles")
 	cfg.Faults = faults(t, "kill 2@step:300", "join 1@step:700")
 	r, err := Run(t.Context(), cfg)
@@ -221,6 +235,7 @@ func TestEndedByHand(t *testing.T) {
 
 // Fakes recover at once, so this tests only the choice of victims and their replacement.
 func TestSoakOfFakes(t *testing.T) {
+	skipShort(t)
 	cfg := fakes(t, 5, 10, "good")
 	s := &Soak{Faults: 3, Seed: 7}
 	cfg.RunFile = s.RunFile()
@@ -256,6 +271,7 @@ func TestSoakRefuses(t *testing.T) {
 }
 
 func TestMatrixOfFakes(t *testing.T) {
+	skipShort(t)
 	program := fakes(t, 1, 1, "good").Program
 	cells := []Cell{{Kill, "leader", "ready"}, {Stop, "owner", "backward"}, {Kill, "joiner", "checkpoint"},
 		{Kill, "backup", "update"}}

@@ -112,6 +112,9 @@ func TestStop(t *testing.T) {
 		{"hang", killAfter + time.Second, true},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
+			if tc.killed && testing.Short() {
+				t.Skip("waits for killAfter")
+			}
 			t.Parallel()
 			p := startSelf(t, tc.what, nil)
 			begin := time.Now()

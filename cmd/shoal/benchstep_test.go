@@ -14,6 +14,7 @@ import (
 
 // TestBenchStep runs the command: the parts of each peer's step add up to the step.
 func TestBenchStep(t *testing.T) {
+	skipShort(t)
 	args := []string{"bench", "step", "--run", writeRun(t, smallRun(400)), "--peers", "2", "--steps", "4"}
 	var table, text, stderr bytes.Buffer
 	if code := run(t.Context(), args, strings.NewReader(""), &table, &stderr); code != exitOK {

@@ -37,6 +37,7 @@ func checkWireJSON(t *testing.T, text string) {
 }
 
 func TestBenchWire(t *testing.T) {
+	skipShort(t)
 	table, code, stderr := wire(t)
 	if code != exitOK || stderr != "" {
 		t.Fatalf("exit code %d: %s", code, stderr)
@@ -53,6 +54,7 @@ func TestBenchWire(t *testing.T) {
 
 // Both ends exit on their own after the measurement.
 func TestBenchWireTwoEnds(t *testing.T) {
+	needLong(t)
 	p := startProgram(t, "bench", "wire", "--listen", "127.0.0.1:0")
 	var address string
 	for line := range p.stdout {

@@ -15,6 +15,7 @@ import (
 
 // The error names the process at fault, no matter which process complains first.
 func TestTestnetNamesTheProcessAtFault(t *testing.T) {
+	skipShort(t)
 	for _, c := range []struct {
 		name   string
 		signal syscall.Signal
@@ -42,6 +43,7 @@ func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 
 // On a machine without a network, `up` warns that other machines can't join.
 func TestNoAddress(t *testing.T) {
+	skipShort(t)
 	ns := namespaces(t, 1)
 	cut := startCommand(t, "ip", "-n", ns[0], "link", "del", "shoal0")
 	cut.end(t, patient)

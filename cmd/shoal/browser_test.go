@@ -280,6 +280,7 @@ func nodeFolder(t *testing.T) (script string) {
 
 // A tab stays in the run when the daemon whose link it used dies, and when that daemon comes back.
 func TestTabOutlivesDaemon(t *testing.T) {
+	needLong(t)
 	needBrowser(t)
 	dist(t) // build before timing starts
 	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
@@ -376,6 +377,7 @@ func TestTabMemory(t *testing.T) {
 // `up` serves the page and prints its URL with the link as the fragment. Only clients with the secret can see the run.
 // If the browser peer is not embedded, the program explains how to build it.
 func TestPage(t *testing.T) {
+	skipShort(t)
 	file := writeRun(t, holdingRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
 	if !web.Built() {

@@ -83,6 +83,7 @@ func saving(t *testing.T, dir string) bool {
 // If all peers are killed while saving, a different number of peers can resume from the previous checkpoint. The
 // partial checkpoint is removed.
 func TestKilledWhileSaving(t *testing.T) {
+	skipShort(t)
 	r := smallRun(150)
 	r.Checkpoint.Every = 5
 	file := writeRun(t, r)
@@ -154,6 +155,7 @@ func TestCheckpointCommands(t *testing.T) {
 
 // When a peer is killed in a run without backups, the report says how many steps were lost.
 func TestGoingBackIsReported(t *testing.T) {
+	parallel(t)
 	r := smallRun(60)
 	r.Checkpoint.Every, r.Mesh.Backups, r.Mesh.LostAfter = 20, 0, 1
 	file := writeRun(t, r)
@@ -175,6 +177,7 @@ func TestGoingBackIsReported(t *testing.T) {
 // Peers, including the leader, are killed as they start to save, and others join. The checkpoints are still complete,
 // and any number of peers can resume from them with the same losses and hash.
 func TestCheckpointsWhilePeersChange(t *testing.T) {
+	skipShort(t)
 	r := smallRun(50)
 	r.Checkpoint.Every = 10
 	file := writeRun(t, r)
@@ -202,7 +205,8 @@ func TestCheckpointsWhilePeersChange(t *testing.T) {
 	kept := map[string]string{}
 	for peers, faults := range map[string][]string{
 		"1": nil,
-		"4": {"--kill", "2@step:20:checkpoint", "--join", "1@step:24", "--kill", "leader@step:40:checkpoint", "--join", "1@step:44"},
+		"4": {"--kill", "2@step:20:checkpoint", "--join", "1@step:24",
+			"--kill", "leader@step:40:checkpoint", "--join", "1@step:44"},
 	} {
 		dir := filepath.Join(t.TempDir(), "kept")
 		kept[peers] = dir
@@ -220,7 +224,7 @@ func TestCheckpointsWhilePeersChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, c := range [][2]string{{"4", "1"}, {"4", "3"}, {"4", "7"}, {"1", "4"}} {
+	for _, c := range variants([][2]string{{"4", "3"}, {"4", "1"}, {"4", "7"}, {"1", "4"}}...) {
 		dir := filepath.Join(t.TempDir(), "kept")
 		if err := os.CopyFS(dir, os.DirFS(kept[c[0]])); err != nil {
 			t.Fatal(err)

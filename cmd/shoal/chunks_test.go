@@ -14,6 +14,7 @@ import (
 
 // Three peers join without the data files and fetch them.
 func TestJoinWithoutData(t *testing.T) {
+	skipShort(t)
 	text, err := os.ReadFile("../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -44,6 +44,7 @@ func runIn(t *testing.T, dir string, args ...string) (code int, output string) {
 
 // If a container has too little memory, `plan` says so and `up` refuses to start instead of being killed.
 func TestContainer(t *testing.T) {
+	skipShort(t)
 	dir := container(t, 200)
 	for _, c := range []struct {
 		name       string

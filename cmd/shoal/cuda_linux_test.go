@@ -16,6 +16,7 @@ import (
 
 // One GPU peer and two CPU peers end with the same hash as one CPU, even if the GPU's shards are offloaded.
 func TestGPUPeer(t *testing.T) {
+	skipShort(t)
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
@@ -40,6 +41,7 @@ func TestGPUPeer(t *testing.T) {
 
 // A peer whose GPU disappears exits with a one-line error. The others finish with the right hash.
 func TestGPUVanishes(t *testing.T) {
+	skipShort(t)
 	run := smallRun(100)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
@@ -64,6 +66,7 @@ func TestGPUVanishes(t *testing.T) {
 
 // An unusable GPU is an error with --device cuda. By default the peer falls back to the processor and says why.
 func TestUselessGPU(t *testing.T) {
+	skipShort(t)
 	file := writeRun(t, smallRun(2))
 	for _, c := range []struct {
 		want, settings string
@@ -97,6 +100,7 @@ func TestUselessGPU(t *testing.T) {
 
 // `shoal devices` shows each GPU or why it is unusable, and the driver's path or why it failed to load.
 func TestDevicesWithGPU(t *testing.T) {
+	skipShort(t)
 	driver := testdriver.Build(t)
 	damaged := t.TempDir()
 	if err := os.WriteFile(filepath.Join(damaged, "libcuda.so.1"), nil, 0o644); err != nil {
@@ -124,6 +128,7 @@ func TestDevicesWithGPU(t *testing.T) {
 
 // A peer that offers more memory than its GPU has gets no more of the model than fits there.
 func TestGPUOffersWhatItHas(t *testing.T) {
+	skipShort(t)
 	run := smallRun(2)
 	run.Model.Image, run.Model.Dim, run.Model.Depth, run.Train.Batch, run.Mesh.Backups, run.Data.Eval = 14, 64, 12, 8, 0, 0
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
@@ -140,6 +145,7 @@ func TestGPUOffersWhatItHas(t *testing.T) {
 
 // A peer takes the first usable GPU that no other peer has, even if several machines share a home folder.
 func TestSeveralGPUs(t *testing.T) {
+	skipShort(t)
 	file := writeRun(t, smallRun(2))
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t)) // build first, to use the shared cache
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
@@ -159,6 +165,7 @@ func TestSeveralGPUs(t *testing.T) {
 // A GPU may multiply in bf16 if the run need not be exact. Its copies of the shards must still match the other peers'
 // copies, which the audit checks after each step.
 func TestFastGPUPeer(t *testing.T) {
+	skipShort(t)
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	run.Precision.Exact, run.Precision.Compute, run.Mesh.AuditEvery = false, "bf16", 1

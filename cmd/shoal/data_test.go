@@ -21,6 +21,7 @@ import (
 
 // Testnet passes the data's location to the first peer in the run file, and to the others with --data.
 func TestTestnetOnFiles(t *testing.T) {
+	skipShort(t)
 	var hashes []string
 	for _, args := range [][]string{
 		{"--run", "../../examples/harbour.yaml", "--peers", "1"},
@@ -45,6 +46,7 @@ func TestTestnetOnFiles(t *testing.T) {
 
 // The run file that `init --data` prints works unchanged from any folder.
 func TestInitForData(t *testing.T) {
+	skipShort(t)
 	text := shoalOut(t, "init", "--data", "text:../../examples/harbour.txt", "--steps", "2", "--batch", "2")
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("run.yaml", inPowerShell(text), 0o600); err != nil {
@@ -85,6 +87,7 @@ func TestInitLooksAtData(t *testing.T) {
 // A path alone is enough for each kind of data: the program detects the kind and picks a suitable model. The first line
 // of output describes the data.
 func TestForms(t *testing.T) {
+	skipShort(t)
 	dir := t.TempDir()
 	put := func(name string, b []byte) {
 		t.Helper()
@@ -184,6 +187,7 @@ func TestForms(t *testing.T) {
 // The first release trained on a compressed text without decompressing it. A run resumed from its checkpoint must use
 // the same raw bytes and end with the same hash.
 func TestRelease1PackedText(t *testing.T) {
+	skipShort(t)
 	const want = "6989dca1a4b0188ab59a36cd82caec2ceb31e21d0b671f8a8a891f94fa0ee00e"
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(release1, "packed-checkpoints"))); err != nil {

@@ -62,6 +62,7 @@ func killed(t *testing.T, hash string, all []*program, victims ...int) {
 // Five daemons with two backups survive any two simultaneous kills. By default the test kills the leader and one other
 // peer. With -long it tries every pair.
 func TestTwoOfFiveKilled(t *testing.T) {
+	skipShort(t)
 	const steps = 500
 	hash := undisturbed(t, steps)
 	run := smallRun(steps)
@@ -87,6 +88,7 @@ func TestTwoOfFiveKilled(t *testing.T) {
 
 // Three daemons survive the kill of any one. TestKilledCreator covers the first.
 func TestOneOfThreeKilled(t *testing.T) {
+	needLong(t)
 	const steps = 400
 	hash := undisturbed(t, steps)
 	for victim := 1; victim < 3; victim++ {
@@ -102,6 +104,7 @@ func TestOneOfThreeKilled(t *testing.T) {
 
 // With two daemons, only one is a voter. The run survives the kill of the other.
 func TestWhoDoesNotVoteIsKilled(t *testing.T) {
+	needLong(t)
 	const steps = 400
 	hash := undisturbed(t, steps)
 	all, _, _ := processesUp(t, 2, smallRun(steps), 0)
@@ -135,9 +138,9 @@ func freeAddress(t *testing.T) string {
 
 // After the run's creator is gone, a newcomer can join through another peer's address.
 func TestJoinWithoutTheCreator(t *testing.T) {
+	parallel(t)
 	const steps = 2500 // long enough that the run is still going when the newcomer arrives
 	hash := undisturbed(t, steps)
-	ownCache(t)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "3", "--listen", "127.0.0.1:0", "--cores", "1")
 	link := up.line(t, "shoal:")
 	invitation := strings.Fields(up.line(t, "or, knowing the address of any peer: shoal join "))[9]
@@ -165,6 +168,7 @@ func interrupted(t *testing.T, p *program) {
 
 // Two peers leave at the same time. Both hand over their shards, and nothing is lost.
 func TestTwoCtrlC(t *testing.T) {
+	needLong(t)
 	const steps = 500
 	hash := undisturbed(t, steps)
 	all, names, _ := processesUp(t, 4, smallRun(steps), 1)
@@ -188,6 +192,7 @@ func TestTwoCtrlC(t *testing.T) {
 
 // If all peers leave at once, none waits for another to take over.
 func TestCtrlCOfAll(t *testing.T) {
+	skipShort(t)
 	all, _, _ := processesUp(t, 3, smallRun(1_000_000), 0)
 	for _, p := range all {
 		p.cmd.Process.Signal(os.Interrupt)
@@ -201,6 +206,7 @@ func TestCtrlCOfAll(t *testing.T) {
 
 // The last peer can't hand over its shards, so it saves a checkpoint.
 func TestCtrlCOfTheLast(t *testing.T) {
+	skipShort(t)
 	all, _, _ := processesUp(t, 2, smallRun(1_000_000), 0)
 	all[1].cmd.Process.Signal(os.Interrupt)
 	interrupted(t, all[1])
@@ -216,6 +222,7 @@ func TestCtrlCOfTheLast(t *testing.T) {
 
 // A second Ctrl-C exits at once, even if the other peers don't answer. The run survives.
 func TestCtrlCTwice(t *testing.T) {
+	skipShort(t)
 	all, names, _ := processesUp(t, 3, smallRun(1_000_000), 1)
 	for _, p := range all[1:] {
 		p.cmd.Process.Signal(syscall.SIGSTOP) // otherwise all[0] would leave before the second Ctrl-C

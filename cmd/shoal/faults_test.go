@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"math/rand/v2"
 	"os/exec"
@@ -15,14 +16,14 @@ import (
 )
 
 var (
-	faultCells = flag.String("faults", "6", "number of cells of the fault matrix that TestFaults tests, or all")
+	faultCells = flag.String("faults", "", "number of cells that TestFaults tests, or all (default: 6 with -long)")
 	faultSeed  = flag.Uint64("faults-seed", 1, "seed for choosing those cells")
 )
 
 // TestFaults tests a sample of the cells in docs/faults.md. `make measure WHAT=faults` tests them all.
 func TestFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
+	if *faultCells == "" {
+		needLong(t)
 	}
 	var cells []testnet.Cell
 	for _, c := range testnet.Cells() {
@@ -31,7 +32,7 @@ func TestFaults(t *testing.T) {
 		}
 	}
 	if *faultCells != "all" {
-		n, err := strconv.Atoi(*faultCells)
+		n, err := strconv.Atoi(cmp.Or(*faultCells, "6"))
 		if err != nil || n < 1 || n > len(cells) {
 			t.Fatalf("-faults %s: use 1 to %d, or all", *faultCells, len(cells))
 		}
@@ -70,7 +71,8 @@ func faultsOf(t *testing.T, list ...string) (all []testnet.Fault) {
 
 // Kills, stops, leaves and joins don't change the trained model.
 func TestFaultsKeepTheHash(t *testing.T) {
-	t.Parallel()
+	needLong(t)
+	parallel(t)
 	run := smallRun(400)
 	run.Data.Eval = 0
 	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1})

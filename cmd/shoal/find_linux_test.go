@@ -13,10 +13,8 @@ import (
 // Four machines find one run. The first starts it. The next two each know only the previous machine's address, where a
 // peer may not be listening yet. The last knows only the run's name.
 func TestMachinesFindTheRun(t *testing.T) {
-	ns := namespaces(t, 4)
-	in := func(i int, args ...string) *program {
-		return startCommand(t, "ip", append([]string{"netns", "exec", ns[i], self(t)}, args...)...)
-	}
+	parallel(t)
+	in := newLAN(t, 4).start
 	up := in(0, "up", writeRun(t, smallRun(6)), "--peers", "4", "--listen", ":4001", "--lan", "digits")
 	way := up.line(t, "or, knowing the address of any peer: shoal join ")
 	invitation := strings.Fields(way)[9]
@@ -39,11 +37,9 @@ func TestMachinesFindTheRun(t *testing.T) {
 
 // TestNobodyFindsTheRun checks the errors for a wrong secret, name, run id and address.
 func TestNobodyFindsTheRun(t *testing.T) {
-	t.Parallel()
-	ns := namespaces(t, 1)
-	in := func(args ...string) *program {
-		return startCommand(t, "ip", append([]string{"netns", "exec", ns[0], self(t)}, args...)...)
-	}
+	parallel(t)
+	l := newLAN(t, 1)
+	in := func(args ...string) *program { return l.start(0, args...) }
 	up := in("up", writeRun(t, smallRun(6)), "--peers", "2", "--listen", ":4001", "--lan", "digits")
 	invitation := strings.Fields(up.line(t, "or, knowing the address of any peer: shoal join "))[9]
 	run, _, _ := strings.Cut(invitation, ".")
@@ -66,6 +62,7 @@ func TestNobodyFindsTheRun(t *testing.T) {
 
 // TestTwoTestnets runs two testnets of the same run file at once, on one machine.
 func TestTwoTestnets(t *testing.T) {
+	needLong(t)
 	var reports [2]*shoal.Report
 	var errs [2]error
 	var wait sync.WaitGroup

@@ -78,6 +78,7 @@ func (a *afterFirst) Write(b []byte) (int, error) {
 
 // The result is still printed if its files can't be written at the end, as when the disk has filled up.
 func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
+	skipShort(t)
 	block := func(dir, name string) string { // creates a folder where the file should go
 		if err := os.MkdirAll(filepath.Join(dir, name, "x"), 0o700); err != nil {
 			t.Error(err)

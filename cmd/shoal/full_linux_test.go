@@ -52,6 +52,7 @@ func upAndTestnet(file string) [][]string {
 
 // If the disk fills up during training, the program saves the model elsewhere and says where and why.
 func TestDiskFillsUp(t *testing.T) {
+	parallel(t)
 	file := writeRun(t, smallRun(200))
 	for _, args := range upAndTestnet(file) {
 		disk, home := smallDisk(t, "2m"), t.TempDir()
@@ -79,6 +80,7 @@ func TestDiskFillsUp(t *testing.T) {
 
 // A run that is stopped on a full disk saves its checkpoint elsewhere. If every disk is full, training continues.
 func TestStoppedOnFullDisk(t *testing.T) {
+	parallel(t)
 	file := writeRun(t, smallRun(200))
 	for _, args := range upAndTestnet(file) {
 		disk, home := smallDisk(t, "2m"), t.TempDir()

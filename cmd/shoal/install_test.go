@@ -33,6 +33,7 @@ func TestCompletion(t *testing.T) {
 
 // A run without path flags leaves nothing in the home or temporary folder.
 func TestNothingIsWritten(t *testing.T) {
+	skipShort(t)
 	file := writeRun(t, smallRun(2))
 	home := t.TempDir()
 	t.Setenv("HOME", home)

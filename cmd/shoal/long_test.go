@@ -3,7 +3,6 @@
 package main
 
 import (
-	"flag"
 	"os"
 	"testing"
 
@@ -11,15 +10,6 @@ import (
 	"shoal/runfile"
 	"shoal/testnet"
 )
-
-var long = flag.Bool("long", false,
-	"run the tests that take minutes: the default run and the run of 64 million parameters")
-
-func needLong(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: run it with `make long`")
-	}
-}
 
 // runLong is runTestnet without a time limit of its own.
 func runLong(t *testing.T, cfg testnet.Config) *shoal.Report {

@@ -76,7 +76,7 @@ func (k *kept) killed(t *testing.T, n int) (left []*program) {
 // If all holders of a shard are killed at once, the survivors roll back to the last checkpoint on their own. They and a
 // late joiner end with the right hash.
 func TestLostShardsGoBack(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	k := startSaving(t, 5, 800, 2, false)
 	left := k.killed(t, 2)
 	for _, p := range left {
@@ -90,7 +90,8 @@ func TestLostShardsGoBack(t *testing.T) {
 // If all holders of a shard are suspended for longer than mesh.lost_after, the others roll back. The suspended peers
 // rejoin as newcomers when they resume.
 func TestStoppedForTooLong(t *testing.T) {
-	t.Parallel()
+	needLong(t)
+	parallel(t)
 	k := startSaving(t, 5, 800, 2, false)
 	for _, p := range k.all[:2] {
 		p.cmd.Process.Signal(syscall.SIGSTOP)
@@ -109,7 +110,8 @@ func TestStoppedForTooLong(t *testing.T) {
 
 // The run survives another kill during a rollback.
 func TestKilledGoingBack(t *testing.T) {
-	t.Parallel()
+	needLong(t)
+	parallel(t)
 	k := startSaving(t, 7, 400, 2, false)
 	left := k.killed(t, 2)
 	left[0].says(t, ": going back to the checkpoint of step ")
@@ -120,6 +122,7 @@ func TestKilledGoingBack(t *testing.T) {
 // If the quorum is lost along with the shards, the survivor waits. `shoal recover` rolls it back to the last
 // checkpoint.
 func TestRecoverGoesBack(t *testing.T) {
+	needLong(t)
 	ownCache(t)
 	k := startSaving(t, 3, 400, 2, false)
 	for _, p := range k.all[:2] {
@@ -138,8 +141,8 @@ func TestRecoverGoesBack(t *testing.T) {
 // If shards are lost and no peer has a complete checkpoint, the survivors wait for mesh.lost_after. Then they exit with
 // one line that explains how to resume, and resuming gives the right hash. With three peers the quorum is lost too.
 func TestLostShards(t *testing.T) {
-	t.Parallel()
-	for _, peers := range []int{3, 5} {
+	parallel(t)
+	for _, peers := range variants(3, 5) {
 		k := startSaving(t, peers, 400, 2, true)
 		left := k.killed(t, 2)
 		if peers == 3 { // the survivor still holds the folder's lock
@@ -198,8 +201,8 @@ func merged(t *testing.T, dirs []string) string {
 
 // If all holders of a shard are suspended but resume within mesh.lost_after, the run continues.
 func TestLostShardsComeBack(t *testing.T) {
-	t.Parallel()
-	for _, peers := range []int{3, 5} {
+	parallel(t)
+	for _, peers := range variants(3, 5) {
 		k := startSaving(t, peers, 400, 60, false)
 		all := k.all
 		for _, p := range all[1:3] {
@@ -216,6 +219,7 @@ func TestLostShardsComeBack(t *testing.T) {
 
 // --resume continues a run whose peers were all killed. Without a checkpoint, it starts over and says so.
 func TestResumeWhenAllAreGone(t *testing.T) {
+	needLong(t)
 	k := startSaving(t, 2, 400, 60, false)
 	file, dir, hash := k.file, k.dirs[0], k.hash
 	for _, p := range k.all {
@@ -236,7 +240,7 @@ func TestResumeWhenAllAreGone(t *testing.T) {
 // The only peer with the data files is killed. The others use up what they have fetched, then wait and say why. When a
 // peer joins with the files, they continue and end with the right hash.
 func TestLostData(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	run, small := smallText(t)
 	line, err := os.ReadFile(small)
 	if err != nil {

@@ -71,8 +71,9 @@ func checkModel(t *testing.T, dir, hash string) {
 
 // If the run's creator leaves, exactly one other peer keeps the model, unless the creator had --out none.
 func TestModelOfWhoHasLeft(t *testing.T) {
+	parallel(t)
 	file := writeRun(t, smallRun(100))
-	for _, out := range []string{"", "none"} {
+	for _, out := range variants("", "none") {
 		up := startProgram(t, "up", file, "--peers", "3", "--listen", "127.0.0.1:0", "--slow=8", "--out="+out)
 		link := up.line(t, "shoal:")
 		var joined []*program
@@ -108,6 +109,7 @@ func TestModelOfWhoHasLeft(t *testing.T) {
 
 // A testnet writes its model even if the first peer is killed.
 func TestModelOfKilledPeer(t *testing.T) {
+	skipShort(t)
 	out := filepath.Join(t.TempDir(), "model")
 	r := runTestnet(t, testnet.Config{RunFile: smallRun(30), Peers: 3, Out: out, Faults: faultsOf(t, "kill 1@step:10")})
 	checkModel(t, out, r.StateHash)

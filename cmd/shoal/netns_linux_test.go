@@ -119,6 +119,7 @@ func (l *lan) part(a, b int, broken bool) {
 // TestTwoMachines trains in two network namespaces that have no loopback address in common: the peers can only meet at
 // the addresses in the link and in the log.
 func TestTwoMachines(t *testing.T) {
+	skipShort(t)
 	ns := namespaces(t, 2)
 	file := writeRun(t, smallRun(6))
 	up := startCommand(t, "ip", "netns", "exec", ns[0], self(t), "up", file, "--peers", "3", "--report", t.TempDir())
@@ -140,6 +141,7 @@ func TestTwoMachines(t *testing.T) {
 
 // In another network, a link's private address points to the wrong machine, or to the joining machine itself.
 func TestLinkOfAnotherNetwork(t *testing.T) {
+	parallel(t)
 	home, away := newLAN(t, 1), newLAN(t, 2)
 	link := home.start(0, "up", writeRun(t, smallRun(6)), "--peers", "2").line(t, "shoal:")
 	self, other := away.start(0, "join", link), away.start(1, "join", link)

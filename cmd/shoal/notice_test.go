@@ -9,6 +9,7 @@ import (
 
 // If the result depends on the set of peers, every peer says so exactly once.
 func TestResultDependsOnPeers(t *testing.T) {
+	skipShort(t)
 	const words = "the result depends on the peers"
 	once := func(who, text string) {
 		t.Helper()

@@ -31,7 +31,7 @@ func machinesUp(
 // network heals, the minority rejoins on its own. All peers end with the hash of an undisturbed run, so the run never
 // forked.
 func TestPartition(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	l := newLAN(t, 5)
 	run, hash, slow := paced(t, 5, 15*time.Second)
 	run.Mesh.Backups = 2
@@ -86,7 +86,7 @@ func TestPartition(t *testing.T) {
 
 // The path between two peers fails silently. The third peer relays their streams, and no peer is removed.
 func TestBrokenPath(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	for _, tc := range []struct {
 		name string
 		a, b int

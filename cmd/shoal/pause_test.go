@@ -15,6 +15,7 @@ import (
 // When the last peer is stopped, it saves a checkpoint and prints a command to resume. Pasting that command into a
 // shell leads to the hash of an undisturbed run.
 func TestStoppedRunGoesOn(t *testing.T) {
+	parallel(t)
 	const steps = 150
 	hash := undisturbed(t, steps)
 	file := filepath.Join(t.TempDir(), "my run's.yaml")
@@ -83,6 +84,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 
 // For a run without a run file, the command to resume names the data by its absolute path.
 func TestStoppedRunOfData(t *testing.T) {
+	skipShort(t)
 	text, err := os.ReadFile("../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 // If the reader exits after one line, as `head -1` does, the run still finishes and writes its report.
 func TestReaderThatGoes(t *testing.T) {
+	skipShort(t)
 	report := filepath.Join(t.TempDir(), "report")
 	for _, args := range [][]string{
 		{"testnet", "--run", writeRun(t, smallRun(20)), "--peers", "2", "--report", report},

@@ -70,6 +70,7 @@ func inPowerShell(text string) []byte {
 
 // TestPlan plans a run, trains it, and checks that the report compares the two.
 func TestPlan(t *testing.T) {
+	skipShort(t)
 	dir := t.TempDir()
 	file, plan := filepath.Join(dir, "run.yaml"), filepath.Join(dir, "plan.json")
 	if err := os.WriteFile(file, runfile.Marshal(*smallRun(12)), 0o600); err != nil {
@@ -185,6 +186,7 @@ func TestPrintPlan(t *testing.T) {
 }
 
 func TestPlanSaysSlowerThanOne(t *testing.T) {
+	skipShort(t)
 	has(t, shoalOut(t, "plan", "../../examples/small.yaml", "--peers", "4", "--link", "1Mbit", "--latency", "1s"),
 		"4 peers are slower than one: ")
 	for alone, want := range map[float64]bool{0: false, 1100: false, 1300: true} {

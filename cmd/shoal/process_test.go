@@ -220,6 +220,7 @@ func runTestnet(t *testing.T, cfg testnet.Config) *shoal.Report {
 }
 
 func TestProcessesEndWithOneHash(t *testing.T) {
+	skipShort(t)
 	run := smallRun(12)
 	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1})
 	if one.Steps != 12 || len(one.Loss) != 12 || len(one.StateHash) != 64 {
@@ -348,6 +349,7 @@ func checkGone(t *testing.T, pids []int) {
 }
 
 func TestKilledPeerEndsTestnet(t *testing.T) {
+	skipShort(t)
 	pids, result, _ := startLong(t, testnet.Config{Peers: 3})
 	syscall.Kill(pids[1], syscall.SIGKILL)
 	err := within(t, 10*time.Second, result)
@@ -359,6 +361,7 @@ func TestKilledPeerEndsTestnet(t *testing.T) {
 }
 
 func TestCancelledTestnetLeavesNothing(t *testing.T) {
+	skipShort(t)
 	pids, result, cancel := startLong(t, testnet.Config{Peers: 3})
 	cancel(errInterrupted)
 	if err := within(t, 5*time.Second, result); !errors.Is(err, errInterrupted) {
@@ -368,6 +371,7 @@ func TestCancelledTestnetLeavesNothing(t *testing.T) {
 }
 
 func TestTestnetTimeout(t *testing.T) {
+	parallel(t)
 	_, err := testnet.Run(t.Context(), testnet.Config{RunFile: smallRun(1_000_000), Peers: 2, Timeout: 2 * time.Second})
 	if !errors.Is(err, testnet.ErrTimeout) {
 		t.Errorf("error %v, want ErrTimeout", err)
@@ -375,6 +379,7 @@ func TestTestnetTimeout(t *testing.T) {
 }
 
 func TestCtrlCEndsTestnet(t *testing.T) {
+	skipShort(t)
 	p := startProgram(t, "testnet", "--run", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--report", t.TempDir())
 	p.line(t, "step ")
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.cmd.Process.Pid))
@@ -392,6 +397,7 @@ func TestCtrlCEndsTestnet(t *testing.T) {
 }
 
 func TestWrongLinks(t *testing.T) {
+	parallel(t)
 	file := writeRun(t, smallRun(4))
 	up := startProgram(t, "up", file, "--peers", "2", "--listen", "127.0.0.1:0")
 	good, err := peer.ParseLink(up.line(t, "shoal:"))

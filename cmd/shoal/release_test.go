@@ -82,6 +82,7 @@ func TestRelease1Models(t *testing.T) {
 
 // A run accepts the first release's plan, which identifies its run file by hash.
 func TestRelease1Plan(t *testing.T) {
+	skipShort(t)
 	code, stdout, stderr := command(t, "testnet", "--run", filepath.Join(release1, "small.yaml"), "--peers", "2",
 		"--json", "--checkpoint", t.TempDir(), "--plan", filepath.Join(release1, "plan.json"), "--report", t.TempDir())
 	var got shoal.Report

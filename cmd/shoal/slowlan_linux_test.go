@@ -224,6 +224,7 @@ func (l *slowLAN) traffic() (list []int64) {
 
 // TestSlowLAN tests the fixture: connecting takes two delays, and a transfer runs at the configured rate.
 func TestSlowLAN(t *testing.T) {
+	needLong(t)
 	const rate, bytes, delay = 100e6, 10 << 20, 20 * time.Millisecond
 	l := newSlowLAN(t, 2, "100mbit", delay)
 	var server net.Listener

@@ -92,7 +92,8 @@ func (p *program) report(t *testing.T) *shoal.Report {
 
 // Seven processes join the moment the link is known. They must form a single mesh every time.
 func TestEightStartAtOnce(t *testing.T) {
-	times := 2
+	skipShort(t)
+	times := 1
 	if *long {
 		times = 50
 	}
@@ -106,6 +107,7 @@ func TestEightStartAtOnce(t *testing.T) {
 
 // Two simultaneous runs of the same run file never mix their peers.
 func TestTwoRunsStartAtOnce(t *testing.T) {
+	skipShort(t)
 	const peers = 4
 	all := startAll(t, 2, peers)
 	runs, seen := map[string]bool{}, map[string]bool{}

@@ -35,6 +35,7 @@ func ends(t *testing.T, hash string, programs ...*program) {
 
 // Three daemons survive the kill of the one that started the run.
 func TestKilledCreator(t *testing.T) {
+	parallel(t)
 	const steps = 600
 	hash := undisturbed(t, steps)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "3", "--listen", "127.0.0.1:0")
@@ -51,6 +52,7 @@ func TestKilledCreator(t *testing.T) {
 
 // On Ctrl-C a peer hands over its shards, even if it is the only voter. The other peer continues alone.
 func TestCtrlC(t *testing.T) {
+	skipShort(t)
 	const steps = 1200
 	hash := undisturbed(t, steps)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "2", "--listen", "127.0.0.1:0")
@@ -67,7 +69,8 @@ func TestCtrlC(t *testing.T) {
 
 // A peer can join after training has started.
 func TestLateJoiner(t *testing.T) {
-	t.Parallel()
+	needLong(t)
+	parallel(t)
 	const steps = 2000
 	hash := undisturbed(t, steps)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--listen", "127.0.0.1:0")
@@ -80,6 +83,7 @@ func TestLateJoiner(t *testing.T) {
 
 // A suspended peer is removed after a while, and rejoins on its own when it resumes.
 func TestStoppedPeer(t *testing.T) {
+	parallel(t)
 	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "3", "--listen", "127.0.0.1:0")
 	link := up.line(t, "shoal:")
 	other := startProgram(t, "join", link, "--listen", "127.0.0.1:0")
@@ -137,8 +141,14 @@ func memberOf(s *shoal.Status, id string) any {
 
 // With two daemons, only one is a voter. If it dies, the other waits and says why, until `shoal recover` is run.
 func TestRecover(t *testing.T) {
+	parallel(t)
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "stopped": syscall.SIGSTOP} {
-		t.Run(name, func(t *testing.T) { recovers(t, signal) })
+		t.Run(name, func(t *testing.T) {
+			if signal == syscall.SIGSTOP {
+				needLong(t)
+			}
+			recovers(t, signal)
+		})
 	}
 }
 
@@ -146,8 +156,6 @@ func TestRecover(t *testing.T) {
 func recovers(t *testing.T, signal syscall.Signal) {
 	const steps = 1200
 	hash := undisturbed(t, steps)
-	t.Setenv("HOME", t.TempDir())
-	t.Setenv("XDG_CACHE_HOME", "")
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "2", "--listen", "127.0.0.1:0")
 	join := startProgram(t, "join", up.line(t, "shoal:"), "--listen", "127.0.0.1:0")
 	join.line(t, "step ")

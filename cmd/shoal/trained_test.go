@@ -53,6 +53,7 @@ train: {steps: 60, batch: 16, microbatch: 4, lr: 1e-2, warmup: 5, clip: 1}
 
 // TestTrainedModel checks that 1 and 3 processes write the same language model, then runs `eval` and `sample` on it.
 func TestTrainedModel(t *testing.T) {
+	skipShort(t)
 	run, file := smallText(t)
 	var models [][]byte
 	var hashes []string

@@ -12,6 +12,7 @@ import (
 
 // Joining a host that speaks a newer protocol version fails with one clear line.
 func TestOtherProtocolVersion(t *testing.T) {
+	parallel(t)
 	host, err := peer.New(t.Context(), peer.Config{Listen: []string{"127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,9 @@ func TestDataIsAFunctionOfTheIndex(t *testing.T) {
 
 // One peer and three peers end with the same parameters, and the model learns the spirals.
 func TestOnePeerAndThree(t *testing.T) {
+	if testing.Short() {
+		t.Skip("trains for seconds")
+	}
 	one, three := train(1), train(3)
 	if one.StateHash != three.StateHash {
 		t.Errorf("state %s with one peer, %s with three", one.StateHash, three.StateHash)
