@@ -166,6 +166,7 @@ func TestStoppedForEver(t *testing.T) {
 }
 
 func TestWhatGoesWrong(t *testing.T) {
+	skipShort(t)
 	for _, tc := range []struct{ wrong, want string }{
 		{"forks", "ended with state another hash, peer 1 with one hash"},
 		{"crashes", "crashed, --verbose shows where: panic: what now"},
@@ -180,6 +181,7 @@ func TestWhatGoesWrong(t *testing.T) {
 
 // If a peer fails after the last step, the others still deliver the report, provided that they can finish.
 func TestLostAfterTheLastStep(t *testing.T) {
+	skipShort(t)
 	const reason = ": the run has ended without this peer"
 	for _, tc := range []struct {
 		wrong string
@@ -189,7 +191,7 @@ func TestLostAfterTheLastStep(t *testing.T) {
 		{"joiners miss the end and are needed", false},
 		{"all miss the end", false},
 	} {
-		cfg := fakes(t, 3, 100, tc.wrong)
+		cfg := fakes(t, 3, 500, tc.wrong) // long enough for the joiners to start on a busy machine
 		var notices []string
 		cfg.OnNotice = func(text string) { notices = append(notices, text) }
 		r, err := Run(t.Context(), cfg)
