@@ -9,8 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/page"
 	"shoal/runfile"
 )
+
+// silent reports whether stdout is empty, apart from the notice that `up` prints until `make wasm` has been run.
+func silent(stdout string) bool {
+	return stdout == "" || stdout == "there is no page for browsers: "+page.ErrNotBuilt.Error()+"\n"
+}
 
 func TestWrongUsage(t *testing.T) {
 	dir := t.TempDir()
@@ -154,7 +160,7 @@ func TestWrongUsage(t *testing.T) {
 			if code != exitWrongInput {
 				t.Errorf("exit code %d, want %d", code, exitWrongInput)
 			}
-			if stdout.Len() > 0 {
+			if !silent(stdout.String()) {
 				t.Errorf("stdout got %q", stdout.String())
 			}
 			line := stderr.String()
