@@ -135,7 +135,7 @@ func TestWrongUsage(t *testing.T) {
 			"this secret has 2 characters"},
 		{"a short form that is mistyped",
 			[]string{"join", strings.Repeat("0x", 16) + "." + strings.Repeat("0", 32), "--via", "192.0.2.1:1"},
-			"this run id has others"},
+			"this run id has other characters"},
 		{"an empty name", []string{"up", good, "--lan", ""}, "--lan: the name is empty"},
 		{"an empty name to join", []string{"join", "--lan", ""}, "--lan: the name is empty"},
 		{"an invalid name", []string{"up", good, "--lan", "a b"}, "--lan: \"a b\" is no name"},
