@@ -58,7 +58,7 @@ func (c *Config) Check() error {
 		{"resume", func() error {
 			switch {
 			case c.Resume && c.Checkpoint == "":
-				return errors.New("give the folder of the checkpoints too, as --checkpoint DIR")
+				return errors.New(setting.NameCheckpoint)
 			case c.Resume && c.session().Joins():
 				return errors.New("a peer that joins follows the run: only the peer that starts it can resume")
 			}

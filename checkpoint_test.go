@@ -190,7 +190,7 @@ func TestWhoseCheckpoints(t *testing.T) {
 	config := func(change func(c *shoal.Config)) shoal.Config {
 		return savingPeers(1, dir, func(_ int, c *shoal.Config) { change(c) })[0]
 	}
-	fails(t, config(func(c *shoal.Config) {}), dir, "up to step 10", "--resume")
+	fails(t, config(func(c *shoal.Config) {}), dir, "up to step 10", "Config.Resume")
 	for _, resume := range []bool{false, true} {
 		fails(t, config(func(c *shoal.Config) { c.RunFile.Train.LR, c.Resume = 1e-3, resume }),
 			"another run", "train.lr: 0.002")

@@ -46,8 +46,9 @@ func TestFilesRefused(t *testing.T) {
 		name, source, files, path string
 		want                      string
 	}{
-		{"none", "text", "", "", "this run learns from files: say where they are on this machine, --data text:FILE"},
-		{"none of mnist", "mnist", "", "", "--data mnist:DIR"},
+		{"none", "text", "", "",
+			"this run learns from files: say where they are on this machine, by setting Config.Files to text:FILE"},
+		{"none of mnist", "mnist", "", "", "Config.Files to mnist:DIR"},
 		{"another kind", "mnist", text, "", "this run's data are mnist:DIR, not "},
 		{"no path", "text", "text:", "", "this run's data are text:FILE, not"},
 		{"for digits", "digits", text, "", "this run's data.source is digits: it needs no files"},

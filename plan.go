@@ -164,7 +164,7 @@ func (c *PlanConfig) fill() error {
 	case c.Latency < 0:
 		return setting.Invalid("latency", fmt.Errorf("%v is not allowed here, use a time such as 20ms", c.Latency))
 	case c.Latency > 0 && c.Link == 0:
-		return setting.Invalid("latency", errors.New("say how fast the network is, too, as in --link 100Mbit"))
+		return setting.Invalid("latency", errors.New("say how fast the network is, too, "+setting.NameLink))
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func (p *Plan) Check(r *RunFile, peers int) error {
 	case p.Peers != peers:
 		return fmt.Errorf("it is about %s, and this run begins with %d", count(p.Peers, "peer"), peers)
 	case p.StepSeconds <= 0 || p.StepSeconds > maxStepSeconds || p.RestBytes <= 0 || p.RunTraffic < 0:
-		return errors.New("it is damaged: make another with shoal plan --json")
+		return errors.New("it is damaged: " + setting.PlanAgain)
 	}
 	return nil
 }

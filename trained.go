@@ -65,7 +65,8 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		other = want.Compare(*got)
 	}
 	if other != "" && !t.OtherData {
-		return nil, setting.Invalid("data", fmt.Errorf("these are not the data that the run learned from: %s (--other-data evaluates on them all the same)", other))
+		return nil, setting.Invalid("data", fmt.Errorf("these are not the data that the run learned from: %s "+
+			"(%s to evaluate on them anyway)", other, setting.AllowOtherData))
 	}
 	dev, err := cfg.session().Hardware().Open(full.DeviceConfig(1))
 	if err != nil {

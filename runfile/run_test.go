@@ -351,7 +351,8 @@ func TestParseErrors(t *testing.T) {
 		{"zero byte", "\x00", "it isn't text"},
 		{"bad UTF-8", "name: a\n# Gr\xf6\xdfe\n", "line 2: this isn't UTF-8, save the file in that encoding"},
 		{"deep", "name: " + strings.Repeat("[", 100000), "exceeded max depth"},
-		{"too long", strings.Repeat("#", MaxBytes+1), "a run file may be at most 1 MiB; use --data for training files"},
+		{"too long", strings.Repeat("#", MaxBytes+1),
+			"a run file may be at most 1 MiB; use data.path or Config.Files for training files"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, err := Parse([]byte(c.text))

@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"shoal/internal/setting"
 )
 
 // syntaxFault explains why file is not valid YAML. It looks for common mistakes first, and falls back on the parser's
@@ -91,7 +93,7 @@ func asciiSpaces(file []byte) []byte {
 }
 
 // dataHint is for users who pass their training data in place of a run file.
-const dataHint = "use --data for training files"
+const dataHint = setting.TrainingFiles
 
 // backslash explains what is wrong with "C:\data".
 const backslash = `in double quotes a \ begins a special character, use single quotes`

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"shoal/internal/setting"
 )
 
 // A Fault is one problem in a run file.
@@ -133,7 +135,7 @@ func (r *Run) maxMicrobatch() int {
 func (r *Run) conflicts() (faults Faults) {
 	m, d, t := &r.Model, &r.Data, &r.Train
 	vit, gpt, custom := m.Type == "vit", m.Type == "gpt", m.Type == Custom
-	const hint = "; use --data to train on other images"
+	const hint = "; " + setting.OtherImages
 	for _, c := range []struct {
 		wrong   bool
 		key     string

@@ -91,7 +91,7 @@ func (d *display) Line(format string, args ...any) {
 func (d *display) Notice(text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.notices = append(d.notices, text)
+	d.notices = append(d.notices, withFlags(text))
 	if !d.linkDue {
 		d.showNotices()
 	}

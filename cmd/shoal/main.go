@@ -105,10 +105,10 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	var faulty faultyFile
 	if errors.As(err, &faulty) && len(faulty.Faults) > 1 {
-		fmt.Fprintf(stderr, "shoal: %s", faulty.list())
+		fmt.Fprintf(stderr, "shoal: %s", withFlags(faulty.list()))
 		return code
 	}
-	fmt.Fprintf(stderr, "shoal: %s\n", text.Line(err.Error()))
+	fmt.Fprintf(stderr, "shoal: %s\n", text.Line(withFlags(err.Error())))
 	return code
 }
 

@@ -44,7 +44,7 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 		if exporter != nil {
 			exporter.Run(l.Status)
 		}
-		s, err := localapi.Serve(l)
+		s, err := localapi.Serve(liveWithFlags{l})
 		if err != nil {
 			notice(fmt.Sprintf("`shoal status` won't find this process: %v", err))
 			return

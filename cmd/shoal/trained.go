@@ -76,7 +76,7 @@ func (a *app) evalCommand() *cobra.Command {
 			defer t.Close()
 			t.OtherData = other
 			cfg.Files = strings.Join(files, "\n")
-			cfg.OnNotice = func(text string) { fmt.Fprintln(a.stderr, text) }
+			cfg.OnNotice = func(text string) { fmt.Fprintln(a.stderr, withFlags(text)) }
 			e, err := t.Evaluate(cmd.Context(), cfg)
 			if err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"shoal/internal/setting"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/cuda"
@@ -137,7 +138,7 @@ func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (
 	for i, gpu := range gpus {
 		h, err := take(gpu.UUID)
 		if err != nil {
-			why = append(why, fmt.Sprintf("%v GPU %d; --device cuda:%d shares it", err, i, i))
+			why = append(why, fmt.Sprintf("%v GPU %d; %s%d", err, i, setting.ShareGPU, i))
 			continue
 		}
 		d, err := c.openGPU(i, h, host, fingerprint)
@@ -146,7 +147,7 @@ func (c *Config) onGPU(i int, auto bool, host *cpu.Device, fingerprint string) (
 			continue
 		}
 		if auto {
-			d.Choice += " (--device cpu uses the processor)"
+			d.Choice += " (" + setting.CPUInstead + ")"
 		}
 		if auto && len(gpus) > 1 {
 			d.Choice += fmt.Sprintf("; to use all %d GPUs, start one peer for each", len(gpus))

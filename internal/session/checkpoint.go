@@ -60,8 +60,9 @@ func (s *session) openCheckpoints(ctx context.Context) error {
 	case len(entries) == 0:
 		return nil
 	case !s.cfg.Resume:
-		return setting.Invalid("checkpoint", fmt.Errorf("%s has checkpoints of this run up to step %d: go on with --resume, or give another folder",
-			dir, entries[len(entries)-1].Step))
+		return setting.Invalid("checkpoint", fmt.Errorf(
+			"%s has checkpoints of this run up to step %d: %s, or give another folder",
+			dir, entries[len(entries)-1].Step, setting.Resume))
 	}
 	return s.chooseCheckpoint(ctx, entries)
 }

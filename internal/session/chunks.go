@@ -11,6 +11,7 @@ import (
 
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/peer"
 	"shoal/swarm"
@@ -83,8 +84,8 @@ func (s *session) onDataMissing(why error) {
 		return
 	}
 	s.cfg.Log.Warn("no member serves the next chunk", "err", why)
-	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that joins with the files, shoal join LINK --data %s:PATH, lets it go on",
-		s.task.Run.Data.Source)
+	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that has the files %s:PATH",
+		setting.JoinWithFiles+s.task.Run.Data.Source)
 	s.live.setDataWait(text)
 	s.notice("%s", text)
 }

@@ -6,6 +6,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/device"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel/slow"
 	"shoal/report"
@@ -77,8 +78,8 @@ func (s *session) checkMemory(cfg *fsdp.Config) error {
 	}
 	if need, card := task.GPUBytes(cfg, s.opened.Offload), s.opened.Card; card > 0 && need > card {
 		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations on the GPU, "+
-			"which has %s free: compute with --device cpu, or set mesh.offload: cpu in the run file",
-			report.Bytes(need), report.Bytes(card))
+			"which has %s free: %s, or set mesh.offload: cpu in the run file",
+			report.Bytes(need), report.Bytes(card), setting.UseCPU)
 	}
 	return nil
 }

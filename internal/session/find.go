@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"shoal/internal/setting"
 	"shoal/peer"
 )
 
@@ -30,7 +31,8 @@ func (c *Config) checkFind() error {
 		if _, _, err := peer.ParseInvitation(c.Link); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w: the short form RUN-ID.SECRET needs the address of a peer to ask at: add --via HOST:PORT", peer.ErrBadLink)
+		return fmt.Errorf("%w: the short form RUN-ID.SECRET needs the address of a peer to ask: %s",
+			peer.ErrBadLink, setting.AddVia)
 	case c.Link != "":
 		_, err := peer.ParseLink(c.Link)
 		return err

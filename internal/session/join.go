@@ -9,6 +9,7 @@ import (
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/modeldir"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/version"
 	"shoal/peer"
@@ -47,9 +48,11 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 	if errors.Is(err, peer.ErrUnreachable) {
 		why := "is the run over, or a firewall in between?"
 		if errors.Is(err, peer.ErrHere) {
-			why = "it has ended, or it is on another machine, which has to name an address that leads there (shoal up --announce HOST:PORT)."
+			why = "it has ended, or it is on another machine, which must announce a reachable address (" +
+				setting.Announce + ")."
 		}
-		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or shoal join %s --via HOST:PORT", err, why, s.link.Invitation())
+		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or %s",
+			err, why, setting.JoinVia+s.link.Invitation())
 	}
 	if err != nil {
 		return start, err
@@ -119,7 +122,7 @@ func (s *session) swarmConfig() swarm.Config {
 		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.missing != nil, Data: s.hasFiles(), Rate: peer.CipherRate()}
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
 	if s.task.Run.Checkpoint.Every > 0 {
-		cfg.LastResort = "go on from the last checkpoint with shoal up --resume"
+		cfg.LastResort = setting.ResumeFromLast
 	}
 	if warning := report.Warning(s.task.Run.Precision.Reduce, s.task.Run.Precision.Exact); warning != "" {
 		s.cfg.Log.Warn(warning)

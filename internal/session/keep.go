@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"shoal/internal/modeldir"
+	"shoal/internal/setting"
 	"shoal/swarm"
 )
 
@@ -48,7 +49,7 @@ func (s *session) tellHeir() {
 		s.notice("the trained model will be on the machine of peer %s", swarm.Short(rest[heirs[0]].Peer))
 		return
 	}
-	s.notice("nobody who is left will keep the trained model: to have it, join again and name a folder, as in --out ~/model")
+	s.notice("no remaining peer will keep the trained model: to get it, join again and %s", setting.NameOut)
 }
 
 // keepers returns the ranks that receive the final parameters: the members that asked for the model or, if none of them

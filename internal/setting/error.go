@@ -1,4 +1,7 @@
-// Package setting reports mistakes in a caller's settings.
+// Package setting reports mistakes in a caller's settings, and says how to correct them.
+//
+//	error.go   ConfigError and range checks
+//	advice.go  the phrases in which messages name a setting
 package setting
 
 import (

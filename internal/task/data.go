@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"shoal/internal/data"
+	"shoal/internal/setting"
 	"shoal/report"
 	"shoal/runfile"
 )
@@ -80,7 +81,8 @@ func (t *Task) paths(in Inputs) (paths []string, err error) {
 	d := t.Run.Data
 	if in.Files == "" {
 		if d.Path == "" {
-			return nil, fmt.Errorf("this run learns from files: say where they are on this machine, --data %s", d.Place())
+			return nil, fmt.Errorf("this run learns from files: say where they are on this machine, %s",
+				setting.NameFiles+d.Place())
 		}
 		return d.Paths(), nil
 	}

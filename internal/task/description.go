@@ -9,6 +9,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
+	"shoal/internal/setting"
 	"shoal/runfile"
 )
 
@@ -55,7 +56,8 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 		if differs := d.Data.Compare(*id); differs != "" {
 			where := t.files
 			t.Close()
-			return nil, fmt.Errorf("the data here are not those of the run: %s (%s): leave --data out and they are fetched", differs, where)
+			return nil, fmt.Errorf("the local files differ from the run's: %s (%s): %s to fetch them",
+				differs, where, setting.OmitFiles)
 		}
 	}
 	if t.Fingerprint != d.Model {

@@ -89,7 +89,7 @@ func TestDescriptionHasNoPath(t *testing.T) {
 	if err := os.WriteFile(path, []byte("another text, and a shorter one"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const want = "text has 31 bytes, not 2000 (file): leave --data out and they are fetched"
+	const want = "text has 31 bytes, not 2000 (file): leave Config.Files empty to fetch them"
 	_, err = ParseDescription(t.Context(), b, Inputs{Files: other}, nil)
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("other data: %v", err)

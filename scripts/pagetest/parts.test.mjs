@@ -88,6 +88,7 @@ test('advice for a terminal is left out', () => {
       'nobody else holds 3 of 9 ranges that b had: go on from the last checkpoint with shoal up --resume',
       'nobody else holds 3 of 9 ranges that b had',
     ],
+    ['nobody holds it: resume from the last checkpoint with Config.Resume', 'nobody holds it'],
     ['shoal recover goes back', ''],
   ]) {
     assert.equal(plain(said), want);

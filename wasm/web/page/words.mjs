@@ -176,9 +176,9 @@ export function sentence(state, reason = '') {
     : text((state === 'waiting' ? reason : plain(reason)).trim().replace(/\.$/, ''));
 }
 
-/** Removes advice about terminal commands from a peer's message, since a volunteer has no terminal. */
+/** Removes advice about commands and Go settings from a peer's message, since a volunteer can use neither. */
 export function plain(text) {
-  const command = text.search(/\bshoal (readmit|recover|up|join|status)\b/);
+  const command = text.search(/\bshoal (readmit|recover|up|join|status)\b|\bConfig\.[A-Z]/);
   if (command < 0) return text;
   const before = text.slice(0, command);
   const end = Math.max(...['; ', ': ', '? ', '. '].map((mark) => before.lastIndexOf(mark)));

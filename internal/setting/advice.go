@@ -1,0 +1,27 @@
+package setting
+
+// Every message that tells the user to change a setting is built from one of these phrases. They name Go fields. The
+// shoal program replaces each phrase with one that names a flag (cmd/shoal/advice.go). The browser page cuts off any
+// clause that names a field of Config, because a visitor can't change it.
+//
+// A phrase that ends in a space or a colon is followed by a value.
+const (
+	UseCPU         = "compute with Config.Device set to cpu"
+	CPUInstead     = "set Config.Device to cpu for the processor"
+	ShareGPU       = "to share it, set Config.Device to cuda:"
+	NameCheckpoint = "give the folder of the checkpoints too, in Config.Checkpoint"
+	Resume         = "set Config.Resume to continue"
+	ResumeFromLast = "resume from the last checkpoint with Config.Resume"
+	AddVia         = "set Config.Via to HOST:PORT"
+	JoinVia        = "its address in Config.Via and Config.Link set to "
+	Announce       = "set Config.Announce there"
+	NameOut        = "name a folder in Config.Out"
+	NameFiles      = "by setting Config.Files to "
+	TrainingFiles  = "use data.path or Config.Files for training files"
+	OtherImages    = "use data.path or Config.Files to train on other images"
+	OmitFiles      = "leave Config.Files empty"
+	JoinWithFiles  = "can join with Config.Files set to "
+	AllowOtherData = "set Trained.OtherData"
+	NameLink       = "in PlanConfig.Link"
+	PlanAgain      = "make another with MakePlan"
+)
