@@ -253,6 +253,7 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 
 // A peer that joins a run with checkpoints must name a folder, which must not hold another run's checkpoints.
 func TestJoinerOfCheckpoints(t *testing.T) {
+	skipIfShort(t)
 	dir := t.TempDir()
 	interrupted(t, 12, savingPeers(2, dir, nil))
 	ctx, cancel := context.WithCancel(t.Context())

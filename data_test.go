@@ -16,6 +16,7 @@ import (
 
 // A run on files also has one hash for any number of peers. Each peer has its own copy of the files.
 func TestFilesOneRunOneHash(t *testing.T) {
+	skipIfShort(t)
 	hashes := map[string]string{}
 	for _, source := range []string{"mnist", "text", "tokens"} {
 		t.Run(source, func(t *testing.T) {

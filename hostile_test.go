@@ -14,6 +14,7 @@ import (
 
 // A leaving member's reason is reduced to one line of plain text in notices, the status and the report.
 func TestWhatOthersSay(t *testing.T) {
+	skipIfShort(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	leaving, leave := context.WithCancelCause(ctx)

@@ -214,6 +214,7 @@ func TestOutMeansOut(t *testing.T) {
 
 // A run that diverges by itself is nobody's fault: it ends as it does on one peer.
 func TestDivergesHonestly(t *testing.T) {
+	skipIfShort(t)
 	var ends []string
 	for _, n := range []int{1, 3} {
 		cfgs := peers(n, nil)
@@ -232,6 +233,7 @@ func TestDivergesHonestly(t *testing.T) {
 
 // An unreadable row in the report doesn't stop the other peers from finishing.
 func TestBrokenRow(t *testing.T) {
+	skipIfShort(t)
 	l := &liar{lie: lie{ready: func(f []any) bool { f[readyRow] = []byte("{"); return true }}, told: func(time.Time) {}}
 	cfgs := peers(2, nil)
 	l.install(&cfgs[1])

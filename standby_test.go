@@ -60,6 +60,7 @@ func TestStandsBy(t *testing.T) {
 }
 
 func TestNeverStandsBy(t *testing.T) {
+	skipIfShort(t)
 	cfgs := withSlowPeer()
 	cfgs[0].RunFile.Mesh.Standby = "never"
 	if r := runTogether(t, cfgs...)[0]; len(r.Views) != 1 || standingBy(r) != 0 {
@@ -105,6 +106,7 @@ func skipEntries() func(*swarm.Node, context.Context) (swarm.Entry, error) {
 }
 
 func TestStandbyMissesSteps(t *testing.T) {
+	skipIfShort(t)
 	cfgs, engines := withSlowPeer(), 0
 	shoal.HooksOf(&cfgs[2]).Next = skipEntries()
 	slowed := shoal.HooksOf(&cfgs[2]).WrapComm

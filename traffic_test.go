@@ -81,6 +81,7 @@ func TestReceivedBytes(t *testing.T) {
 // TestPrefetchOverStreams checks in a trace that the next unit is requested before the current one is finished, and
 // that gradients are sent during the backward pass of other units.
 func TestPrefetchOverStreams(t *testing.T) {
+	skipIfShort(t)
 	var mu sync.Mutex
 	var events []fsdp.Event
 	runTogether(t, peers(2, func(i int, c *shoal.Config) {
