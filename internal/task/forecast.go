@@ -25,7 +25,7 @@ func (t *Task) EqualViews(n int) []fsdp.View {
 	return ViewsOf(n, at)
 }
 
-// ViewsOf returns the view that each of n members has of a placement.
+// ViewsOf returns each member's view of a placement among n members.
 func ViewsOf(n int, at place.Map) (views []fsdp.View) {
 	for r := range n {
 		views = append(views, fsdp.View{Rank: r, Size: n, Owner: at.Owner, Backups: at.Backups})
