@@ -47,7 +47,7 @@ func TestPlaceForModelIsCheckedFirst(t *testing.T) {
 		{"testnet", "--run", file, "--peers", "1", "--report", filepath.Join(top, "r", "s"), "--out", taken},
 	} {
 		code, stdout, stderr := command(t, args...)
-		if code == exitOK || !silent(stdout) || !strings.Contains(stderr, "model.safetensors is no file") ||
+		if code == exitOK || !silent(stdout) || !strings.Contains(stderr, "model.safetensors is not a file") ||
 			strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}

@@ -20,7 +20,7 @@ func Check(dir string, m model.Model) error {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 			return setting.Invalid("out",
-				fmt.Errorf("%s is no file, but the model's %s goes there: choose another folder", path, name))
+				fmt.Errorf("%s is not a file, but the model's %s goes there: choose another folder", path, name))
 		}
 		if err := safetensors.RemoveStale(path); err != nil {
 			return setting.Invalid("out", fmt.Errorf("remove an earlier run's temporary files: %w", err))
