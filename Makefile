@@ -1,88 +1,63 @@
-# make test   everything that CI does, and before it what a fresh Debian machine lacks
-# make build  the program, as build/shoal
-# make wasm   the peer for browsers, compressed, into wasm/web/dist; a program that is built afterwards has it inside
-# make gen    writes generated files anew
-# make long   the tests that take minutes: the default run, memory of 64 million parameters, many simultaneous starts, deaths
-#             of any two of five, networks that are cut for long, a starved machine, speeds of joins, with a slow peer, on
-#             slow links, with packing, and as planned, lies with 50 seeds,
-#             all ops on each kind of a browser's device, and what go vet sees more than scripts/vet
-# make dist   archives of the program for linux, darwin and windows, in build/dist
-# make gpu-bundle   what a machine with a GPU needs for scripts/gpu-check.sh, which has neither Go nor a network: build/gpu-bundle.tar.gz
+# make check        format, vet, quick tests and one small run; needs only Go
+# make test         everything that CI does; on Debian, as root, it first installs what is missing
+# make long         the variants that make test leaves out, and tests that take minutes
+# make build        the program, as build/shoal
+# make wasm         the peer for browsers; later builds of the program embed it
+# make gen          regenerates the generated files
+# make dist         archives for Linux, macOS and Windows, in build/dist
+# make gpu-bundle   an archive that runs scripts/gpu-check.sh on a machine without Go or a network
 # make measure WHAT=name   runs one measurement and updates its tables; docs/bench/README.md lists the names
+#
+# CONTRIBUTING.md says which command to run when.
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := build
+.NOTPARALLEL:
 export GOFLAGS += -mod=readonly
 
-# Each writes its folder's generated files, or compares them.
-GENERATORS := $(shell find . -name generate.sh -not -path './build/*')
-# Tests of cmd/shoal whose peers are tabs of browsers.
-TABS      := ^TestTab
-# The race detector makes loops over numbers some thirty times slower, and finds nothing there: what a device does with
-# goroutines has tests of its own. Only how they wait for each other must be seen, or all that they do looks like races; for the same
-# reason kernel/ has no sync.Map: the linker may take its copy, which the detector doesn't see, for all packages.
-UNWATCHED := -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' -gcflags='shoal/kernel/cpu/internal/workers='
-# Packages without goroutines of their own, or whose tests start programs: the race detector watches what they have in the
-# tests of those who use them.
-ALONE     := swarm/member swarm/codec swarm/wire model report runfile status examples \
-	$(addprefix internal/,browsertest buildwasm data device median page place sysinfo version)
-# Tests of the other packages that take minutes with the race detector, which watches the like elsewhere: how many bytes whole runs send,
-# what formats learn, and peers in browsers.
-UNRACED   := ^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$
-# A run of seconds, for the check that the number of processes does not change the result.
-SMALL     := --run examples/small.yaml --timeout 3m --json
+# Each script writes its folder's generated files, or compares them with --check.
+GENERATORS := $(wildcard kernel/*/generate.sh)
 
 # $(call tool,name) builds a program of the scripts module and runs it here. Arguments may follow.
 tool = go -C scripts build -o ../build/tools/ ./$(1) && build/tools/$(1)
 
-# $(call step,name,command) runs one step of the tests and tells its time.
+# $(call step,name,command) runs a command and prints how long it took.
 define step
 @echo "== $(1)"; start=$$SECONDS; { $(2); } || { echo "== $(1): FAILED" >&2; exit 1; }; \
 	echo "== $(1): ok, $$((SECONDS - start)) s"
 endef
 
-.NOTPARALLEL:
-.PHONY: measure bench-python bench-npm compare growth faults bench bench-browser bench-mesh bench-wire numerics
-.PHONY: test build wasm gen dist gpu-bundle long install-needs check-format check-vet check-static check-generated check-imports check-browser \
-	check-platforms check-noasm check-arm64 check-cuda check-interop check-unit check-testnet check-page check-tabs
+# --- Building
 
-# With this a test that finds no browser fails, rather than being skipped.
-test: export SHOAL_BROWSER := 1
-test: WASM_FLAGS := -quick
-test: install-needs check-format check-generated check-vet check-static check-imports check-platforms check-browser \
-	check-noasm check-arm64 check-cuda check-interop wasm check-testnet check-page check-unit check-tabs
-	@echo "== all ok"
+.PHONY: build wasm gen dist gpu-bundle
 
 build:
 	go build -o build/shoal ./cmd/shoal
 
-# In a minute or two, nearly all of it for the compression, which a peer that has not changed is spared.
+# Compression takes a minute or two. It is skipped if the peer hasn't changed.
 wasm:
 	$(call step,the browser's peer,$(call tool,buildwasm) $(WASM_FLAGS))
 
 gen:
 	for g in $(GENERATORS); do "$$g" || exit 1; done
 
-# Archives to install from: the same bytes from the same commit and Go.
+# The same commit and Go version always give the same bytes.
 dist: wasm
 	$(call tool,dist)
 
-# Without C, so that an older machine runs it, too.
+# Built without cgo, so that it also runs on older systems.
 gpu-bundle: export CGO_ENABLED ?= 0
 gpu-bundle:
 	go build -ldflags='-s -w' -o build/gpu/ ./cmd/shoal
 	go -C scripts build -ldflags='-s -w' -o ../build/gpu/ ./gpucheck
 	go -C scripts test -c -ldflags='-s -w' -o ../build/gpu/gpucheck.test ./gpucheck
-	tar -czf build/gpu-bundle.tar.gz --transform 's,^,gpu-check/,' build/gpu scripts/gpu-check.sh scripts/gpucheck/torch_gpu.py \
-		scripts/internal/torch/*.py examples/small.yaml LICENSE
+	tar -czf build/gpu-bundle.tar.gz --transform 's,^,gpu-check/,' build/gpu scripts/gpu-check.sh \
+		scripts/gpucheck/torch_gpu.py scripts/internal/torch/*.py examples/small.yaml LICENSE
 	@size=$$(wc -c <build/gpu-bundle.tar.gz); echo "build/gpu-bundle.tar.gz: $$((size >> 20)) MiB"; [ $$size -le 40000000 ]
 
-long: wasm build
-	go vet ./... && go -C scripts vet ./... && GOOS=js GOARCH=wasm go vet . ./wasm ./peer ./kernel/wasm
-	go test -count=1 ./cmd/shoal -run 'TestDefaultRun|TestMemoryOf64Million|TestEightStartAtOnce|Killed|TestBrokenPath|TestUnplugged|TestStoppedForLong|TestJoinSpeed|TestSlowPeerSpeed|TestStarvedMachine|TestPlanSpeed|TestSlowLink|TestPackingPays|TestTabsEndWithOneHash|TestTabMemory|TestTabStoppedForLong|TestManyAtOneAddress|TestFourOnLinks|TestStandsByForItsLink' -long -v -timeout 60m
-	go test -count=1 . -run TestLies -lies 50 -timeout 60m
-	go test -count=1 ./kernel/wasm -long
-	SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs
+# --- Measuring
+
+.PHONY: measure bench-python bench-npm compare growth faults bench bench-browser bench-mesh bench-wire numerics
 
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
@@ -113,15 +88,41 @@ compare:
 bench-wire bench-mesh bench-browser growth faults numerics:
 	$(MAKE) measure WHAT=$(@:bench-%=%)
 
-# Go, a C compiler for the race detector, one for C++ for the driver that stands in for a GPU, Python for the interop tests, Chromium, Firefox and Node for the browser's, the compiler
-# that makes its kernels, and an emulator for arm64's; any Go from 1.21 on fetches the version in go.mod by itself.
+# --- Testing
+
+CHECK := check-format check-vet check-imports check-quick check-testnet
+TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
+	check-unit check-race check-processes check-tabs check-page
+LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes long-page
+.PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
+
+check: $(CHECK)
+test: install-needs check $(TEST)
+	@echo "== all ok"
+long: install-needs $(LONG)
+	@echo "== all ok"
+
+# A test that finds no browser fails instead of being skipped.
+test long: export SHOAL_BROWSER := 1
+test long $(TEST) $(LONG): WASM_FLAGS := -quick
+# These steps mostly compile, which is quicker with fewer garbage collections.
+check-vet check-quick check-generated check-static check-platforms check-race: export GOGC := 400
+
+GOTEST := go test -vet=off -shuffle=on -timeout 90m
+# $(call packages,patterns) lists the packages of this module that match none of the patterns.
+packages = $$(go list ./... | grep -v -w $(1:%=-e %))
+
+# The race detector needs a C compiler, and the fake GPU driver needs C++. clang builds the kernels for browsers and
+# GPUs, and QEMU runs those for arm64. Any Go from 1.21 on downloads the version in go.mod by itself.
 install-needs:
 	@need=""; command -v go >/dev/null || need="golang-go"; \
 	command -v gcc >/dev/null || command -v clang >/dev/null || need="$$need gcc libc6-dev"; \
 	command -v g++ >/dev/null || need="$$need g++"; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need="$$need python3-venv"; \
-	[ -n "$$CHROMIUM" ] || command -v chromium >/dev/null || command -v google-chrome >/dev/null || need="$$need chromium"; \
-	[ -n "$$FIREFOX" ] || command -v firefox-esr >/dev/null || command -v firefox >/dev/null || need="$$need firefox-esr"; \
+	[ -n "$$CHROMIUM" ] || command -v chromium >/dev/null || command -v google-chrome >/dev/null || \
+		need="$$need chromium"; \
+	[ -n "$$FIREFOX" ] || command -v firefox-esr >/dev/null || command -v firefox >/dev/null || \
+		need="$$need firefox-esr"; \
 	command -v node >/dev/null || need="$$need nodejs"; command -v npm >/dev/null || need="$$need npm"; \
 	command -v clang-19 >/dev/null && command -v wasm-ld-19 >/dev/null || need="$$need clang-19 lld-19"; \
 	command -v qemu-aarch64 >/dev/null || need="$$need qemu-user"; \
@@ -129,83 +130,118 @@ install-needs:
 		if [ "$$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then \
 			echo "make test needs: $$need" >&2; exit 1; \
 		fi; \
-		apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends ca-certificates $$need; \
+		apt-get update -q && \
+		DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends ca-certificates $$need; \
 	fi
 
 check-format:
 	$(call step,gofmt,bad=$$(gofmt -l .) && [ -z "$$bad" ] || { echo "not formatted: $$bad"; exit 1; })
 
+check-vet:
+	$(call step,vet,$(call tool,vet) ./... && cd scripts && ../build/tools/vet ./...)
+
+# These tests read the whole tree, which Go's test cache doesn't track.
+check-imports:
+	$(call step,import rules and references,$(GOTEST) -count=1 -short ./internal/deptest ./internal/repotest)
+
+check-quick:
+	$(call step,quick tests,go test -vet=off -short $(call packages,deptest repotest))
+
+# $(call hash,n) trains a small model on n processes and prints the state hash.
+hash = build/shoal testnet --run examples/small.yaml --peers $(1) --timeout 3m --json --out none \
+	--report build/report-$(1) >build/run-$(1).json && grep -o '"state_hash": "[0-9a-f]\{64\}"' build/run-$(1).json
+check-testnet:
+	$(call step,one hash on 1 and 3 peers,go build -o build/shoal ./cmd/shoal && \
+		one=$$($(call hash,1)) && three=$$($(call hash,3)) && echo "$$one" && echo "$$three" && [ "$$one" = "$$three" ])
+
 check-generated:
 	$(call step,generated files,for g in $(GENERATORS); do "$$g" --check || exit 1; done)
 
-check-vet:
-	$(call step,vet,$(call tool,vet) ./... && (cd scripts && ../build/tools/vet ./...) && \
-		GOOS=js GOARCH=wasm build/tools/vet . ./wasm ./peer ./kernel/wasm)
-
 check-static:
-	$(call step,staticcheck,go -C scripts tool staticcheck ./... && static=$$(go -C scripts tool -n staticcheck) && \
-		"$$static" ./... && GOOS=js GOARCH=wasm "$$static" . ./wasm ./kernel/wasm)
+	$(call step,staticcheck,static=$$(go -C scripts tool -n staticcheck) && "$$static" ./... && cd scripts && \
+		"$$static" ./...)
+	$(call step,vet and staticcheck for browsers,static=$$(go -C scripts tool -n staticcheck) && \
+		go -C scripts build -o ../build/tools/ ./vet && export GOOS=js GOARCH=wasm && \
+		build/tools/vet $(BROWSER_CODE) ./peer && "$$static" $(BROWSER_CODE))
+BROWSER_CODE := . ./internal/session ./internal/task ./wasm ./kernel/wasm
 
-check-imports:
-	$(call step,import rules,go test -count=1 -short ./internal/deptest)
-
-# Types only: compiling for another platform takes minutes on a machine that has never done it. scripts/dist compiles.
+# This only checks types, since compiling for another platform takes minutes with a cold cache. make dist compiles.
 check-platforms:
-	$(call step,types on other platforms,go -C scripts test -count=1 -run TestOtherPlatforms ./deptest)
+	$(call step,types on Windows and macOS,cd scripts && $(GOTEST) -run 'TestOtherPlatforms/(windows|darwin)' ./deptest)
 
 check-browser:
-	$(call step,build for the browser,go test -count=1 -run TestBuildsForBrowser ./internal/deptest)
-	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" GOOS=js GOARCH=wasm go test -count=1 ./wasm)
+	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" GOOS=js GOARCH=wasm $(GOTEST) ./wasm)
 
-# What plain Go computes in place of assembly: ops, models, and whole runs, whose hashes stay the same.
 check-noasm:
-	$(call step,tests without assembly,go test -vet=off -tags noasm -shuffle=on ./kernel/cpu/... ./kernel/cuda ./model/... && \
-		go test -vet=off -tags noasm -run OneRunOneHash ./fsdp)
+	$(call step,kernels without assembly,$(GOTEST) -tags noasm -short ./kernel/cpu/...)
 
-# NEON and plain Go as arm64 computes them, in an emulator, whose speed (TestPeak) is nobody's. kernel/ref is held to the
-# fingerprint of other machines, the rest to kernel/ref.
-check-arm64: export GOARCH := arm64
-check-arm64: export CGO_ENABLED := 0
+# kernel/ref must match the pinned fingerprint, and NEON must match kernel/ref. An emulator's speed (TestPeak) means
+# nothing.
+ARM64 := GOARCH=arm64 CGO_ENABLED=0 $(GOTEST) -exec qemu-aarch64
 check-arm64:
-	$(call step,arm64 in an emulator,go vet ./kernel/cpu/... && \
-		go test -vet=off -exec qemu-aarch64 -run Pinned ./kernel/ref && \
-		go test -vet=off -exec qemu-aarch64 -short -skip 'Peak|Suite/^-[34]$$' ./kernel/cpu/gemm ./kernel/cpu)
+	$(call step,arm64 in an emulator,$(ARM64) -run Pinned ./kernel/ref && \
+		$(ARM64) -short -skip 'Peak|Suite/^-[34]$$' ./kernel/cpu/gemm ./kernel/cpu)
 
-# What becomes of the kernels on cards: needs none. The tools' wheels ask for others, of what isn't needed.
-check-cuda: export PIP_NO_DEPS := 1
-check-cuda:
-	$(call step,kernels as cards get them,scripts/venv.sh build/venv-cuda scripts/checkcuda/requirements.txt && \
-		$(call tool,checkcuda))
-
-# Against other programs that read and write the same files. Elsewhere these tests are skipped without their needs, but
-# not here. The environment stays in build/venv.
+# The test skips without Python's packages, so make sure that it ran.
 check-interop:
 	$(call step,interop with safetensors and numpy,scripts/venv.sh build/venv scripts/requirements.txt && \
-		go test -count=1 -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
+		$(GOTEST) -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
 		grep -q -e '--- PASS: TestInterop' build/interop.log)
 
-# Separate processes on this machine: four of them must end with the same model as one.
-check-testnet: build
-	$(call step,testnet of 4 processes, \
-		build/shoal testnet $(SMALL) --peers 4 --out none --report build/report-4 > build/four.json && \
-		build/shoal testnet $(SMALL) --peers 1 --out none --report build/report-1 > build/one.json && \
-		grep '"state_hash"' build/four.json && \
-		cmp <(grep -o '"state_hash": "[0-9a-f]\{64\}"' build/four.json) <(grep -o '"state_hash": "[0-9a-f]\{64\}"' build/one.json))
+# Subtests that run the WebAssembly kernels once more, in another host or with other threading.
+REPEATS := Hosts/node,_(one|queue)|(Suite|Products|RandomShapes)/kernels-.*(unshared|1_parts)
+check-unit: wasm
+	$(call step,tests,$(GOTEST) -skip '$(REPEATS)' $(call packages,cmd/shoal))
+	$(call step,tests of scripts,cd scripts && $(GOTEST) -short ./...)
 
-# The page in real browsers, at first over a server and a peer that are invented.
+# The race detector slows numeric loops thirtyfold, so kernel/ is built without it and has its own race tests. The
+# worker pool stays instrumented, or all its work would look like races. For the same reason kernel/ must not use
+# sync.Map: the linker might pick the uninstrumented copy for all packages.
+RACE := $(GOTEST) -race -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' \
+	-gcflags='shoal/kernel/cpu/internal/workers='
+# The packages in which goroutines meet.
+CONCURRENT := . ./fsdp ./peer ./swarm ./swarm/internal/... ./testnet $(addprefix ./internal/,checkpoint dataserve \
+	durable localapi metrics modeldir predict safetensors session source tab task wirebench)
+check-race:
+	$(call step,quick tests with the race detector,$(RACE) -short $(CONCURRENT) ./kernel/cpu/internal/workers)
+
+# These tests start many processes, so they get the machine to themselves.
+check-processes: wasm
+	$(call step,tests with processes,$(GOTEST) -parallel 4 -skip '^TestTab' ./cmd/shoal)
+
+check-tabs: wasm
+	$(call step,tests with tabs,$(GOTEST) -run '^TestTab' ./cmd/shoal)
+
 check-page: wasm build
 	$(call step,the page,scripts/pagetest/run.sh)
 
-# Last, so that its lines are the last ones that one sees. Tests with processes have the machine for themselves: the race
-# detector slows their processes down, and finds in package shoal what it would find there. It would find nothing in the
-# numbers of kernel's ops. Vet and internal/deptest have been here before.
-check-unit:
-	$(call step,tests of kernels and of what has no goroutines,go test -vet=off -shuffle=on -timeout 30m ./kernel/... $(ALONE:%=./%/...))
-	$(call step,tests of scripts,go -C scripts test -vet=off -shuffle=on -timeout 30m -skip TestOtherPlatforms ./...)
-	$(call step,tests without the race detector,go test -vet=off -shuffle=on -timeout 30m -run '$(UNRACED)' . ./fsdp ./peer)
-	$(call step,tests,go test -race -vet=off -shuffle=on -timeout 30m ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each' && \
-		go test -race $(UNWATCHED) -vet=off -shuffle=on -timeout 30m -skip '$(UNRACED)' $$(go list ./... | grep -v -w -e cmd/shoal -e shoal/kernel -e internal/deptest $(ALONE:%=-e %)))
-	$(call step,tests with processes,go test -vet=off -shuffle=on -parallel 4 -timeout 30m -skip '$(TABS)' ./cmd/shoal)
+long-platforms:
+	$(call step,all of go vet,go vet ./... && go -C scripts vet ./... && GOARCH=arm64 go vet ./kernel/cpu/... && \
+		GOOS=js GOARCH=wasm go vet $(BROWSER_CODE) ./peer)
+	$(call step,models and runs without assembly,$(GOTEST) -tags noasm ./kernel/cpu/... ./kernel/cuda ./model/... && \
+		$(GOTEST) -tags noasm -run OneRunOneHash ./fsdp)
 
-check-tabs:
-	$(call step,tests with tabs,go test -timeout 30m -run '$(TABS)' ./cmd/shoal)
+# Compiles the kernels with NVIDIA's tools, which needs no GPU. Their wheels depend on others that aren't needed.
+check-cuda: export PIP_NO_DEPS := 1
+check-cuda:
+	$(call step,kernels as GPUs get them,scripts/venv.sh build/venv-cuda scripts/checkcuda/requirements.txt && \
+		$(call tool,checkcuda))
+
+long-unit:
+	$(call step,all WebAssembly kernels,$(GOTEST) ./kernel/wasm/bits && $(GOTEST) ./kernel/wasm -long)
+	$(call step,all tests of scripts,cd scripts && $(GOTEST) ./...)
+
+# The skipped tests take minutes under the race detector, and others cover the same goroutines.
+long-race:
+	$(call step,all tests with the race detector, \
+		$(GOTEST) -race ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each' && \
+		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT))
+
+long-lies:
+	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50)
+
+long-processes: wasm
+	$(call step,all tests with processes,$(GOTEST) -v -parallel 4 ./cmd/shoal -long)
+
+long-page: wasm build
+	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs)
