@@ -138,6 +138,7 @@ func freeAddress(t *testing.T) string {
 
 // After the run's creator is gone, a newcomer can join through another peer's address.
 func TestJoinWithoutTheCreator(t *testing.T) {
+	needLong(t)
 	parallel(t)
 	const steps = 2500 // long enough that the run is still going when the newcomer arrives
 	hash := undisturbed(t, steps)

@@ -202,8 +202,8 @@ func TestPlainCommands(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "Usage:\n  shoal COMMAND\n"},
-		{nil, "\n  completion "},
+		{[]string{}, "Usage:\n  shoal COMMAND\n"},
+		{[]string{}, "\n  completion "},
 		{[]string{"completion", "bash"}, "complete"},
 		{[]string{"help"}, "testnet"},
 		{[]string{"help", "up"}, "--peers"},
