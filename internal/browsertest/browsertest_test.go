@@ -11,6 +11,9 @@ import (
 
 // A page can log and return a result. The headers decide whether it is cross-origin isolated.
 func TestPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts Chromium")
+	}
 	page := `<!doctype html><title>t</title><script type="module">
 	const say = m => fetch("/said", {method: "POST", body: JSON.stringify(m)});
 	await say({log: navigator.userAgent});

@@ -18,7 +18,10 @@ var (
 
 // targets returns every name that a reference may use: files by any tail of their path, and tests.
 func (files tree) targets() map[string]bool {
-	known := map[string]bool{}
+	known := map[string]bool{
+		"gpu-check.md": true, // an output of scripts/gpu-check.sh
+		"TestTab":      true, // the prefix of the tests with tabs
+	}
 	for name, text := range files {
 		for more := true; more; _, name, more = strings.Cut(name, "/") {
 			known[name] = true

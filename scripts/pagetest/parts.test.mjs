@@ -43,9 +43,9 @@ test('the key for the server is the same with and without SubtleCrypto', async (
 });
 
 // The same link that the Go tests read.
-const golden = readFileSync(new URL('../../peer/link_test.go', import.meta.url), 'utf8').match(
-  /const text = "(shoal:[a-z2-7]+)"/,
-)[1];
+const golden = readFileSync(new URL('../../peer/link_test.go', import.meta.url), 'utf8')
+  .replace(/" \+\s+"/g, '')
+  .match(/const text = "(shoal:[a-z2-7]+)"/)[1];
 
 test('links are read as the peer reads them', () => {
   assert.deepEqual(readLink(`#${golden}`), {

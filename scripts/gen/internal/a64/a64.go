@@ -26,7 +26,7 @@ func New(name, pkg string) *File {
 	return f
 }
 
-// Save writes name.s and name.go into folder.
+// Save writes the assembly and its Go declarations into folder, as two files with the given base name.
 func (f *File) Save(folder string) error {
 	at := filepath.Join(folder, f.name)
 	if err := os.WriteFile(at+".s", f.asm.Bytes(), 0o644); err != nil {
