@@ -118,10 +118,14 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 // Daemons and tabs in any mixture end with the same bits as daemons alone.
 func TestTabsEndWithOneHash(t *testing.T) {
 	needBrowser(t)
+	steps := 10
+	if *long {
+		steps = 60
+	}
 	for _, m := range []struct {
 		name string
 		run  *shoal.RunFile
-	}{{"vit", tabsRun(60)}, {"gpt", gptRun(60)}} {
+	}{{"vit", tabsRun(steps)}, {"gpt", gptRun(steps)}} {
 		if !*long && m.name == "vit" { // TestTabKilled covers the vision transformer
 			continue
 		}
@@ -305,6 +309,7 @@ func TestTabOutlivesDaemon(t *testing.T) {
 
 // A tab rejoins on its own after losing its network for a few seconds.
 func TestTabCut(t *testing.T) {
+	needLong(t)
 	needBrowser(t)
 	l := newLAN(t, 3)
 	up := l.start(0, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--page", "none")
