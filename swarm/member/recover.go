@@ -39,7 +39,7 @@ func Recovered(snapshots [][]byte, self uint64, alive []uint64, reads map[uint64
 	for _, b := range snapshots {
 		s, next, err := decodeSnapshot(b)
 		if err != nil {
-			return nil, fmt.Errorf("recover: %w", err)
+			return nil, err
 		}
 		m := s.GetMetadata()
 		term = max(term, m.GetTerm())
@@ -48,7 +48,7 @@ func Recovered(snapshots [][]byte, self uint64, alive []uint64, reads map[uint64
 		}
 	}
 	if st == nil {
-		return nil, errors.New("recover: no member has sent its log")
+		return nil, errors.New("no member has sent its log")
 	}
 	index += skipped
 	if err := st.dropDead(index, self, alive, reads); err != nil {
@@ -70,11 +70,11 @@ func (s *state) dropDead(index, self uint64, alive []uint64, reads map[uint64]st
 	lives := func(id uint64) bool { return id == self || slices.Contains(alive, id) }
 	switch {
 	case s.ended():
-		return errors.New("recover: the run is over")
+		return errors.New("the run is over")
 	case !ok:
-		return errors.New("recover: this peer is no longer a member of the run: join again")
+		return errors.New("this peer is no longer a member of the run: join again")
 	case m.Offer.Kind != "daemon":
-		return errors.New("recover: a browser can't keep the run's log: recover on another peer")
+		return errors.New("a browser can't keep the run's log: recover on another peer")
 	}
 	if s.started() {
 		r, err := s.survivors(lives, reads)
@@ -82,7 +82,7 @@ func (s *state) dropDead(index, self uint64, alive []uint64, reads map[uint64]st
 			return err
 		}
 		if !s.apply(index, r) {
-			return errors.New("recover: the survivors' view contradicts the log")
+			return errors.New("the survivors' view contradicts the log")
 		}
 	}
 	for _, m := range slices.Clone(s.Members) {
@@ -107,7 +107,7 @@ func (s *state) survivors(lives func(id uint64) bool, reads map[uint64]string) (
 		if back := s.survivorsRestore(lives, reads); back != nil {
 			return back, nil
 		}
-		return nil, fmt.Errorf("recover: no survivor holds %d of %d ranges of the model", len(lost), len(s.ranges))
+		return nil, fmt.Errorf("no survivor holds %d of %d ranges of the model", len(lost), len(s.ranges))
 	}
 	r.Have = encodeMap(have, len(r.IDs))
 	r.Want = encodeMap(place.Want(s.ranges, peers, s.Backups, have), len(r.IDs))
