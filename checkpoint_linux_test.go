@@ -25,7 +25,7 @@ func TestCheckpointsOnAFullDisk(t *testing.T) {
 	said := make([]notices, 2)
 	for i, got := range runTogether(t, savingPeers(2, dir, func(i int, c *shoal.Config) { c.OnNotice = said[i].add })...) {
 		sameRun(t, want, got)
-		if said[i].count("the checkpoint of step 20 was not saved, training goes on") != 1 ||
+		if said[i].count("the checkpoint of step 20 was not saved, but training continues") != 1 ||
 			said[i].count("no space left on device") != 1 || len(said[i].lines) != 1 {
 			t.Errorf("peer %d said %q", i, said[i].lines)
 		}

@@ -146,7 +146,7 @@ func TestResumeAtAnySize(t *testing.T) {
 						got.ResumedStep, got.Steps, got.StepHashes, c.step, want.StepHashes)
 				}
 			}
-			if said.count(fmt.Sprintf("going on from the checkpoint of step %d", c.step)) != 1 || len(said.lines) != 1 {
+			if said.count(fmt.Sprintf("resuming from the checkpoint of step %d", c.step)) != 1 || len(said.lines) != 1 {
 				t.Errorf("said %q", said.lines)
 			}
 			if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
@@ -174,7 +174,7 @@ func TestResumeWithoutACheckpoint(t *testing.T) {
 		}
 	})...)[0]
 	sameRun(t, want, got)
-	if said.count("the run begins afresh") != 1 || got.ResumedStep != 0 {
+	if said.count("the run starts from scratch") != 1 || got.ResumedStep != 0 {
 		t.Errorf("said %q, resumed step %d", said.lines, got.ResumedStep)
 	}
 }
@@ -287,7 +287,7 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	third := shoal.Config{Memory: 1 << 30, Cores: 1, Link: <-otherLink, Checkpoint: dir}
 	fails(t, third, "checkpoint: "+dir+" is in use by run ")
 	third.Checkpoint = copyFolder(t, dir)
-	fails(t, third, "has checkpoints, the newest of step 10, and the run begins afresh")
+	fails(t, third, "has checkpoints up to step 10, but the run starts from scratch")
 }
 
 // Peers that lack some or all of the checkpoint's files get their shards from the others after the first step. They
@@ -425,7 +425,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 			})...)[0]
 			sameRun(t, want, got)
 			if got.ResumedStep != 10 || said.count("the checkpoint of step 20 can't be used") != 1 ||
-				said.count(named) != 1 || said.count("going on from the checkpoint of step 10") != 1 {
+				said.count(named) != 1 || said.count("resuming from the checkpoint of step 10") != 1 {
 				t.Errorf("resumed at step %d, said %q", got.ResumedStep, said.lines)
 			}
 			if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {

@@ -56,7 +56,7 @@ func TestLies(t *testing.T) {
 		{"NaN parameters", nanParams, "as parameters", 1, false},
 		{"count", wrongCount, "broken data", 1, false},
 		{"short", shortParts, "broken data", 1, false},
-		{"gone", inventedGone, "which they weren't", 1, false},
+		{"gone", inventedGone, "falsely told members", 1, false},
 		{"term", laterTerm, "claimed to lead", 1, false},
 	} {
 		for _, n := range sizes {

@@ -201,9 +201,9 @@ func (p *Plan) Check(r *RunFile, peers int) error {
 	case p.Version != planVersion:
 		return fmt.Errorf("it has version %d, this program reads version %d", p.Version, planVersion)
 	case p.Run != runHash(r):
-		return errors.New("it is about another run file: plan this one")
+		return errors.New("it was made for another run file: plan this one")
 	case p.Peers != peers:
-		return fmt.Errorf("it is about %s, and this run begins with %d", count(p.Peers, "peer"), peers)
+		return fmt.Errorf("it was made for %s, but this run starts with %d", count(p.Peers, "peer"), peers)
 	case p.StepSeconds <= 0 || p.StepSeconds > maxStepSeconds || p.RestBytes <= 0 || p.RunTraffic < 0:
 		return errors.New("it is damaged: " + setting.PlanAgain)
 	}

@@ -64,7 +64,7 @@ func TestGoesBack(t *testing.T) {
 	if !slices.Equal(steps, all) {
 		t.Errorf("reported steps %v, want %v", steps, all)
 	}
-	if said.count("unless that comes back, the run goes back to the checkpoint of step 10") != 1 ||
+	if said.count("unless the missing ranges return, the run goes back to the checkpoint of step 10") != 1 ||
 		said.count(": going back to the checkpoint of step 10: 2 peers now") != 1 {
 		t.Errorf("said %q", said.lines)
 	}

@@ -65,8 +65,8 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		other = want.Compare(*got)
 	}
 	if other != "" && !t.OtherData {
-		return nil, setting.Invalid("data", fmt.Errorf("these are not the data that the run learned from: %s "+
-			"(%s to evaluate on them anyway)", other, setting.AllowOtherData))
+		return nil, setting.Invalid("data", fmt.Errorf("this is not the data that the run trained on: %s "+
+			"(%s to evaluate on it anyway)", other, setting.AllowOtherData))
 	}
 	dev, err := cfg.session().Hardware().Open(full.DeviceConfig(1))
 	if err != nil {

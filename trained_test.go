@@ -45,7 +45,7 @@ func TestSampleOfALargeVocabulary(t *testing.T) {
 	if _, err := shoal.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if said.count("model.vocab is 300, and a text has 256 different bytes") != 1 {
+	if said.count("model.vocab is 300, but text has only 256 byte values") != 1 {
 		t.Errorf("said %q", said.lines)
 	}
 	m, err := shoal.OpenTrained(cfg.Out)

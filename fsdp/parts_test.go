@@ -552,7 +552,7 @@ func TestSinkRefuses(t *testing.T) {
 	if a.Done(Gradient, 0, 0, 2) != nil || a.Done(Gradient, 0, 0, 1) == nil {
 		t.Error("a microbatch was counted twice")
 	}
-	if err := a.checkSums(); err == nil || !strings.Contains(err.Error(), "is not whole here") {
+	if err := a.checkSums(); err == nil || !strings.Contains(err.Error(), "is incomplete") {
 		t.Errorf("most sums are missing: %v", err)
 	}
 	a.end(ErrClosed)

@@ -174,7 +174,7 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 	}
 	some := slices.ContainsFunc(m.Max, func(e int16) bool { return e != expZero })
 	if m.Square != 0 || share.idle() && (some || !m.Finite || m.Count != 0 || m.Loss != 0 || m.Cost != 0) {
-		return fmt.Sprintf("reports numbers of step %d that it didn't compute", m.Step+1)
+		return fmt.Sprintf("reports results for step %d that it didn't compute", m.Step+1)
 	}
 	return ""
 }

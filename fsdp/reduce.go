@@ -194,7 +194,7 @@ func (a *attempt) awaitSums() error {
 // checkSums returns an error unless every range held here has its complete sum.
 func (a *attempt) checkSums() error {
 	if k := a.missingRange(); k >= 0 {
-		return fmt.Errorf("fsdp: internal error: step %d is committed and the sum of %s is not whole here",
+		return fmt.Errorf("fsdp: internal error: step %d is committed, but this member's sum of %s is incomplete",
 			a.e.step, a.e.layout.name(k))
 	}
 	return nil

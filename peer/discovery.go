@@ -29,7 +29,7 @@ var (
 	ErrUnknownHost = errors.New("unknown host")
 
 	// ErrWrongSecret is wrapped by FindRun when the members that it found have a different secret.
-	ErrWrongSecret = errors.New("the secret is not that of the run")
+	ErrWrongSecret = errors.New("the secret does not match the run's")
 )
 
 const (
@@ -74,7 +74,7 @@ func ParseInvitation(text string) (run, secret string, err error) {
 // CheckLANName returns an error if name is not a valid name for a run on the local network.
 func CheckLANName(name string) error {
 	if name == "" || len(name) > maxLANName || strings.Trim(name, lanNameChars) != "" {
-		return fmt.Errorf("%.100q is no name for the local network: want 1 to %d letters, digits, '.', '-' or '_'",
+		return fmt.Errorf("%.100q is not a valid name for the local network: want 1 to %d letters, digits, '.', '-' or '_'",
 			name, maxLANName)
 	}
 	return nil

@@ -33,7 +33,7 @@ var (
 
 	// ErrHere is wrapped by Open, along with ErrUnreachable, when all refusals came from this machine. Either the peer
 	// ran here and has ended, or it runs elsewhere and its address also belongs to this machine.
-	ErrHere = errors.New("this machine itself refuses")
+	ErrHere = errors.New("the connection was refused by this machine")
 
 	// ErrProtocol is wrapped by Open when the peer has no handler for the protocol.
 	ErrProtocol = errors.New("peer doesn't speak this protocol; it may run another version of the program")

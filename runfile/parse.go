@@ -154,7 +154,7 @@ func (p *parser) rejectOtherFile(n *yaml.Node) bool {
 	if len(keys) < 2 {
 		return false
 	}
-	p.fault(n.Line, "", "this is no run file: it has the keys %s instead of %s",
+	p.fault(n.Line, "", "this is not a run file: it has the keys %s instead of %s",
 		strings.Join(keys[:min(3, len(keys))], ", "), strings.Join(sections(), ", "))
 	return true
 }

@@ -20,7 +20,7 @@ import (
 // message.
 func syntaxFault(file []byte, err error) *Fault {
 	if bytes.ContainsFunc(file, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\r\f\x1b", r) }) {
-		return &Fault{Problem: "this is no run file: it isn't text; " + dataHint}
+		return &Fault{Problem: "this is not a run file: it isn't text; " + dataHint}
 	}
 	problem := parserMessage(err)
 	escape := strings.Contains(problem, "escape character") || strings.Contains(problem, "hexdecimal")
@@ -43,7 +43,7 @@ func syntaxFault(file []byte, err error) *Fault {
 		ours = ours || slices.Contains(sections(), strings.Trim(key, `" `))
 	}
 	if !ours {
-		return &Fault{Problem: "this is no run file: it has none of " + strings.Join(sections(), ", ") + "; " + dataHint}
+		return &Fault{Problem: "this is not a run file: it has none of " + strings.Join(sections(), ", ") + "; " + dataHint}
 	}
 	lines := bytes.SplitAfter(file, []byte("\n"))
 	first := sort.Search(len(lines)-1, func(i int) bool { // the parser often reports too early a line

@@ -25,8 +25,8 @@ const minMemory = 32 << 20
 
 var (
 	errPaused   = errors.New("paused by the user")
-	errLeft     = errors.New("left by the user")
-	errSettings = errors.New("joins again with another offer")
+	errLeft     = errors.New("the user left")
+	errSettings = errors.New("rejoining with a different offer")
 )
 
 // volunteer joins and leaves a run on its user's commands. Only serve's goroutine touches it.

@@ -15,7 +15,7 @@ var flagAdvice = strings.NewReplacer(
 	setting.ShareGPU, "to share it, use --device cuda:",
 	setting.NameCheckpoint, "give the folder of the checkpoints too, as --checkpoint DIR",
 	setting.Resume, "continue with --resume",
-	setting.ResumeFromLast, "go on from the last checkpoint with shoal up --resume",
+	setting.ResumeFromLast, "resume from the last checkpoint with shoal up --resume",
 	setting.AddVia, "add --via HOST:PORT",
 	setting.JoinVia, "shoal join --via HOST:PORT ",
 	setting.Announce, "shoal up --announce HOST:PORT",

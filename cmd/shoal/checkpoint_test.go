@@ -92,8 +92,8 @@ func TestKilledWhileSaving(t *testing.T) {
 	code, stdout, stderr := command(t, "testnet", "--run", file, "--peers", "2", "--checkpoint", dir,
 		"--resume", "--report", t.TempDir())
 	for _, says := range []string{
-		fmt.Sprintf("the checkpoint of step %d in %s was not finished and is removed\n", partial, dir),
-		fmt.Sprintf("going on from the checkpoint of step %d in %s\n", partial-5, dir),
+		fmt.Sprintf("the checkpoint of step %d in %s was not finished and has been removed\n", partial, dir),
+		fmt.Sprintf("resuming from the checkpoint of step %d in %s\n", partial-5, dir),
 	} {
 		if !strings.Contains(stdout, says) {
 			t.Errorf("it says %q, want %q in it", stdout, says)

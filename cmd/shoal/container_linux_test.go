@@ -56,7 +56,7 @@ func TestContainer(t *testing.T) {
 			"start the run with more peers"},
 		{"many activations", func(r *shoal.RunFile) {
 			r.Data.Samples, r.Train.Batch, r.Train.Microbatch = 8192, 8192, 8192
-		}, "take a smaller train.microbatch", "take a smaller train.microbatch"},
+		}, "use a smaller train.microbatch", "use a smaller train.microbatch"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run := smallRun(2)

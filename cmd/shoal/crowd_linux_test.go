@@ -28,7 +28,7 @@ func TestManyAtOneAddress(t *testing.T) {
 	up.line(t, "32 of 32 peers")
 	t.Logf("all are there after %.1f s", time.Since(began).Seconds())
 	l.start(1, "join", link, "--cores", "1", "--memory", "256MiB").
-		refused(t, "the run has 32 peers, which is the most that it can have")
+		refused(t, "the run has 32 peers, which is the maximum")
 	up.line(t, "step ")
 	t.Logf("the first step is committed after %.1f s", time.Since(began).Seconds())
 }

@@ -72,8 +72,8 @@ func TestUselessGPU(t *testing.T) {
 		want, settings string
 		faults         []testdriver.Fault
 	}{
-		{"97.7 KiB of its memory are free, and the run needs at least ", "memory=100000", nil},
-		{"it computes other bits than the processor", "",
+		{"97.7 KiB of its memory is free, and the run needs at least ", "memory=100000", nil},
+		{"its results differ from the processor's", "",
 			[]testdriver.Fault{{File: "kernels/elementwise.cu", Old: "v.x > 0 ? v.y", New: "v.x > 1 ? v.y"}}},
 	} {
 		t.Setenv("LD_LIBRARY_PATH", testdriver.BuildWith(t, c.faults...))

@@ -171,7 +171,7 @@ func TestForms(t *testing.T) {
 		"is not a file, a folder or a data.source: give digits, a path, or mnist:DIR": {at("txet.txt")},
 		"text and tokens can't be mixed, give one kind of data": {"text:" + at("text.txt"),
 			"tokens:" + at("ids.bin")},
-		"ids.bin: it is numbers of several bytes, not a text": {"text:" + at("text.txt"),
+		"ids.bin: it holds multi-byte numbers, not text": {"text:" + at("text.txt"),
 			at("ids.bin")},
 	} {
 		args := []string{"testnet", "--peers", "1", "--report", t.TempDir()}

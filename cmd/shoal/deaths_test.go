@@ -144,7 +144,7 @@ func TestJoinWithoutTheCreator(t *testing.T) {
 	hash := undisturbed(t, steps)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "3", "--listen", "127.0.0.1:0", "--cores", "1")
 	link := up.line(t, "shoal:")
-	invitation := strings.Fields(up.line(t, "or, knowing the address of any peer: shoal join "))[9]
+	invitation := strings.Fields(up.line(t, "or, with the address of any peer: shoal join "))[9]
 	address := freeAddress(t)
 	all := []*program{startProgram(t, "join", link, "--listen", address, "--cores", "1"),
 		startProgram(t, "join", link, "--listen", "127.0.0.1:0", "--cores", "1")}

@@ -16,7 +16,7 @@ func TestMachinesFindTheRun(t *testing.T) {
 	parallel(t)
 	in := newLAN(t, 4).start
 	up := in(0, "up", writeRun(t, smallRun(6)), "--peers", "4", "--listen", ":4001", "--lan", "digits")
-	way := up.line(t, "or, knowing the address of any peer: shoal join ")
+	way := up.line(t, "or, with the address of any peer: shoal join ")
 	invitation := strings.Fields(way)[9]
 	all := []*program{up,
 		in(2, "join", invitation, "--via", "10.77.0.2:4001", "--listen", ":4001"),
@@ -41,11 +41,11 @@ func TestNobodyFindsTheRun(t *testing.T) {
 	l := newLAN(t, 1)
 	in := func(args ...string) *program { return l.start(0, args...) }
 	up := in("up", writeRun(t, smallRun(6)), "--peers", "2", "--listen", ":4001", "--lan", "digits")
-	invitation := strings.Fields(up.line(t, "or, knowing the address of any peer: shoal join "))[9]
+	invitation := strings.Fields(up.line(t, "or, with the address of any peer: shoal join "))[9]
 	run, _, _ := strings.Cut(invitation, ".")
 	for want, args := range map[string][]string{
-		"the secret is not that of the run": {"join", run + "." + strings.Repeat("0", 32), "--via", "127.0.0.1:4001"},
-		"there is digits":                   {"join", "--lan", "letters"},
+		"the secret does not match the run's": {"join", run + "." + strings.Repeat("0", 32), "--via", "127.0.0.1:4001"},
+		"there is digits":                     {"join", "--lan", "letters"},
 		"no node knows a member": {"join", strings.Repeat("0", 32) + "." + strings.Repeat("0", 32),
 			"--via", "127.0.0.1:4001"},
 		"connection refused": {"join", invitation, "--via", "127.0.0.1:1"},

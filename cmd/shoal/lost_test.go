@@ -152,7 +152,7 @@ func TestLostShards(t *testing.T) {
 		}
 		for _, p := range left {
 			p.refused(t, "ranges of the model that peer ")
-			if line := p.stderr.String(); !strings.Contains(line, "go on from the last checkpoint with shoal up --resume") {
+			if line := p.stderr.String(); !strings.Contains(line, "resume from the last checkpoint with shoal up --resume") {
 				t.Errorf("stderr is %q", line)
 			}
 		}
@@ -163,7 +163,7 @@ func TestLostShards(t *testing.T) {
 		}
 		again := startProgram(t, "up", k.file, "--peers", "2", "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0")
 		link := again.line(t, "shoal:")
-		again.line(t, "going on from the checkpoint of step ")
+		again.line(t, "resuming from the checkpoint of step ")
 		other := startProgram(t, "join", link, "--checkpoint", t.TempDir(), "--listen", "127.0.0.1:0")
 		ends(t, k.hash, again, other)
 	}
@@ -212,7 +212,7 @@ func TestLostShardsComeBack(t *testing.T) {
 		for _, p := range all[1:3] {
 			p.cmd.Process.Signal(syscall.SIGCONT)
 		}
-		all[0].says(t, "the run goes on")
+		all[0].says(t, "the run continues")
 		ends(t, k.hash, all...)
 	}
 }
@@ -229,11 +229,11 @@ func TestResumeWhenAllAreGone(t *testing.T) {
 		<-p.exited
 	}
 	again := startProgram(t, "up", file, "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0")
-	again.line(t, "going on from the checkpoint of step ")
+	again.line(t, "resuming from the checkpoint of step ")
 	ends(t, hash, again)
 	again = startProgram(t, "up", file, "--checkpoint", filepath.Join(t.TempDir(), "none"),
 		"--resume", "--listen", "127.0.0.1:0")
-	again.says(t, "the run begins afresh")
+	again.says(t, "the run starts from scratch")
 	ends(t, hash, again)
 }
 
@@ -270,7 +270,7 @@ func TestLostData(t *testing.T) {
 	second := startProgram(t, "join", text, "--listen", "127.0.0.1:0", "--cache", "none")
 	first.line(t, "step ")
 	up.cmd.Process.Kill()
-	waits, goes := "waiting for somebody who has the run's data", "the data are there, the run goes on"
+	waits, goes := "waiting for somebody who has the run's data", "the data is available, the run continues"
 	waiting := either(t, waits, first, second)
 	with := startProgram(t, "join", link.Run+"."+link.Secret, "--via", address, "--listen", "127.0.0.1:0",
 		"--data", "text:"+file)

@@ -145,10 +145,10 @@ func TestLinkOfAnotherNetwork(t *testing.T) {
 	home, away := newLAN(t, 1), newLAN(t, 2)
 	link := home.start(0, "up", writeRun(t, smallRun(6)), "--peers", "2").line(t, "shoal:")
 	self, other := away.start(0, "join", link), away.start(1, "join", link)
-	self.refused(t, "this machine itself refuses (10.77.0.1:")
+	self.refused(t, "the connection was refused by this machine (10.77.0.1:")
 	if text := self.stderr.String(); !strings.Contains(text, "--announce HOST:PORT") ||
 		strings.Contains(text, "is the run over") {
 		t.Errorf("stderr is %q", text)
 	}
-	other.refused(t, "is the run over, or a firewall in between?")
+	other.refused(t, "is the run over, or is a firewall in the way?")
 }

@@ -92,7 +92,7 @@ func otherWays(link, lan string) (ways []string) {
 	if err != nil {
 		return nil
 	}
-	ways = append(ways, "or, knowing the address of any peer: shoal join "+l.Invitation()+" --via HOST:PORT")
+	ways = append(ways, "or, with the address of any peer: shoal join "+l.Invitation()+" --via HOST:PORT")
 	if lan != "" {
 		ways = append(ways, "or, on this network: shoal join --lan "+lan)
 	}
@@ -131,7 +131,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		lines := append(otherWays(link, cfg.LAN), pageLinks(site, link)...)
 		reach := reachOf(link)
 		if cfg.Peers > 1 && reach == thisNetwork {
-			lines = append(lines, "only machines in this network can join. For others, forward a port on the router "+
+			lines = append(lines, "only machines on this network can join. For others, forward a port on the router "+
 				"and add --listen :PORT --announce HOST:PORT, or start the run on a machine they can reach")
 		}
 		d.Link(link, append(lines, self)...)

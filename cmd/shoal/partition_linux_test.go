@@ -103,7 +103,7 @@ func TestBrokenPath(t *testing.T) {
 			const longer = 6 * time.Second // longer than the failure detector's timeout
 			begin := time.Now()
 			for _, p := range all {
-				s := p.until(t, "time has passed and the run goes on", func(s *shoal.Status) bool {
+				s := p.until(t, "time has passed and the run continues", func(s *shoal.Status) bool {
 					return time.Since(begin) > longer && s.Step > before.Step && s.Stuck == ""
 				})
 				if s.InView() != 3 || len(s.Faults) > 0 || s.View != before.View {

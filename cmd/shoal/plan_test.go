@@ -107,10 +107,10 @@ func TestPlan(t *testing.T) {
 		t.Errorf("another plan is compared as %+v", got)
 	}
 	for want, args := range map[string][]string{
-		"--plan: " + plan + ": it is about 2 peers, and this run begins with 3": {"testnet", "--run", file,
+		"--plan: " + plan + ": it was made for 2 peers, but this run starts with 3": {"testnet", "--run", file,
 			"--peers", "3", "--plan", plan},
-		"--plan: " + plan + ": it is about another run file": {"up", "-", "--peers", "2", "--plan", plan},
-		"--plan: " + file + " is not a plan":                 {"up", file, "--plan", file},
+		"--plan: " + plan + ": it was made for another run file": {"up", "-", "--peers", "2", "--plan", plan},
+		"--plan: " + file + " is not a plan":                     {"up", file, "--plan", file},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, strings.NewReader("name: other"), &stdout, &stderr)

@@ -67,7 +67,7 @@ func TestStatusAndRecover(t *testing.T) {
 	ownCache(t)
 	for _, name := range []string{"status", "recover"} {
 		_, line := ask(t, exitFailed, name)
-		has(t, line, "no process of yours on this machine is in a run")
+		has(t, line, "none of your processes on this machine is in a run")
 	}
 	r := &aRun{status.Status{RunID: "5f0c9a", Name: "digits", PID: os.Getpid(), Step: 7, Steps: 9,
 		Members: []status.Member{{Peer: "me", Rank: 0}, {Peer: "other", Rank: 1}}}}

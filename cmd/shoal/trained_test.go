@@ -117,7 +117,7 @@ func TestTrainedModel(t *testing.T) {
 	}
 	code, _, errs = command(t, "eval", dir, "--data", "text:"+other)
 	if code != exitWrongInput ||
-		!strings.Contains(errs, "--data: these are not the data that the run learned from: text has 4200 bytes, not 4800") {
+		!strings.Contains(errs, "--data: this is not the data that the run trained on: text has 4200 bytes, not 4800") {
 		t.Errorf("eval on other data: exit code %d, %q", code, errs)
 	}
 	code, out, errs = command(t, "eval", dir, "--data", "text:"+other, "--other-data")
@@ -129,7 +129,7 @@ func TestTrainedModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range [][3]string{
-		{`"n_head": 2`, `"n_head": 4`, "n_head is 4, but by shoal_run_file it is 2"},
+		{`"n_head": 2`, `"n_head": 4`, "n_head is 4, but shoal_run_file implies 2"},
 		{`"model_type": "gpt2"`, `"model_type": "vit"`, "model_type is vit"},
 		{`"tie_word_embeddings": true`, `"tie_word_embeddings": false`, "tie_word_embeddings is false"},
 	} {

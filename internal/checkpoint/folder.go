@@ -34,7 +34,7 @@ type OtherRunError struct {
 }
 
 func (e *OtherRunError) Error() string {
-	return fmt.Sprintf("%s has the checkpoints of another run: give a folder of its own", e.Dir)
+	return fmt.Sprintf("%s has the checkpoints of another run: give this run its own folder", e.Dir)
 }
 
 // Claim reserves dir for run, and creates it if necessary. It fails if dir belongs to another run.
@@ -48,7 +48,7 @@ func Claim(dir string, run Run) error {
 	case err == nil:
 		var owner Run
 		if err := json.Unmarshal(text, &owner); err != nil {
-			return fmt.Errorf("%s can't be read, so it isn't known whose checkpoints %s has: %w", path, dir, err)
+			return fmt.Errorf("%s can't be read, so the checkpoints in %s can't be identified: %w", path, dir, err)
 		}
 		if owner.Task != run.Task {
 			return &OtherRunError{dir, owner.RunFile}
@@ -63,7 +63,7 @@ func Claim(dir string, run Run) error {
 	}
 	for _, e := range entries {
 		if e.Manifest == nil {
-			return fmt.Errorf("%s is there, but not %s: give a folder of its own", e.Path, path)
+			return fmt.Errorf("%s is there, but not %s: give this run its own folder", e.Path, path)
 		}
 		if e.Manifest.Task != run.Task {
 			return &OtherRunError{dir, e.Manifest.RunFile}

@@ -63,7 +63,7 @@ func TestClaim(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, runFile), []byte("{"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	if err := Claim(dir, mine); err == nil || !strings.Contains(err.Error(), "isn't known whose") {
+	if err := Claim(dir, mine); err == nil || !strings.Contains(err.Error(), "can't be identified") {
 		t.Errorf("a broken %s: %v", runFile, err)
 	}
 

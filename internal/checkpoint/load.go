@@ -134,7 +134,7 @@ func (c *Checkpoint) index(file string) error {
 		state, name, _ := strings.Cut(t.Name, ":")
 		at, err := strconv.Atoi(metadata[firstKey+name])
 		if err != nil || at < 0 || t.DType != safetensors.F32 {
-			return fmt.Errorf("%s is damaged: tensor %.80q has no place", filepath.Join(c.Path, file), t.Name)
+			return fmt.Errorf("%s is damaged: tensor %.80q has an invalid offset or dtype", filepath.Join(c.Path, file), t.Name)
 		}
 		if of, ok := metadata[ofKey+name]; ok {
 			name = of

@@ -30,7 +30,7 @@ type InUseError struct {
 func (e *InUseError) Error() string {
 	who := "another run"
 	if e.Run != "" {
-		who = fmt.Sprintf("run %.16s (process %d began it)", e.Run, e.PID)
+		who = fmt.Sprintf("run %.16s (started by process %d)", e.Run, e.PID)
 	}
 	return fmt.Sprintf("%s is in use by %s, which has not ended: "+
 		"end its processes on this machine, or give another folder", e.Dir, who)
@@ -94,7 +94,7 @@ func readHolder(f *os.File) (h holder, err error) {
 	text := make([]byte, 4<<10)
 	n, _ := f.ReadAt(text, 0) // the file is shorter than the buffer
 	if err := json.Unmarshal(text[:n], &h); err != nil {
-		return h, fmt.Errorf("%s can't be read, so it isn't known which run has the folder: %w", f.Name(), err)
+		return h, fmt.Errorf("%s can't be read, so the run that uses the folder can't be identified: %w", f.Name(), err)
 	}
 	return h, nil
 }

@@ -217,7 +217,7 @@ func (s *Saver) Forget(step int) { _ = forget(s.Dir, step) } // leftovers are pa
 
 func (s *Saver) tell(step int, why string) {
 	if !s.failing {
-		s.Notice(fmt.Sprintf("the checkpoint of step %d was not saved, training goes on: %s", step, why))
+		s.Notice(fmt.Sprintf("the checkpoint of step %d was not saved, but training continues: %s", step, why))
 	}
 	s.failing = true
 }

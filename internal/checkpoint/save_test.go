@@ -44,7 +44,7 @@ func TestFinishFails(t *testing.T) {
 		t.Fatalf("said %q", said)
 	}
 	s.Finish(&fsdp.Saved{Position: finished(t, s, 20).Position, Failed: "rank 1: the disk is full"})
-	want(1, "the checkpoint of step 20 was not saved, training goes on: rank 1: the disk is full", "step-000000010")
+	want(1, "the checkpoint of step 20 was not saved, but training continues: rank 1: the disk is full", "step-000000010")
 	blocked := finished(t, s, 30)
 	if err := os.MkdirAll(filepath.Join(stepFolder(s.Dir, 30), manifestFile, "x"), 0o777); err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestFinishFails(t *testing.T) {
 	other := finished(t, s, 50)
 	other.Manifest = "ff"
 	s.Finish(other)
-	want(2, "step 50 was not saved, training goes on: its manifest has hash",
+	want(2, "step 50 was not saved, but training continues: its manifest has hash",
 		"step-000000010", "step-000000040", "step-000000050")
 	s.Finish(finished(t, s, 50)) // another peer that shares the folder
 	s.Finish(finished(t, s, 50))

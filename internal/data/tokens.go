@@ -81,7 +81,8 @@ func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 func newTokens(s *store, file, width int, shape Shape) (*tokens, error) {
 	size := s.manifest.Files[file].Size
 	if rest := size % int64(width); rest != 0 {
-		return nil, s.errorf(file, "byte %d: it is cut short or not of %d-bit tokens (data.width): %d bytes are left over",
+		return nil, s.errorf(file,
+			"byte %d: it is cut short or does not hold %d-bit tokens (data.width): %d bytes are left over",
 			size-rest, 8*width, rest)
 	}
 	return &tokens{s, file, width, shape.Vocab, shape.Context, 0, size / int64(width)}, nil

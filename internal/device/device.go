@@ -188,14 +188,14 @@ func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (
 // fits returns an error if the GPU has too little free memory or the wrong fingerprint.
 func (c *Config) fits(d *Device, fingerprint string) (err error) {
 	if d.Card < c.Need {
-		return fmt.Errorf("%s of its memory are free, and the run needs at least %s: close other programs that use it",
+		return fmt.Errorf("%s of its memory is free, and the run needs at least %s: close other programs that use it",
 			report.Bytes(d.Card), report.Bytes(c.Need))
 	}
 	if d.Fingerprint, err = c.fingerprint(d); err != nil {
 		return err
 	}
 	if d.Fingerprint != fingerprint {
-		return fmt.Errorf("it computes other bits than the processor (fingerprint %s, want %s): "+
+		return fmt.Errorf("its results differ from the processor's (fingerprint %s, want %s): "+
 			"is the card or its driver broken?",
 			d.Fingerprint, fingerprint)
 	}

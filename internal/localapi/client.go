@@ -17,7 +17,7 @@ import (
 const maxAnswer = 4 << 20 // bytes
 
 // ErrNone is wrapped by Pick when no process matches.
-var ErrNone = errors.New("no process of yours on this machine is in a run")
+var ErrNone = errors.New("none of your processes on this machine is in a run")
 
 // Pick returns the processes whose run id starts with run and whose process id is pid. A pid of 0 matches any process.
 // Pick fails if none matches.

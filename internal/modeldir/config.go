@@ -78,7 +78,7 @@ func (c Config) agrees(m runfile.Model) error {
 		{"tie_word_embeddings", c.Tied, want.Tied},
 	} {
 		if k.got != k.want {
-			return fmt.Errorf("%s is %v, but by shoal_run_file it is %v: the file was changed", k.key, k.got, k.want)
+			return fmt.Errorf("%s is %v, but shoal_run_file implies %v: the file was changed", k.key, k.got, k.want)
 		}
 	}
 	return nil

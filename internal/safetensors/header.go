@@ -226,7 +226,7 @@ func (p *headerParser) finish() error {
 		case h.begins[i] < at:
 			return fmt.Errorf("tensor %.80q overlaps the one before it", name)
 		case h.begins[i] > at:
-			return fmt.Errorf("there are %d bytes of no tensor before %.80q", h.begins[i]-at, name)
+			return fmt.Errorf("there are %d unused bytes before %.80q", h.begins[i]-at, name)
 		}
 		at = p.ends[i]
 		sorted.index[name] = len(sorted.tensors)
@@ -291,7 +291,7 @@ func (p *headerParser) text(what string) (string, error) {
 	token, err := p.token(what)
 	s, ok := token.(string)
 	if err == nil && !ok {
-		err = fmt.Errorf("%s: %.40v where a text should be", what, token)
+		err = fmt.Errorf("%s: %.40v where a string should be", what, token)
 	}
 	return s, err
 }

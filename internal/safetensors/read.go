@@ -46,7 +46,7 @@ func NewFile(r io.ReaderAt, size int64) (*File, error) { return newFile("file", 
 func newFile(name string, r io.ReaderAt, size int64) (*File, error) {
 	var length [lengthBytes]byte
 	if size < lengthBytes {
-		return nil, fmt.Errorf("safetensors: %s of %d bytes is too short to be one", name, size)
+		return nil, fmt.Errorf("safetensors: %s has %d bytes, too short for a safetensors file", name, size)
 	}
 	if err := readFull(r, length[:], 0); err != nil {
 		return nil, fmt.Errorf("safetensors: read %s: %w", name, err)
@@ -128,7 +128,7 @@ func (h *header) place(name string, element, n int) (int64, error) {
 		return 0, fmt.Errorf("%d bytes are not whole elements of tensor %.80q, which is %s", n, name, t.DType)
 	}
 	if all := t.Elements(); element < 0 || element > all || n/size > all-element {
-		return 0, fmt.Errorf("tensor %.80q of %d elements has no %d elements from %d on", name, all, n/size, element)
+		return 0, fmt.Errorf("tensor %.80q has %d elements: can't access %d at offset %d", name, all, n/size, element)
 	}
 	return h.begins[i] + int64(element)*int64(size), nil
 }

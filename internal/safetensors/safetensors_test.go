@@ -295,8 +295,8 @@ func TestReadRefuses(t *testing.T) {
 		{"overlap", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},`+
 			`"b":{"dtype":"U8","shape":[4],"data_offsets":[2,6]}}`, 6), "overlaps"},
 		{"hole", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[0,4]},`+
-			`"b":{"dtype":"U8","shape":[1],"data_offsets":[5,6]}}`, 6), "1 bytes of no tensor"},
-		{"hole first", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[1,5]}}`, 5), "1 bytes of no tensor"},
+			`"b":{"dtype":"U8","shape":[1],"data_offsets":[5,6]}}`, 6), "1 unused bytes"},
+		{"hole first", file(`{"a":{"dtype":"U8","shape":[4],"data_offsets":[1,5]}}`, 5), "1 unused bytes"},
 		{"twice", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},`+
 			`"a":{"dtype":"U8","shape":[1],"data_offsets":[1,2]}}`, 2), "two tensors"},
 		{"twice, escaped", file(`{"a":{"dtype":"U8","shape":[1],"data_offsets":[0,1]},`+
@@ -315,8 +315,8 @@ func TestReadRefuses(t *testing.T) {
 		{"fraction", file(`{"a":{"dtype":"U8","shape":[1.0],"data_offsets":[0,1]}}`, 1), "whole number"},
 		{"null", file(`{"a":null}`, 0), "where { should be"},
 		{"list", file(`{"a":[[[[[[[[]]]]]]]]}`, 0), "where { should be"},
-		{"number", file(`{"a":{"dtype":1,"shape":[1],"data_offsets":[0,1]}}`, 1), "where a text should be"},
-		{"metadata that is no text", file(`{"__metadata__":{"a":1}}`, 0), "where a text should be"},
+		{"number", file(`{"a":{"dtype":1,"shape":[1],"data_offsets":[0,1]}}`, 1), "where a string should be"},
+		{"metadata that is no text", file(`{"__metadata__":{"a":1}}`, 0), "where a string should be"},
 		{"metadata twice", file(`{"__metadata__":{},"__metadata__":{}}`, 0), "two __metadata__"},
 		{"metadata key twice", file(`{"__metadata__":{"a":"","a":""}}`, 0), "two values"},
 	} {

@@ -118,7 +118,7 @@ func (w *Writer) Close() error {
 // Finish checks that the file is complete and syncs it. It keeps its temporary name until Place.
 func (w *Writer) Finish() error {
 	if w.placed {
-		return errors.New("safetensors: the file is closed already")
+		return errors.New("safetensors: the file is already closed")
 	}
 	err := w.complete()
 	if err == nil {

@@ -18,10 +18,10 @@ func (s *session) checkCheckpoint() error {
 	case kind != "daemon" && s.cfg.Checkpoint == "":
 		return nil
 	case s.cfg.Checkpoint != "" && every == 0 && !s.cfg.Resume && point == nil:
-		s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every of the run file is 0")
+		s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every is 0 in the run file")
 	case s.cfg.Checkpoint == "" && every > 0:
 		return setting.Invalid("checkpoint", fmt.Errorf(
-			"the run saves its state every %d steps (checkpoint.every of its run file): give a folder", every))
+			"the run saves its state every %d steps (checkpoint.every in its run file): give a folder", every))
 	case s.cfg.Checkpoint == "" && point != nil:
 		return setting.Invalid("checkpoint", fmt.Errorf(
 			"the run resumes from the checkpoint of step %d: give the folder that contains it", point.Position.Step))
@@ -47,7 +47,7 @@ func (s *session) openCheckpoints(ctx context.Context) error {
 		return setting.Invalid("checkpoint", err)
 	}
 	for _, step := range swept {
-		s.notice("the checkpoint of step %d in %s was not finished and is removed", step, dir)
+		s.notice("the checkpoint of step %d in %s was not finished and has been removed", step, dir)
 	}
 	entries, err := checkpoint.List(dir)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *session) openCheckpoints(ctx context.Context) error {
 	}
 	switch {
 	case len(entries) == 0 && s.cfg.Resume:
-		s.notice("there is no checkpoint in %s: the run begins afresh", dir)
+		s.notice("there is no checkpoint in %s: the run starts from scratch", dir)
 		return nil
 	case len(entries) == 0:
 		return nil
@@ -94,7 +94,7 @@ func (s *session) joinCheckpoints() error {
 		// It belongs to this run, which may still be writing it.
 		case point == nil && e.Err == nil:
 			return setting.Invalid("checkpoint", fmt.Errorf(
-				"%s has checkpoints, the newest of step %d, and the run begins afresh: give another folder",
+				"%s has checkpoints up to step %d, but the run starts from scratch: give another folder",
 				s.cfg.Checkpoint, entries[len(entries)-1].Step))
 		case point != nil && e.Step > point.Position.Step: // the run will save that step again
 			if err := checkpoint.SetAside(e); err != nil {

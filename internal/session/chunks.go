@@ -80,7 +80,7 @@ func cacheFolder(setting string, log *slog.Logger) (string, error) {
 func (s *session) onDataMissing(why error) {
 	if why == nil {
 		s.live.setDataWait("")
-		s.notice("the data are there, the run goes on")
+		s.notice("the data is available, the run continues")
 		return
 	}
 	s.cfg.Log.Warn("no member serves the next chunk", "err", why)

@@ -46,7 +46,7 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 	start.Contacts = []swarm.Contact{contact}
 	b, err := swarm.Describe(ctx, s.transport(), contact, s.link.Run, s.link.Secret)
 	if errors.Is(err, peer.ErrUnreachable) {
-		why := "is the run over, or a firewall in between?"
+		why := "is the run over, or is a firewall in the way?"
 		if errors.Is(err, peer.ErrHere) {
 			why = "it has ended, or it is on another machine, which must announce a reachable address (" +
 				setting.Announce + ")."

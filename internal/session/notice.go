@@ -23,7 +23,7 @@ func (s *session) onWait(have, want int) {
 // onStuck tells the user why the run is stuck. An empty reason means that it continues.
 func (s *session) onStuck(reason string) {
 	if reason == "" {
-		s.notice("the run goes on")
+		s.notice("the run continues")
 		return
 	}
 	s.notice("%s", reason)

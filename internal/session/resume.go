@@ -32,7 +32,7 @@ func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Ent
 				}
 			}
 			s.checkpoint, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
-			s.notice("going on from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
+			s.notice("resuming from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
 			return nil
 		}
 		if c != nil {
@@ -42,7 +42,7 @@ func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Ent
 		failed = append(failed, err)
 	}
 	return setting.Invalid("checkpoint",
-		fmt.Errorf("no checkpoint in %s can be used, the newest because %w", s.cfg.Checkpoint, failed[0]))
+		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", s.cfg.Checkpoint, failed[0]))
 }
 
 // findCheckpoint opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and

@@ -228,10 +228,10 @@ func TestTexts(t *testing.T) {
 		{"a NumPy array", npy("<u2", "(600,)", numbers[uint16](t, binary.LittleEndian, 600)),
 			"refused: it is a NumPy array: if it has token ids, give it as tokens:FILE"},
 		{"token ids", numbers[uint16](t, binary.LittleEndian, 600),
-			"refused: it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
-		{"token ids of 32 bits", numbers[uint32](t, binary.LittleEndian, 600), "refused: it is numbers of several bytes"},
-		{"token ids of 64 bits", numbers[int64](t, binary.LittleEndian, 600), "refused: it is numbers of several bytes"},
-		{"token ids, big endian", numbers[uint16](t, binary.BigEndian, 600), "refused: it is numbers of several bytes"},
+			"refused: it holds multi-byte numbers, not text: if they are token ids, give it as tokens:FILE"},
+		{"token ids of 32 bits", numbers[uint32](t, binary.LittleEndian, 600), "refused: it holds multi-byte numbers"},
+		{"token ids of 64 bits", numbers[int64](t, binary.LittleEndian, 600), "refused: it holds multi-byte numbers"},
+		{"token ids, big endian", numbers[uint16](t, binary.BigEndian, 600), "refused: it holds multi-byte numbers"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(put(t, map[string]string{"file": c.file}), "file")
@@ -318,7 +318,7 @@ func TestBytesThatAreNoText(t *testing.T) {
 		"lzma": {"\x5d\x00\x00\x80\x00" + string(random), "it is compressed with lzma: unpack it with xz -dk"},
 		"MP3":  {"\xff\xfb\x90\x64\x00" + string(random), "it is sound: give the text or tokens to learn from"},
 		"ids spread even": {spread,
-			"it is numbers of several bytes, not a text: if they are token ids, give it as tokens:FILE"},
+			"it holds multi-byte numbers, not text: if they are token ids, give it as tokens:FILE"},
 	} {
 		path := filepath.Join(put(t, map[string]string{"file": c.file}), "file")
 		f := Files{Kind: "text", Paths: []string{path}}
@@ -411,8 +411,8 @@ func TestTokens(t *testing.T) {
 			"refused: token 1 is -100: ids begin at 0", "refused: token 1 is -100"},
 		{"a wide id", npy("<u4", "(1,)", "\x00\x00\x01\x00"),
 			"refused: the id of token 0 is 65536, which does not fit in 16 bits: set data.width to 32", "\x00\x00\x01\x00"},
-		{"a text", prose, "refused: it is a text, not token ids: give it as text:FILE", "refused: it is a text"},
-		{"a text in UTF-16", "\xff\xfe" + in16(le, prose), "refused: it is a text", "refused: it is a text"},
+		{"a text", prose, "refused: it is text, not token ids: give it as text:FILE", "refused: it is text"},
+		{"a text in UTF-16", "\xff\xfe" + in16(le, prose), "refused: it is text", "refused: it is text"},
 		{"a pickle", "\x80\x04\x95\x10\x00\x00\x00\x00\x00\x00\x00]\x94(K\x01K\x02e.",
 			"refused: it is a Python pickle: write token ids with numpy.save", "refused: it is a Python pickle"},
 	} {

@@ -32,7 +32,7 @@ func openText(ctx context.Context, path string) (*input, error) {
 	case is.what != "":
 		err = notTextError(fmt.Sprintf("it is %s: %s", is.what, is.advice))
 	case is.numbers:
-		err = notTextError("it is numbers of several bytes, not a text: " + forTokens)
+		err = notTextError("it holds multi-byte numbers, not text: " + forTokens)
 	default:
 		var share float64
 		if share, _, err = in.binaryShare(); err == nil && share <= maxBinaryShare {

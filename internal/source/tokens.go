@@ -66,7 +66,7 @@ func openArray(ctx context.Context, path string, width, vocab int) (in *input, a
 	}
 	switch {
 	case is.plain && in.size > 0, is.hasBOM:
-		err = errors.New("it is a text, not token ids: give it as text:FILE, or data.source: text in the run file")
+		err = errors.New("it is text, not token ids: give it as text:FILE, or data.source: text in the run file")
 	case is.array:
 		a, err = npyHeader(in)
 	case is.what != "" && !is.weak:

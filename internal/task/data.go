@@ -92,7 +92,7 @@ func (t *Task) paths(in Inputs) (paths []string, err error) {
 			source = d.Source
 		}
 		if source != "" && source != d.Source || path == "" {
-			return nil, fmt.Errorf("this run's data are %s, not %.100q", d.Place(), line)
+			return nil, fmt.Errorf("this run's data is %s, not %.100q", d.Place(), line)
 		}
 		paths = append(paths, path)
 	}
@@ -129,7 +129,7 @@ func (t *Task) DataSummary() []string {
 	notes := append([]string{line}, t.notes...)
 	if v := t.Run.Model.Vocab; t.Run.Data.Bytes() && v > 256 {
 		notes = append(notes, fmt.Sprintf(
-			"model.vocab is %d, and a text has 256 different bytes: with model.vocab: 256 the model is smaller", v))
+			"model.vocab is %d, but text has only 256 byte values: with model.vocab: 256 the model is smaller", v))
 	}
 	return notes
 }

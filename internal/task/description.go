@@ -62,7 +62,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 	}
 	if t.Fingerprint != d.Model {
 		t.Close()
-		return nil, errors.New("this program builds another model or data set than the peer that started the run: " +
+		return nil, errors.New("this program builds a different model or data set than the peer that started the run: " +
 			"use the same program and version")
 	}
 	t.Resume, t.Kept = d.Resume, d.Kept

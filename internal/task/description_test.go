@@ -29,7 +29,7 @@ func TestDescriptionRefused(t *testing.T) {
 		"not JSON":      {"GET / HTTP/1.1", "not readable"},
 		"no run file":   {"{}", "empty"},
 		"bad run file":  {strings.Replace(good, "depth: 3", "depth: -3", 1), "model.depth"},
-		"another model": {strings.Replace(good, "depth: 3", "depth: 4", 1), "another model"},
+		"another model": {strings.Replace(good, "depth: 3", "depth: 4", 1), "a different model"},
 	} {
 		_, err := ParseDescription(t.Context(), []byte(c.text), Inputs{}, nil)
 		if err == nil || !strings.Contains(err.Error(), c.says) {

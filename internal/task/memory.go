@@ -29,7 +29,7 @@ func ActivationBudget(memory, need int64) int64 { return max(1, min(memory/4, me
 func ExplainMemory(err error) error {
 	if most := memoryLimit(); most > 0 && errors.Is(err, kernel.ErrMemory) {
 		return fmt.Errorf("memory: a step needs more than the %s available for tensors in this container: "+
-			"take a smaller train.microbatch, or more peers", report.Bytes(most))
+			"use a smaller train.microbatch, or more peers", report.Bytes(most))
 	}
 	return err
 }

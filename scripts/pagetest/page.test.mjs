@@ -172,7 +172,7 @@ onPage('new settings are sent when the user applies them', {}, async (page) => {
   await word(page, 'Changing');
   await page.waitForFunction(() => told.some((m) => m.type === 'settings'));
   assert.equal((await told(page)).at(-1).memory, 512 * 2 ** 20);
-  await say(page, { type: 'state', state: 'leaving', reason: 'joins again with another offer' });
+  await say(page, { type: 'state', state: 'leaving', reason: 'rejoining with a different offer' });
   await say(page, { type: 'state', state: 'computing', reason: '' }); // a stale message
   await say(page, { type: 'notice', text: 'still the old part' });
   await page.waitForFunction(() => document.querySelector('#notice').textContent === 'still the old part');
@@ -314,8 +314,8 @@ onPage('a run without its keeper: said once, in a volunteer’s words', {}, asyn
   await word(page, 'Not joined');
   await computing(page);
   const stuck =
-    'waiting for 0 (…abcdefgh), without which the run can’t go on (with 2 peers there is one voter); ' +
-    'if that is gone for good, shoal recover goes on without it';
+    'waiting for 0 (…abcdefgh), without which the run can’t continue (with 2 peers there is one voter); ' +
+    'if the loss is permanent, shoal recover continues with the remaining peers';
   await say(page, { type: 'notice', text: stuck });
   await say(page, { type: 'status', status: status({ peer: own, members: members(3, 2), stuck }) });
   await say(page, { type: 'state', state: 'waiting', reason: stuck });
@@ -329,15 +329,15 @@ onPage('a run without its keeper: said once, in a volunteer’s words', {}, asyn
   assert.match(await text(page, 'sentence'), /You don’t need to do anything/);
   assert.doesNotMatch(all, /shoal recover|voter|…abcdefgh/);
   assert.equal(await text(page, 'notice'), '');
-  await say(page, { type: 'notice', text: 'the run goes on' });
+  await say(page, { type: 'notice', text: 'the run continues' });
   await say(page, { type: 'status', status: status({ peer: own, members: members(3, 2) }) });
-  await page.waitForFunction(() => document.querySelector('#notice').textContent === 'the run goes on');
+  await page.waitForFunction(() => document.querySelector('#notice').textContent === 'the run continues');
   assert.match(await text(page, 'sentence'), /^Connected\./);
   await page.click('#pause');
   await say(page, {
     type: 'state',
     state: 'failed',
-    reason: 'nobody has its ranges: go on from the last checkpoint with shoal up --resume',
+    reason: 'nobody has its ranges: resume from the last checkpoint with shoal up --resume',
   });
   await word(page, 'Stopped');
   assert.match(await text(page, 'sentence'), /went wrong here: nobody has its ranges\. The others/);

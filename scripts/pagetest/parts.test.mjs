@@ -77,15 +77,15 @@ test('advice for a terminal is left out', () => {
   for (const [said, want] of [
     ['the run is full', 'the run is full'],
     [
-      'it is gone: is the run over, or a firewall in between? shoal join shoal:abc --via HOST:PORT',
-      'it is gone: is the run over, or a firewall in between?',
+      'it is gone: is the run over, or is a firewall in the way? shoal join shoal:abc --via HOST:PORT',
+      'it is gone: is the run over, or is a firewall in the way?',
     ],
     [
-      'waiting for b (one voter); if that is gone for good, shoal recover goes on without it',
+      'waiting for b (one voter); if the loss is permanent, shoal recover continues with the remaining peers',
       'waiting for b (one voter)',
     ],
     [
-      'nobody else holds 3 of 9 ranges that b had: go on from the last checkpoint with shoal up --resume',
+      'nobody else holds 3 of 9 ranges that b had: resume from the last checkpoint with shoal up --resume',
       'nobody else holds 3 of 9 ranges that b had',
     ],
     ['nobody holds it: resume from the last checkpoint with Config.Resume', 'nobody holds it'],

@@ -14,7 +14,7 @@ import (
 )
 
 // lastResort is the advice that the program gives when a run keeps checkpoints.
-const lastResort = "go on from the last checkpoint with shoal up --resume"
+const lastResort = "resume from the last checkpoint with shoal up --resume"
 
 // cluster steps several Cores by hand and checks their invariants. Members do no work: they are ready one tick after an
 // attempt begins.

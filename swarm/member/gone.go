@@ -40,7 +40,7 @@ func (c *Core) stepGone(p *peer, m *Message) {
 		c.gone(m)
 		return
 	}
-	c.noteLie(m.From, "told members that they were out of the run, which they weren't")
+	c.noteLie(m.From, "falsely told members that they were out of the run")
 }
 
 // mostSayGone reports whether most of the other live voters say that this member was removed. If none is live, the

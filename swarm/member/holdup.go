@@ -29,7 +29,7 @@ func (c *Core) HeldUp(inWords func(ticks uint64) string) string {
 	case !c.st.started():
 		return "the peers are about to begin"
 	}
-	return "all peers are at work"
+	return "all peers are working"
 }
 
 // absent returns the members that haven't yet confirmed the latest admission.

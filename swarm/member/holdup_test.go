@@ -13,7 +13,7 @@ func TestHeldUp(t *testing.T) {
 		change func(c *Core, late *peer)
 		want   string
 	}{
-		{"nobody waits", func(c *Core, p *peer) { p.waits = waits{}; c.waits = waits{} }, "all peers are at work"},
+		{"nobody waits", func(c *Core, p *peer) { p.waits = waits{}; c.waits = waits{} }, "all peers are working"},
 		{"one is late", func(*Core, *peer) {}, "waiting for peer …00000003 (rank 2) (busy with: forward of unit 4)"},
 		{"its machine is busy", func(_ *Core, p *peer) { p.silences.usual = 80 },
 			"waiting for peer …00000003 (rank 2) (its answers take 80 ticks: that machine is busy)"},

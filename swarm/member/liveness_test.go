@@ -145,8 +145,8 @@ func TestQuorumLostAndBack(t *testing.T) {
 		words   string
 	}{
 		{2, []uint64{1}, "with 2 peers there is one voter"},
-		{3, []uint64{1, 2}, "more than half of its 3 voters must be there"},
-		{5, []uint64{1, 3, 5}, "more than half of its 5 voters must be there"},
+		{3, []uint64{1, 2}, "more than half of its 3 voters must be reachable"},
+		{5, []uint64{1, 3, 5}, "more than half of its 5 voters must be reachable"},
 	} {
 		s := newCluster(t, x.members)
 		s.backups, s.train, s.decided = place.All, false, endAt(10)
@@ -234,7 +234,7 @@ func TestLastHolderAndQuorum(t *testing.T) {
 		s.ticks(LAN().LostAfter - 90)
 		for _, id := range []uint64{4, 5} {
 			if s.stopped(id) != nil ||
-				!strings.Contains(s.stuck(id).Reason, "if that is gone for good, go on from the last checkpoint") {
+				!strings.Contains(s.stuck(id).Reason, "if the loss is permanent, resume from the last checkpoint") {
 				t.Errorf("member %d: stuck %+v, stopped %+v", id, s.stuck(id), s.stopped(id))
 			}
 		}

@@ -127,7 +127,7 @@ func (s *state) refuse(m Member) string {
 	case same >= 0:
 		return fmt.Sprintf("peer %s is in the run already: a second process needs an identity of its own", m.Short())
 	case len(s.Members) >= MaxMembers:
-		return fmt.Sprintf("the run has %d peers, which is the most that it can have", MaxMembers)
+		return fmt.Sprintf("the run has %d peers, which is the maximum", MaxMembers)
 	case slices.Contains(s.Past, m.ID):
 		return "this process was in the run before: it needs a new member id"
 	case m.Offer.ModelHash != first.Offer.ModelHash:

@@ -36,7 +36,8 @@ func (c *Core) watch() {
 	case unheld > 0:
 		reason = c.nobodyHolds(unheld, lost)
 		if saved, _ := c.st.newest(c.livingInView(), c.reads); saved != nil {
-			reason += fmt.Sprintf(": unless that comes back, the run goes back to the checkpoint of step %d", saved.Step)
+			reason += fmt.Sprintf(": unless the missing ranges return, the run goes back to the checkpoint of step %d",
+				saved.Step)
 		}
 	}
 	if c.over || reason == c.stuck.reason {
@@ -138,7 +139,7 @@ func (c *Core) lostContact(missing []Member, unheld int) string {
 	if len(missing) == 0 {
 		return "no leader was found although all peers answer"
 	}
-	why, help := c.votersInWords(), "shoal recover goes on without it"
+	why, help := c.votersInWords(), "shoal recover continues with the remaining peers"
 	if unheld > 0 {
 		why += fmt.Sprintf(", and nobody else holds %d of %d ranges of the model", unheld, len(c.st.ranges))
 		help = c.cfg.LastResort
@@ -146,7 +147,7 @@ func (c *Core) lostContact(missing []Member, unheld int) string {
 			help = fmt.Sprintf("shoal recover goes back to the checkpoint of step %d", saved.Step)
 		}
 	}
-	return fmt.Sprintf("waiting for %s, without which the run can't go on (%s); if that is gone for good, %s",
+	return fmt.Sprintf("waiting for %s, without which the run can't continue (%s); if the loss is permanent, %s",
 		c.names(missing), why, help)
 }
 
@@ -164,7 +165,7 @@ func (c *Core) votersInWords() string {
 	if n == 1 {
 		return fmt.Sprintf("with %d peers there is one voter", len(c.st.Members))
 	}
-	return fmt.Sprintf("more than half of its %d voters must be there", n)
+	return fmt.Sprintf("more than half of its %d voters must be reachable", n)
 }
 
 // quorumDown reports whether the links to at least half of the voters are known to be broken.

@@ -147,7 +147,7 @@ export const states = {
     tone: 'bad',
     buttons: ['again'],
     text: (why) =>
-      `Something went wrong here: ${why || 'the program has ended'}. The others go on without this device.`,
+      `Something went wrong here: ${why || 'the program has ended'}. The others continue without this device.`,
   },
 };
 
