@@ -38,6 +38,7 @@ func runIn(t *testing.T, dir string, args ...string) (code int, output string) {
 	t.Helper()
 	enter := append([]string{"-c", `echo $$ > "$0/cgroup.procs" && exec "$@"`, dir, self(t)}, args...)
 	cmd := exec.CommandContext(t.Context(), "sh", enter...)
+	cmd.Dir = t.TempDir() // `up` writes its model there
 	out, _ := cmd.CombinedOutput()
 	return cmd.ProcessState.ExitCode(), string(out)
 }
