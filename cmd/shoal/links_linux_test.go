@@ -58,15 +58,17 @@ func fourOnLinks(t *testing.T, run, rate string) {
 	if err := os.WriteFile(file, []byte(run), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var plan shoal.Plan
-	text := shoalOut(t, "plan", file, "--peers", "4", "--here", "4", "--cores", "1", "--link", rate, "--json")
-	if err := json.Unmarshal([]byte(text), &plan); err != nil {
-		t.Fatal(err)
-	}
 	l := newLAN(t, 4)
 	l.limit(strings.ToLower(rate), 0, 1, 2, 3)
-	var ours, theirs []float64
+	var planned, ours, theirs []float64
 	for range *turns {
+		// A plan measures this machine, whose speed may drift, so each round gets its own.
+		var plan shoal.Plan
+		text := shoalOut(t, "plan", file, "--peers", "4", "--here", "4", "--cores", "1", "--link", rate, "--json")
+		if err := json.Unmarshal([]byte(text), &plan); err != nil {
+			t.Fatal(err)
+		}
+		planned = append(planned, plan.StepSeconds)
 		l.program = ""
 		r := reportAfter(t, l, file, func() {})
 		if ours = append(ours, r.StepSeconds()); len(r.Views) > 1 {
@@ -80,8 +82,8 @@ func fourOnLinks(t *testing.T, run, rate string) {
 			theirs = append(theirs, reportAfter(t, l, file, func() {}).StepSeconds())
 		}
 	}
-	t.Logf("seconds a step: planned %.3f, measured %.3f, with the other program %.3f", plan.StepSeconds, ours, theirs)
-	if off := median.Of(ours)/plan.StepSeconds - 1; math.Abs(off) > 0.25 {
+	t.Logf("seconds a step: planned %.3f, measured %.3f, with the other program %.3f", planned, ours, theirs)
+	if off := median.Of(ours)/median.Of(planned) - 1; math.Abs(off) > 0.25 {
 		t.Errorf("the median of the steps is %+.0f%% off its plan", 100*off)
 	}
 }
