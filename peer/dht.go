@@ -146,8 +146,8 @@ func (h *Host) keepProviding(node *dht.IpfsDHT, id cid.Cid) {
 	}
 }
 
-// JoinDHT joins the DHT of the peers at via. Each address is host:port, or a multiaddr with or without /p2p/ID. JoinDHT
-// retries until it reaches one of them or ctx ends.
+// JoinDHT joins a DHT through the bootstrap peers that via lists. Each address is host:port, or a multiaddr with or
+// without /p2p/ID. JoinDHT retries until it reaches one of them or ctx ends.
 func (h *Host) JoinDHT(ctx context.Context, via []string) error {
 	if _, err := h.dhtNode(); err != nil {
 		return err
@@ -169,9 +169,9 @@ func (h *Host) JoinDHT(ctx context.Context, via []string) error {
 	}
 }
 
-// FindRun finds a member of a run by asking the peers at via (see JoinDHT), which need not be members. It searches
-// until ctx ends. If it finds no member, the error wraps ErrRunNotFound or ErrWrongSecret. FindRun never sends the
-// secret; instead, members prove that they know it. See [Note: who gets the secret].
+// FindRun finds a member of a run through the given bootstrap peers (see JoinDHT), which need not be members. It
+// searches until ctx ends. If it finds no member, the error wraps ErrRunNotFound or ErrWrongSecret. FindRun never sends
+// the secret; instead, members prove that they know it. See [Note: who gets the secret].
 func (h *Host) FindRun(ctx context.Context, run, secret string, via []string) (Link, error) {
 	node, err := h.dhtNode()
 	if err != nil {

@@ -25,7 +25,7 @@ var (
 	// ErrRunNotFound is wrapped by FindRun and FindLAN when no member was found in time.
 	ErrRunNotFound = errors.New("the run was not found")
 
-	// ErrUnknownHost is wrapped by FindRun and JoinDHT when a host name in via does not resolve.
+	// ErrUnknownHost is wrapped by FindRun and JoinDHT when a bootstrap peer's host name does not resolve.
 	ErrUnknownHost = errors.New("unknown host")
 
 	// ErrWrongSecret is wrapped by FindRun when the members that it found have a different secret.

@@ -46,8 +46,8 @@ type Host struct {
 	closed     bool
 	disconnect []func(string)
 	stops      []func()       // called before the libp2p host is closed
-	handlers   sync.WaitGroup // running handlers, disconnect callbacks and background work; Add only by begin
-	lingering  sync.WaitGroup // streams that are closing; Add only by begin
+	handlers   sync.WaitGroup // running handlers, disconnect callbacks and background work; only begin may call Add
+	lingering  sync.WaitGroup // streams that are closing; only begin may call Add
 
 	close    sync.Once
 	closeErr error

@@ -6,9 +6,10 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 )
 
-// Limits on the resources that other peers can use here. At a limit, new streams are refused and windows stop growing.
-// The memory limits count buffer space that is reserved for streams but seldom used. The large windows of high-latency
-// paths are counted as small ones, or ten streams would not fit. See [Note: windows].
+// Limits on the resources that other peers can use here. At a limit, new streams are refused and flow-control windows
+// stop growing. The memory limits count buffer space that is reserved for streams but seldom used. The large windows of
+// high-latency paths are counted as small ones; otherwise a member's ten streams would exceed the limit. See [Note:
+// windows].
 const (
 	connsPerPeer   = 8         // both sides may dial at once, over several addresses, and only one is kept in use
 	streamsPerPeer = 160       // per direction; a member needs ten, plus four per peer that it reaches through this one

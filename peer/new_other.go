@@ -32,7 +32,7 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 	h, err := libp2p.New(
 		libp2p.Identity(id.key),
 		libp2p.UserAgent("shoal/"+s.Version),
-		libp2p.NoListenAddrs, // listen adds them one by one, because libp2p only fails if all of them do
+		libp2p.NoListenAddrs, // listen adds them one by one, because libp2p reports an error only if all fail
 		libp2p.AddrsFactory(func(own []ma.Multiaddr) []ma.Multiaddr { return advertised(own, s.announce) }),
 		libp2p.Transport(tcp.NewTCPTransport, tcp.DisableReuseport(), tcp.WithConnectionTimeout(addrTimeout)),
 		libp2p.Transport(quic.NewTransport),

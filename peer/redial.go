@@ -32,7 +32,7 @@ const (
 	maxEndpoints   = maxPeersLimit         // peers whose last connection is remembered
 	probeTimeout   = 3 * time.Second       // Windows takes 2 s to report a refusal
 	refusalGrace   = 20 * time.Millisecond // minimum wait for a peer's other addresses after a refusal
-	handshakeTrips = 4                     // round trips per handshake; the wait is also at least this long
+	handshakeTrips = 4                     // round trips per handshake; that wait also allows for one handshake
 )
 
 // endpoint is the remote end of a connection.

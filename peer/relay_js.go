@@ -20,7 +20,7 @@ import (
 
 const (
 	reserveTimeout = 5 * time.Second
-	reserveAgain   = time.Minute // after a refusal
+	reserveAgain   = time.Minute // wait before asking again after a refusal
 	dialMeTimeout  = 5 * time.Second
 )
 
@@ -108,8 +108,8 @@ func (h *Host) keep(ctx context.Context, id peer.ID, p *reservation) {
 	}
 }
 
-// renewAfter returns how long to wait before renewing a reservation that expires after left. It clamps the result,
-// because this device's clock may be hours off. Relays grant one hour.
+// renewAfter returns how long to wait before renewing a reservation, given the time left until it expires. It clamps
+// the result, because this device's clock may be hours off. Relays grant one hour.
 func renewAfter(left time.Duration) time.Duration {
 	return min(max(left/2, reserveAgain), 30*time.Minute)
 }

@@ -66,8 +66,8 @@ func (h *Host) startRelaying() error {
 	return nil
 }
 
-// RelayFor makes this daemon relay between peers for which member returns true. member must be fast. Until RelayFor is
-// called, the daemon relays for no one. In a browser it has no effect.
+// RelayFor makes this daemon relay between the peers that the callback accepts. The callback must be fast. Until
+// RelayFor is called, the daemon relays for no one. In a browser it has no effect.
 func (h *Host) RelayFor(member func(peer string) bool) { h.relaying.member.Store(&member) }
 
 // Relaying returns this daemon's relay statistics.
@@ -110,7 +110,7 @@ func (h *Host) addrs() []ma.Multiaddr {
 	return advertised(own, h.announce)
 }
 
-// advertised returns the addresses to give to other peers: announce, then the listening addresses in own. They are
+// advertised returns the addresses to give to other peers: the announced ones, then the listening ones. They are
 // grouped by host, so that a truncated list still has every transport.
 func advertised(own, announce []ma.Multiaddr) []ma.Multiaddr {
 	own = dialable(own)
@@ -220,7 +220,7 @@ func (h *Host) upgradeToDirect(ctx context.Context, circuit network.Conn) networ
 	return circuit
 }
 
-// askToDial sends this peer's addresses through a circuit, and waits until direct is closed.
+// askToDial sends this peer's addresses through a circuit, and waits for the other peer to connect directly.
 func (h *Host) askToDial(ctx context.Context, circuit network.Conn, direct <-chan struct{}) error {
 	s, err := circuit.NewStream(ctx)
 	if err != nil {

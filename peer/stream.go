@@ -24,7 +24,7 @@ import (
 // streams. Otherwise a run's last messages would be lost, because libp2p resets a TCP connection when it closes it,
 // which drops any data still in the kernel.
 
-// closeLinger is how long the other end of a closed stream has to read what is left and close its side.
+// closeLinger is the time allowed, after Close, for the other end to read the remaining data and close its side.
 const closeLinger = 2 * time.Second
 
 // streamConn is a libp2p stream as a net.Conn.

@@ -145,7 +145,7 @@ func wtOptions(hashes [][]byte) (js.Value, error) {
 	return options, nil
 }
 
-// handshake verifies the remote peer's identity, and that the certificate hashes in used belong to it.
+// handshake verifies the remote peer's identity, and that the certificate hashes used for the dial belong to it.
 func (c *wtConn) handshake(ctx context.Context, used [][]byte) error {
 	s, err := c.OpenStream(ctx)
 	if err != nil {
@@ -326,7 +326,7 @@ type ending struct {
 	why  error // valid once done is closed
 }
 
-// end records why and returns true, unless e has already ended.
+// end marks the direction as ended and records the reason. It returns false if the direction had already ended.
 func (e *ending) end(why error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"shoal/internal/text"
 )
 
-// A column belongs to the terminal table. If the terminal is narrow, the columns with the lowest keep are dropped
-// first.
+// A column describes one column of the terminal table. Its keep field is a priority: if the terminal is narrow, the
+// columns with the lowest priority are dropped first.
 type column struct {
 	title string
 	keep  int

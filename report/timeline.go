@@ -10,8 +10,8 @@ import (
 	"shoal/fsdp"
 )
 
-// A timing shows where the time of a step goes. Each peer has a bar for its average step, and a lane for one particular
-// step with its work above its transfers.
+// A timing shows where the time of a step goes. Each peer has a bar for its average step and a lane for one particular
+// step. A lane shows the peer's work on top and its transfers below.
 type timing struct {
 	Bars      []timeBar
 	BarTicks  []tick

@@ -69,9 +69,9 @@ func (p *Peer) StepMS() Times {
 	return Times{t.Compute / n, t.Parameters / n, t.Reduce / n, t.Commit / n, t.Update / n, t.Idle / n}
 }
 
-// StepSeconds returns the mean duration of a step over all peers. It leaves out the first step, in which peers wait for
-// others to start and which is attempted twice to learn the gradients' exponents. If any peer took part in only one
-// step, StepSeconds returns the wall time divided by the number of steps.
+// StepSeconds returns the mean duration of a step over all peers. It leaves out the first step, which includes waiting
+// for peers to start and an extra attempt to learn the gradients' exponents. If any peer took part in only one step,
+// StepSeconds returns the wall time divided by the number of steps.
 func (r *Report) StepSeconds() float64 {
 	ms := 0.0
 	for i := range r.Peers {

@@ -231,7 +231,7 @@ func (d *Draft) fit(r *Run) {
 	}
 }
 
-// divisor returns the divisor of n that is closest to near. On a tie it returns the larger one.
+// divisor returns the divisor of n that is closest to the given target. On a tie it returns the larger one.
 func divisor(n, near int) int {
 	best := 1
 	for i := 2; i <= n; i++ {
@@ -242,7 +242,7 @@ func divisor(n, near int) int {
 	return best
 }
 
-// multiple returns the positive multiple of n that is closest to near.
+// multiple returns the positive multiple of n that is closest to the given target.
 func multiple(n, near int) int { return max(1, (near+n/2)/n) * n }
 
 func abs(n int) int { return max(n, -n) }

@@ -110,8 +110,8 @@ func fields(r *Run) []field {
 	return list
 }
 
-// addedLater marks a key that older run files lack. before is the value that gives their behaviour. That value is left
-// out of the canonical form, so their run ids and checkpoints stay valid.
+// addedLater marks a key that older run files lack. Its first argument is the value that such files imply. That value
+// is left out of the canonical form, so their run ids and checkpoints stay valid.
 func addedLater(before string, f field) field {
 	f.implicit = f.text() == before
 	return f
@@ -158,7 +158,7 @@ func patterns(key string, p *string, help string) field {
 
 const maxPatterns = 4096
 
-// only marks a key that applies to some models or data sources only.
+// only marks a key as specific to certain models or data sources.
 func only(applies bool, f field) field {
 	f.off = !applies
 	return f

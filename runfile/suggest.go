@@ -65,8 +65,8 @@ var synonyms = map[string]string{
 	"save_interval":               "checkpoint.every",
 }
 
-// SuggestKey returns the key that a user probably meant by typed, which may be a misspelling or another tool's name for
-// the setting. It prefers keys in the given section. It returns "" if no key is close.
+// SuggestKey returns the key that a user probably meant. What they typed may be a misspelling or another tool's name
+// for the setting. SuggestKey prefers keys in the given section, and returns "" if no key is close.
 func SuggestKey(section, typed string) string {
 	for _, wrong := range []int{0, 2} {
 		for _, at := range []string{section + ".", ""} {

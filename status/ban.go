@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// FindBan returns the ban on the named peer. name is a peer id or a suffix of one, such as Write prints. FindBan fails
-// unless exactly one banned peer matches.
+// FindBan returns the ban on the named peer. The name is a peer id or a suffix of one, like the short ids that Write
+// prints. FindBan fails unless exactly one banned peer matches.
 func (s *Status) FindBan(name string) (Ban, error) {
 	end := strings.TrimLeft(strings.TrimSpace(name), "….")
 	var found []Ban

@@ -24,7 +24,7 @@ type Status struct {
 
 	Generation uint64 `json:"generation"` // the log's generation: how often the run was recovered
 	View       uint64 `json:"view"`       // number of the current view
-	Fence      uint64 `json:"fence"`      // the log entry that names the current attempt
+	Fence      uint64 `json:"fence"`      // index of the log entry that began the current attempt
 	Applied    uint64 `json:"applied"`    // log entries that this peer has applied
 	Leader     string `json:"leader"`     // the leader's peer id; empty while there is none
 
@@ -71,7 +71,7 @@ type Member struct {
 	Owned    int64  `json:"owned"`        // bytes of parameters and optimizer state that it owns
 	BackedUp int64  `json:"backed_up"`    // bytes that it backs up for other peers
 	ToFill   int    `json:"to_fill"`      // ranges that it has yet to receive
-	Micros   int64  `json:"microseconds"` // time per microbatch; 0 if unknown, -1 if it gets none in this attempt
+	Micros   int64  `json:"microseconds"` // time per microbatch; 0 if unknown, -1 if it has no work right now
 }
 
 // Fault records the removal of a peer from the run.

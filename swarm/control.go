@@ -176,8 +176,8 @@ func (r *roster) gone(id uint64) *wire.Control {
 	return m
 }
 
-// removed reports whether m is from a former member. An unknown sender must be one if this member's log is at least as
-// advanced as the sender's, because it then includes the sender's admission.
+// removed reports whether m is from a former member. If this member's log is at least as advanced as the sender's, it
+// includes the sender's admission, so a sender that isn't listed must have been removed.
 func (r *roster) removed(m *wire.Control) bool {
 	_, ok := r.members[m.From]
 	return !ok && (m.Generation < r.generation || m.Generation == r.generation && m.Index <= r.applied)
@@ -221,7 +221,7 @@ func (n *Node) admit(peer string, m *wire.Control) *wire.Control {
 		return refusal("the join request has no offer")
 	}
 	id, answer := m.From, make(chan *wire.Control, 1)
-	if id == 0 { // the first release leaves the choice of id to the run
+	if id == 0 { // older joiners don't choose an id themselves
 		id = newMemberID()
 	}
 	asked := false

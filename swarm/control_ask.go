@@ -74,8 +74,8 @@ type historyReply struct {
 	err  error
 }
 
-// History asks the other members, leader first, what happened before this member joined. ask is passed to their
-// Config.History.
+// History asks the other members, leader first, what happened before this member joined. The query is passed to their
+// Config.History callback.
 func (n *Node) History(ctx context.Context, ask []byte) ([]byte, error) {
 	if !n.begin() {
 		return nil, ErrClosed

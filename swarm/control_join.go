@@ -110,8 +110,8 @@ func unanswered(err error) bool {
 	return errors.As(err, &u)
 }
 
-// retryUnanswered calls put until it gets an answer, at most lostTries times. The other side may be overloaded, or the
-// stream may have broken. All requests are safe to repeat.
+// retryUnanswered repeats a request until it gets an answer, at most lostTries times. The other side may be overloaded,
+// or the stream may have broken. All requests are safe to repeat.
 func retryUnanswered(ctx context.Context, put func() (*wire.Control, error)) (answer *wire.Control, err error) {
 	again := time.NewTicker(joinPause)
 	defer again.Stop()

@@ -32,7 +32,7 @@ type controlLink struct {
 	done chan struct{} // closed when the sender has ended
 	up   atomic.Bool   // a direct stream is open
 
-	asked int // position in the rotation of carriers; owned by the loop
+	asked int // which member to ask next to relay the stream; owned by the loop
 
 	mu      sync.Mutex
 	conn    net.Conn // nil while there is none
@@ -45,7 +45,7 @@ type controlLink struct {
 	instead net.Conn      // the replacement that the search found, if any
 	ending  bool          // send what is queued, then end
 	linger  time.Duration // how long the stream stays open after that, since closing it may discard sent data
-	wake    chan struct{} // one token: queue or ending has changed
+	wake    chan struct{} // signals that the queue or the ending flag has changed
 }
 
 func (n *Node) newControlLink(to Member) *controlLink {

@@ -119,7 +119,8 @@ func (x *exchange) setGeneration(g uint64) {
 	x.change.Broadcast()
 }
 
-// resetCarried resets the carried data streams to a member, so that they are reopened directly if possible.
+// resetCarried resets the data streams that reach a member through a relay, so that they are reopened directly if
+// possible.
 func (x *exchange) resetCarried(id uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

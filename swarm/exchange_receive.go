@@ -196,7 +196,7 @@ const (
 	dropLast                // it duplicates the part's last chunk: acknowledge the part again
 )
 
-// await blocks while h is ahead of this member (see [Note: flow control]), then decides what to do with its chunk. It
+// await blocks until this member is ready for h's chunk (see [Note: flow control]), then decides what to do with it. It
 // drops chunks from older attempts and from members outside the view.
 func (in *incoming) await(h *wire.Header) (a *attempt, rank int, v verdict, err error) {
 	x := in.x
@@ -232,7 +232,8 @@ func (in *incoming) await(h *wire.Header) (a *attempt, rank int, v verdict, err 
 	}
 }
 
-// judge decides on a chunk, given that got bytes of its part have arrived. progress has already ruled out gaps.
+// judge decides what to do with a chunk, given how many bytes of its part have arrived. attempt.progress has already
+// ruled out gaps.
 func judge(h *wire.Header, got uint64) verdict {
 	switch {
 	case h.Offset == got:

@@ -282,7 +282,7 @@ func (o *outgoing) measure(conn net.Conn, n int, took time.Duration) {
 	}
 }
 
-// encode builds the frame for p's chunk at offset at, in buf if it fits. n is the number of tensor bytes before
+// encode builds the frame for p's chunk at the given offset, in buf if it fits. n counts the tensor bytes before
 // packing. A nil frame means that the attempt has ended.
 func (o *outgoing) encode(buf []byte, p *piece, at int) (frame []byte, n int, err error) {
 	if !o.x.enter(p.attempt) {

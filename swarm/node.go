@@ -33,7 +33,7 @@ type (
 	Ban       = member.Ban
 )
 
-// Whether a member is an heir.
+// Whether a member is an heir, which keeps the final parameters if no member that asked for them is left.
 const (
 	NoIdea  = wire.NoIdea
 	NoHeir  = wire.NoHeir
@@ -348,7 +348,7 @@ func (n *Node) take(ctx context.Context) (e Entry, err error) {
 	return e, err
 }
 
-// await waits until got returns true or the run ends for this member. It calls got with the lock held.
+// await waits until the callback returns true or the run ends for this member. The callback runs with the lock held.
 func (n *Node) await(ctx context.Context, got func() bool) error {
 	for {
 		n.mu.Lock()
@@ -417,7 +417,7 @@ func (n *Node) SetPhase(name string, unit int) { n.doing.Store(&phase{name, unit
 // Untimed is called regularly. The call is cheap.
 func (n *Node) Untimed() { n.untimed.Add(1) }
 
-// Leave asks the others to take over this member's ranges and continue without it. They show reason to their users.
+// Leave asks the others to take over this member's ranges and continue without it. They show the reason to their users.
 // Leave returns at once; wait on Left for the result.
 func (n *Node) Leave(reason string) {
 	n.mu.Lock()

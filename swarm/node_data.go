@@ -53,13 +53,14 @@ func (n *Node) Begin(ctx context.Context, fence uint64, sink Sink) (context.Cont
 	return n.exchange.begin(ctx, fence, ids, sink)
 }
 
-// AllGather sends mine to each other rank r for which takes[r] is true, or to all if takes is nil. It fills parts[r]
-// with the data from each other rank r. Any part may be empty, and a member that only sends passes empty parts. width
-// is the element size in bytes. tag identifies the collective within the attempt. All members must make the same calls,
-// with the same tag and takes, in the same order.
+// AllGather sends this member's part (mine) to every other rank r for which takes[r] is true, or to all if takes is
+// nil. It fills parts[r] with the data from rank r. Any part may be empty, and a member that only sends passes empty
+// parts. width is the element size in bytes. tag identifies the collective within the attempt. All members must make
+// the same calls in the same order, with the same values of tag and takes.
 //
-// AllGather returns at once. wait blocks until all parts have arrived; don't touch parts until then. given blocks until
-// all receivers have mine; don't modify mine until then. An error from either means that the attempt has ended.
+// AllGather itself returns immediately. wait() blocks until all parts have arrived; don't touch them until then.
+// given() blocks until all receivers have this member's part; don't modify it until then. An error from either means
+// that the attempt has ended.
 func (n *Node) AllGather(
 	ctx context.Context, tag uint32, width int, mine []byte, takes []bool, parts [][]byte,
 ) (wait, given func() error) {
@@ -72,7 +73,7 @@ func (n *Node) Speed() float64 { return n.exchange.speed() }
 // InFlight returns, by rank, how long gradients were in transit to each member during the current attempt.
 func (n *Node) InFlight() []time.Duration { return n.exchange.inFlight() }
 
-// Give sends parts[r] to the sink of each other rank r, skipping empty parts. Elements are 4 bytes wide. count is the
+// Give sends parts[r] to the sink of every other rank r, skipping empty parts. Elements are 4 bytes wide. count is the
 // number of microbatches summed in them, at least 1.
 //
 // Give returns at once. wait blocks until every receiver has its part; don't modify parts until then. An error from

@@ -90,7 +90,7 @@ func (n *Node) call(f func()) bool {
 }
 
 // flush sends the core's messages and handles its events. It adds links before the events and removes links after them,
-// so that every member of a running attempt has one.
+// so that every member of a running attempt has a link.
 func (n *Node) flush() {
 	for {
 		out := n.core.Take()

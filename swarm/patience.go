@@ -37,7 +37,7 @@ func (p *patience) typical() time.Duration {
 	return slices.Sorted(slices.Values(p.took))[(len(p.took)-1)/2]
 }
 
-// limit returns least, or a longer timeout if recent answers were slow.
+// limit returns the given minimum timeout, or a longer one if recent answers were slow.
 func (p *patience) limit(least time.Duration) time.Duration {
 	const times = 4
 	return max(least, min(times*p.typical(), maxPatience))

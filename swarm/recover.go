@@ -14,10 +14,10 @@ import (
 
 const (
 	askWait    = 3 * time.Second // timeout for one member's answer during a recovery
-	ballotWait = 6 * time.Second // how long a member that has promised its log waits for the new one
+	ballotWait = 6 * time.Second // how long a member waits for the recovered log after handing over its own
 )
 
-// ballot records to whom this member has promised its log, and until when. The loop owns it.
+// ballot records whose recovery this member has promised to follow, and until when; see Recover. The loop owns it.
 type ballot struct {
 	generation, id uint64
 	until          time.Time
@@ -40,8 +40,9 @@ func (b *ballot) below(generation, id uint64) bool {
 // id). So one of two callers is refused and gives up. A member whose log is making progress always refuses, so a live
 // log is never replaced by an older one.
 //
-// In the second round, the winner adopts the new log and offers it to the others. They adopt it at once unless a higher
-// promise binds them. In that case it is offered again when a handshake shows that they are a generation behind.
+// In the second round, the winner adopts the new log and offers it to the others. Each adopts it at once, unless it has
+// since promised to follow a higher caller. Such a member is offered the log again when a handshake shows that it is a
+// generation behind.
 func (n *Node) Recover(ctx context.Context) error {
 	if !n.begin() {
 		return ErrClosed

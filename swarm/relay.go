@@ -34,7 +34,7 @@ const (
 	relayDial       = 1200 * time.Millisecond // timeout for the whole path through one carrier
 )
 
-// carriedConn is a stream that member via carries. It is reset if that member is removed.
+// carriedConn is a stream that goes through a carrier. It is reset if the carrier is removed from the run.
 type carriedConn struct {
 	net.Conn
 	n   *Node

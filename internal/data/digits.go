@@ -107,7 +107,7 @@ func (d *Digits) Read(indices []int, b *model.Batch) error {
 	return nil
 }
 
-// draw draws digit i and returns its label. Each aligned group of ten indices has every label once.
+// draw draws digit i and returns its label. Indices 0 to 9 use each label once, as do 10 to 19, and so on.
 func (d *Digits) draw(c *canvas, i uint64) (label uint64) {
 	key := mix(d.cfg.Seed)
 	label = (i%10 + mix(key^i/10)%10) % 10

@@ -20,14 +20,14 @@ type Local struct {
 	files    []*localFile
 
 	mu       sync.Mutex
-	verified []bool // by chunk: its hash matched, and the file has not been modified since
+	verified []bool // indexed by chunk: true if its hash matched and the file has not been modified since
 }
 
 var _ ChunkSource = (*Local)(nil)
 
 // A Part is one file of a data set in the form in which it is hashed, served and read.
 type Part struct {
-	Path  string   // the file's path or its original's, for messages
+	Path  string   // for messages: the path of the file, or of the file that it was made from
 	File  *os.File // nil if the contents are in Bytes
 	Bytes []byte
 	// Made marks File as a temporary file. No other program changes it, and Close removes it.

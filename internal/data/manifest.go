@@ -140,8 +140,8 @@ func (m *Manifest) chunkAt(file int, offset int64) int {
 // chunks returns the number of chunks in a file of size bytes.
 func chunks(size int64) int { return int((size + ChunkSize - 1) / ChunkSize) }
 
-// roles returns the file names of a data set of this kind, or nil if the kind is unknown. required is the number of
-// names without the optional held-out files, which come last.
+// roles returns the file names of a data set of this kind, or nil if the kind is unknown. The files in names[:required]
+// must exist; the rest are optional held-out files.
 func roles(kind string) (names []string, required int) {
 	switch kind {
 	case "mnist":

@@ -10,8 +10,8 @@ const rounds = 8
 const minHalf = 4
 
 // A shuffle is one epoch's order of the n samples: a keyed permutation of [0, n) in constant memory. It is a Feistel
-// network on the smallest suitable power of 4, walked until it lands below n (Black and Rogaway 2002, "Ciphers with
-// Arbitrary Finite Domains").
+// network whose domain size is a power of 4, applied repeatedly until the result is below n (Black and Rogaway 2002,
+// "Ciphers with Arbitrary Finite Domains").
 type shuffle struct {
 	n    uint64
 	half uint // width of half an index in bits

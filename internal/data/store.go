@@ -32,8 +32,8 @@ type Shape struct {
 	Width    int // tokens: bits per id in the file, 8, 16 or 32
 	Eval     int // maximum number of held-out samples; 0 means none
 
-	// All holds out every sample of the held-out files or, if there are none, of the whole data set. Use it to evaluate
-	// a model that was trained on other data.
+	// If All is set, evaluation uses every sample of the held-out files, or the whole data set if there are no such
+	// files. Use it to evaluate a model that was trained on other data.
 	All bool
 }
 

@@ -24,10 +24,11 @@ type Config struct {
 	// call the Fetcher.
 	Peers func() []Peer
 
-	Folder string        // folder of the disk cache; "" means no disk cache
-	Disk   int64         // size of the disk cache in bytes; default 4 GiB
-	Memory int           // size of the memory cache in 1 MiB chunks; default 64, at least 8
-	Wait   time.Duration // timeout for a dial, a reply or a piece of a chunk (x4 for a whole one); default 10 s
+	Folder string // folder of the disk cache; "" means no disk cache
+	Disk   int64  // size of the disk cache in bytes; default 4 GiB
+	Memory int    // size of the memory cache in 1 MiB chunks; default 64, at least 8
+	// timeout for a dial, a reply or 64 KiB of a chunk (a whole chunk gets four times as long); default 10 s
+	Wait   time.Duration
 	GiveUp time.Duration // how long to try for a chunk before failing; default 20 s
 	Log    *slog.Logger  // nil: silent
 }
@@ -124,7 +125,8 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 		f.Close()
 		return nil, err
 	}
-	// Never evict a file's first chunk: a newcomer needs the headers while it knows only one member, which may be us.
+	// Never evict a file's first chunk. It holds the header, which a newcomer needs when this peer may be the only
+	// member that it knows.
 	f.memory = newMemory(cfg.Memory, func(i int) bool { _, offset, _ := f.manifest.Place(i); return offset == 0 })
 	for range parallel {
 		f.tasks.Go(f.prefetch)
@@ -141,7 +143,8 @@ func (f *Fetcher) fetchHashes(ctx context.Context, id data.Identity) (m *data.Ma
 	return m, err
 }
 
-// try calls ask with one holder after another until it succeeds. i is the chunk to fetch, or negative for the hashes.
+// try runs the ask callback on one holder after another until it succeeds. i is the chunk to fetch, or negative to
+// fetch the hashes.
 func (f *Fetcher) try(ctx context.Context, i int, urgent *atomic.Bool, ask func(h *holder) error) error {
 	deadline := time.Now().Add(f.cfg.GiveUp)
 	for {

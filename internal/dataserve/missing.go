@@ -9,8 +9,8 @@ type missingChunks struct {
 	chunks map[int]bool
 }
 
-// Persist makes the Fetcher wait for unavailable chunks that a reader needs instead of giving up, because a peer that
-// has them may join. It calls notify with the reason when it starts to wait, and with nil when it stops. notify must
+// Persist stops the Fetcher from giving up on a chunk that a reader needs, because a peer that has the chunk may yet
+// join. The Fetcher calls notify with the reason when it starts to wait, and with nil when the wait ends. notify must
 // not call the Fetcher.
 func (f *Fetcher) Persist(notify func(why error)) {
 	f.missing.mu.Lock()

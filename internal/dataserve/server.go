@@ -55,7 +55,7 @@ type Server struct {
 	sent, received atomic.Int64
 	ctx            context.Context // ends with Close
 	stop           context.CancelFunc
-	handlers       sync.WaitGroup // Add only by begin
+	handlers       sync.WaitGroup // only begin may call Add
 
 	mu      sync.Mutex
 	closed  bool

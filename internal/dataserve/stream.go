@@ -26,7 +26,8 @@ type stream struct {
 	since time.Time // when it was last used
 }
 
-// ask sends h a request and reads a reply of want bytes. errMissing means that h doesn't have the data yet.
+// ask sends h a request and reads the reply, whose expected size is given by want. It returns errMissing if h doesn't
+// have the data yet.
 func (f *Fetcher) ask(ctx context.Context, h *holder, q request, want int) (body []byte, err error) {
 	s, addrs := f.reuse(h)
 	if s == nil {
@@ -111,7 +112,7 @@ func (f *Fetcher) receive(h *holder, conn net.Conn, q request, want int) ([]byte
 	switch r.kind {
 	case kindHave:
 		f.learn(h, body)
-		if q.kind != 0 && (len(body) == 0 || hasBit(body, q.first)) { // it may have just received the chunk
+		if q.kind != 0 && (len(body) == 0 || hasBit(body, q.first)) { // no ban: the chunk may have just arrived
 			return nil, errors.New("it did not send data that it claims to have")
 		}
 		return nil, errMissing

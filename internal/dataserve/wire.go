@@ -36,8 +36,8 @@ const (
 type kind uint8
 
 const (
-	kindHashes  kind = 1 // the hashes of chunks first to first + count - 1
-	kindChunk   kind = 2 // chunk first; count is 1
+	kindHashes  kind = 1 // the hashes of the chunks in [first, first+count)
+	kindChunk   kind = 2 // one chunk, whose index is in request.first; count is 1
 	kindHave    kind = 3 // reply: a bitmap of the server's chunks; empty means all
 	kindRefused kind = 4 // reply: the reason as text
 )
@@ -92,7 +92,7 @@ func appendRequest(b []byte, q request) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(q.count))
 }
 
-// readRequest reads a request about a data set of total chunks. At the end of the stream it returns io.EOF.
+// readRequest reads a request, given the total number of chunks. At the end of the stream it returns io.EOF.
 func readRequest(r io.Reader, total int) (request, error) {
 	var b [frameSize]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -119,8 +119,8 @@ type reply struct {
 	length int
 }
 
-// readReply reads the header of the reply to q, for a data set of total chunks. The body must have want bytes, unless
-// the reply is kindHave or kindRefused.
+// readReply reads the header of the reply to q, given the total number of chunks. The body's size must equal want,
+// unless the reply is kindHave or kindRefused.
 func readReply(r io.Reader, q request, want, total int) (reply, error) {
 	var b [frameSize]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// decay forgets old measurements: after 10 of them a third is left.
+	// decay fades out old measurements: after 10 newer ones, a measurement keeps a third of its weight.
 	decay = 0.9
-	// unpackCost is the receiver's share of the work, relative to packing.
+	// unpackCost is the time to unpack a chunk, as a fraction of the time to pack it.
 	unpackCost = 0.8
-	// Packing starts when it saves startGain times the time it costs, and stops when it saves less than it costs. The
-	// gap prevents flapping, and also pays for the computation that packing displaces.
+	// Packing starts when the ratio of time saved to time spent exceeds startGain, and stops when it falls below 1. The
+	// gap prevents flapping, and also allows for the CPU time that packing takes from training.
 	startGain = 2.0
 	// While packing is off, one chunk in probeEvery is packed anyway to measure the gain; more often at first. Noticing
 	// a slower link needs no probe.

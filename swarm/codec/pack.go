@@ -129,7 +129,8 @@ func Unpack(dst, src []byte, width int) error {
 	return nil
 }
 
-// unpackPlane decodes the first plane of src and returns it with the rest of src. The plane aliases room or src.
+// unpackPlane decodes the first plane of src and returns it with the rest of src. The plane shares memory with one of
+// the two arguments.
 func (s *scratch) unpackPlane(room, src []byte) (plane, rest []byte, err error) {
 	if len(src) == 0 {
 		return nil, nil, fmt.Errorf("%w: a plane is missing", ErrCorrupt)

@@ -12,7 +12,7 @@ func split(planes [][]byte, src []byte) {
 	}
 }
 
-// join returns the reverse of split.
+// join reverses split.
 func join(dst []byte, planes [][]byte) {
 	switch len(planes) {
 	case 2:
@@ -29,7 +29,7 @@ func evenBytes(v uint64) uint32 {
 	return uint32(v | v>>16)
 }
 
-// spreadBytes returns the reverse of evenBytes: it puts the bytes of v at 0, 2, 4 and 6.
+// spreadBytes reverses evenBytes: it puts the bytes of v at positions 0, 2, 4 and 6.
 func spreadBytes(v uint32) uint64 {
 	x := uint64(v)
 	x = (x | x<<16) & 0x0000ffff0000ffff

@@ -14,7 +14,7 @@ import (
 //   - A member that is the only accuser of two others is banned.
 //   - If it is one member's word against another's, the step is tried again. The third time, the sender is banned.
 //
-// All members keep the charges, since any voter may have to judge them.
+// All members keep the accusations, called charges, since any voter may have to judge them.
 
 const (
 	chargeLife  = 6000 // ticks until a charge is forgotten
@@ -38,7 +38,7 @@ func (c *Core) Accuse(fence, id uint64, what string) {
 	}
 }
 
-// charge records a member's first charge in the current attempt. It returns false for any other charge.
+// charge records a charge and reports whether it counts. A member may make only one, and only in the current attempt.
 func (c *Core) charge(fence, by, against uint64, what string) bool {
 	c.charges = slices.DeleteFunc(c.charges, func(o charge) bool {
 		return c.tick-o.tick > chargeLife || c.st.rank(o.by) < 0 || c.st.rank(o.against) < 0

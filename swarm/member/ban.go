@@ -11,7 +11,7 @@ import (
 // A member that is shown to be at fault is banned. The entry that removes it also blocks its peer id until another
 // member readmits it. A member that was only lost or late may join again (docs/protocol.md, rule 27).
 
-// maxBans is how many bans the log remembers. One more lifts the oldest.
+// maxBans is how many bans the log remembers. Beyond that, each new ban lifts the oldest.
 const maxBans = 256
 
 // Tainted is appended to a view's reason when the run continues from a state that may be wrong.
@@ -67,8 +67,8 @@ func (c *Core) lift(peer string) {
 	}
 }
 
-// noteLie marks a member for a ban because it said something that is false as long as this member leads. No witness is
-// needed: if another member does lead by now, the ban is never committed.
+// noteLie marks a member for a ban because it made a claim that can't be true while this member leads, such as being
+// the leader itself. No witness is needed: if the leader really has changed, the ban is never committed.
 func (c *Core) noteLie(id uint64, what string) {
 	if c.isLeader() && c.lead.term == c.rn.BasicStatus().GetTerm() && c.log.term == c.lead.term && c.peers[id] != nil {
 		c.lead.lies[id] = what
@@ -119,7 +119,7 @@ func (c *Core) blame(b *Blame) bool {
 		return c.eject(who[0], b.What, b.Tainted)
 	}
 	why := fmt.Sprintf("%s %s, and nobody can tell who is wrong", c.names(who), b.What)
-	if c.st.Dispute { // going back once more would lead here again
+	if c.st.Dispute { // another restore would end in the same dispute
 		return c.stopRun(0, why+", for the second time: test the memory of these devices, and "+c.cfg.LastResort)
 	}
 	if !c.heardAll() {

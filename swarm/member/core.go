@@ -79,8 +79,8 @@ type (
 		ID     uint64
 		Reason string
 	}
-	// Ended reports the entry that ends one attempt and begins the next. A member gets these events from the view that
-	// adds it up to the view that removes it.
+	// Ended reports the entry that ends one attempt and begins the next. A member gets these events starting with the
+	// view that adds it, and until a view removes it.
 	Ended struct{ Entry Entry }
 	// Stuck reports why the run can't continue, whenever the reason changes. An empty Reason means that it continues.
 	Stuck struct {
@@ -151,7 +151,7 @@ type peer struct {
 	untimed  uint64 // from its heartbeats; see SetUntimed
 	leaving  string // why it is leaving, or ""
 	saved    string // from its heartbeats: the newest checkpoint that it can read
-	fence    uint64 // the attempt that ready belongs to
+	fence    uint64 // the attempt that its latest Ready belongs to
 	ready    []byte
 	hasReady bool
 	readyAt  uint64   // tick

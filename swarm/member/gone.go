@@ -6,8 +6,8 @@ import (
 	"shoal/swarm/wire"
 )
 
-// The log no longer reaches a removed member, so the others have to tell it. A single member's word is only a hint
-// (docs/protocol.md, rule 30).
+// A removed member no longer receives the log, so the others have to tell it that it was removed. Such a claim from one
+// ordinary member is only a hint (docs/protocol.md, rule 30).
 
 // Removed reports whether id is a former member. A caller that hears from one, even in a handshake, should reply with a
 // ControlGone that carries Applied and Generation.
@@ -21,7 +21,8 @@ func (c *Core) goneFor(id uint64, reason string) *Message {
 	return m
 }
 
-// WhyGone returns the message for a former member: its ban if it has one, and reason otherwise.
+// WhyGone returns the message for a former member. If the member is banned, the message explains the ban. Otherwise it
+// is the given reason.
 func WhyGone(bans []Ban, id uint64, reason string) (why string, banned bool) {
 	if i := slices.IndexFunc(bans, func(b Ban) bool { return b.ID == id }); i >= 0 {
 		return bans[i].refusal(), true

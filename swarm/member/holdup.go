@@ -81,7 +81,7 @@ func (c *Core) activity(id uint64, inWords func(ticks uint64) string) string {
 	return fmt.Sprintf(" (busy with: %s of unit %d)", w.phase, w.unit)
 }
 
-// overloaded reports whether a typical silence of usual ticks points to an overloaded machine.
+// overloaded reports whether a member's usual silence, in ticks, is long enough to suggest an overloaded machine.
 func (c *Core) overloaded(usual uint64) bool { return usual > uint64(2*c.cfg.Timing.Beat) }
 
 // done reports whether a member has finished its part of the current attempt. Only the leader receives Ready messages,

@@ -46,7 +46,7 @@ func (c *Core) act() bool {
 	case c.log.term != c.lead.term && !c.cfg.broken.early || status.LeadTransferee != raft.None:
 		return false
 	case !slices.Contains(c.conf.GetVoters(), c.cfg.ID):
-		return false // it is on its way out, and must not add entries that the new voters might lack
+		return false // this leader is losing its vote, and must not add entries that the new voters might lack
 	case c.over:
 		return c.reconfigure() // so that a member admitted at the last moment learns of the end
 	case c.lead.stopped:
@@ -66,9 +66,10 @@ func (c *Core) propose(r *record) bool {
 	return c.rn.Propose(r.encode()) == nil
 }
 
-// Admit asks the log to admit a peer under the random id that its process chose. If ok is true, the answer is either
-// refused or a later Admitted or Refused event. If ok is false, this member doesn't lead or can't propose now, and the
-// caller should ask Leader or try later. A process whose answer was lost asks again with the same id.
+// Admit asks the log to admit a peer under the random id that its process chose. If ok is true, either Admit returns
+// the reason for a refusal, or an Admitted or Refused event follows. If ok is false, this member doesn't lead or can't
+// propose now, and the caller should ask the leader or try later. A process whose answer was lost asks again with the
+// same id.
 func (c *Core) Admit(m Member) (refused string, ok bool) {
 	defer c.catchPanic()
 	if c.rn == nil {
@@ -96,8 +97,9 @@ func (c *Core) Admit(m Member) (refused string, ok bool) {
 	return "", true
 }
 
-// admitAgain repeats the welcome for a process that doesn't know it was admitted. A member of the view does know, so
-// its request is just an old one. A lost member is about to be removed, and will join under a new id.
+// admitAgain repeats the welcome for a process that doesn't know it was admitted. It ignores a member of the view,
+// whose request must be stale. It also ignores a lost member, which is about to be removed and will join under a new
+// id.
 func (c *Core) admitAgain(id uint64) bool {
 	p := c.peers[id]
 	if p == nil || c.st.rank(id) >= 0 || c.lead.left[id] || c.lost(p) {
@@ -214,7 +216,7 @@ func (c *Core) decide() bool {
 	if d.Work != nil {
 		p.work = d.Work
 	}
-	if d.Saved != nil && p.dispute { // the run has got past it
+	if d.Saved != nil && p.dispute { // a new checkpoint ends the dispute
 		p.dispute = false
 		p.updateWanted()
 	}
@@ -231,8 +233,8 @@ func (c *Core) decide() bool {
 	return c.proposeNext(r)
 }
 
-// readies returns the Ready payloads in rank order, stopping at the first member that isn't ready. An excused member
-// has nil.
+// readies returns the Ready payloads in rank order, stopping at the first member that isn't ready. If the attempt need
+// not wait for that member (see excused), its payload is nil and the list continues.
 func (c *Core) readies() (list [][]byte) {
 	for _, id := range c.st.ViewIDs {
 		switch payload, ok := c.readyOf(id); {

@@ -57,8 +57,8 @@ func (t *Timing) validate() error {
 	return nil
 }
 
-// gone reports whether a member is lost after silent ticks without a sign of life. down means that its link is broken,
-// and usual is its typical silence.
+// gone reports whether a member counts as lost, given how many ticks it has been silent, whether its link is down, and
+// how long it is usually silent.
 func (t Timing) gone(silent uint64, down bool, usual uint64) bool {
 	return silent >= t.silence(t.Suspect, usual) || down && silent >= t.silence(t.Down, usual)
 }
@@ -105,8 +105,8 @@ func (c *Core) replacesDead(m Member) bool {
 	return false
 }
 
-// Quiet reports whether a member has been silent for much longer than usual, and for a third of the time after which it
-// is lost. The path to it may be broken, so the caller should look for another.
+// Quiet reports whether a member's silence is much longer than usual, and has reached a third of the limit at which it
+// counts as lost. The path to it may be broken, so the caller should look for another.
 func (c *Core) Quiet(id uint64) bool {
 	p := c.peers[id]
 	if p == nil || !p.known {

@@ -17,7 +17,7 @@ type plan struct {
 	slow       []uint64
 	dispute    bool
 	view       bool // a view begins
-	rewant     bool // the view stays, and want changes
+	rewant     bool // the target placement changes, but the view does not
 	reason     string
 }
 
@@ -74,8 +74,8 @@ func (c *Core) placePeers(ids []uint64) []place.Peer {
 	return peers
 }
 
-// holders returns the peers that may hold ranges, and the number of backups per range. During a dispute a range gets
-// two backups if there is room, so that a third holder can break the tie next time.
+// holders returns the peers that may hold ranges, and the number of backups per range. After two holders have disagreed
+// (see state.Dispute), a range gets two backups if there is room, so that a third holder can break the next tie.
 func (p *plan) holders() (peers []place.Peer, backups int) {
 	st, room := p.c.st, p.c.cfg.Room
 	peers, backups = p.c.placePeers(p.ids), st.Backups
@@ -97,7 +97,7 @@ func (p *plan) updateWanted() {
 	p.rewant = !p.want.Equal(p.c.st.want)
 }
 
-// move changes the plan's view to the members ids. If that would lose a range, it changes nothing and returns false.
+// move changes the plan's view to the given members. If that would lose a range, it changes nothing and returns false.
 // Callers keep the members' order and append newcomers, so that ranks change as little as possible.
 func (p *plan) move(ids []uint64) bool {
 	st, peers, rank := p.c.st, p.c.placePeers(ids), moves(p.ids, ids)

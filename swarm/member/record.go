@@ -75,8 +75,8 @@ const (
 type Entry struct {
 	Fence uint64 // names the attempt that begins
 	Kind  EntryKind
-	// Payload comes from the last Commit, Retry or Done. It is nil if there has been none since the start or the last
-	// Restore.
+	// Payload comes from the last Commit, Retry or Done. It is nil at the start and after a Restore, until the next
+	// such entry.
 	Payload []byte
 	// Work is each rank's time per microbatch in microseconds, or 0 if unknown. A negative value -w means that the rank
 	// gets no work in this attempt, and that its time was w.
@@ -144,14 +144,14 @@ type recordKind uint8
 const (
 	recordAdmit  recordKind = 1 // Member becomes a learner
 	recordLeave  recordKind = 2 // removes member ID, which is not in the view
-	recordView   recordKind = 3 // a view part; follows a fence
-	recordCommit recordKind = 4 // Body, perhaps a view part; follows a fence
+	recordView   recordKind = 3 // begins a new view; follows a fence
+	recordCommit recordKind = 4 // Body, and perhaps a new view; follows a fence
 	recordRetry  recordKind = 5 // Body; follows a fence
 	recordDone   recordKind = 6 // Body; follows a fence
 	recordStop   recordKind = 7 // Reason, and the ID of any member concerned; Follows 0 matches every fence
 	recordLate   recordKind = 8 // follows a fence
 
-	recordRestore recordKind = 9  // Saved's Name, Lost, and a view part; follows a fence
+	recordRestore recordKind = 9  // Name of the checkpoint, Lost, and a new view; follows a fence
 	recordReadmit recordKind = 10 // lifts the ban on peer Name
 )
 
@@ -164,7 +164,7 @@ type record struct {
 	Body    []byte     `cbor:"7,keyasint,omitempty"`
 	Reason  string     `cbor:"8,keyasint,omitempty"`
 
-	// The view part. If Number is 0 the view is unchanged, though Want may still be set.
+	// The new view. If Number is 0 the view is unchanged, though Want may still be set.
 	Number uint64   `cbor:"5,keyasint,omitempty"`
 	IDs    []uint64 `cbor:"6,keyasint,omitempty"` // in rank order
 	Have   []byte   `cbor:"9,keyasint,omitempty"` // the placement, see encodeMap

@@ -14,8 +14,8 @@ func (c *Core) Snapshot() []byte {
 	return snapshotOf(c.st, c.log.applied, c.log.term, c.conf)
 }
 
-// NextGeneration returns the generation of a log that member self recovers. The upper 32 bits count recoveries. The
-// lower 32 come from self, so that two partitions that both recover get different generations.
+// NextGeneration returns the generation for a recovered log. The upper 32 bits count recoveries. The lower 32 come from
+// the recovering member's id, so that two partitions that both recover get different generations.
 func NextGeneration(generation, self uint64) uint64 {
 	return (generation>>32+1)<<32 | self>>32
 }

@@ -125,8 +125,8 @@ func (c *Core) restoration(without []Member, why string, dispute bool) *record {
 	return r
 }
 
-// resetPace forgets the times of past attempts if there has been a Restore since the one at index before. Members can
-// then load the checkpoint without a deadline, as at the start.
+// resetPace forgets the times of past attempts if there has been a Restore after the given log index. Members can then
+// load the checkpoint without a deadline, as at the start.
 func (c *Core) resetPace(before uint64) {
 	if c.st.Restored != before {
 		c.pace = newPace()

@@ -59,8 +59,8 @@ func (c *Core) lags() []uint64 {
 	return lags
 }
 
-// findSlowNewcomers marks the slow members among those not in before. They get no work until a decision gives them
-// some.
+// findSlowNewcomers marks the slow members among those that have just entered the view. They get no work until a
+// decision gives them some.
 func (p *plan) findSlowNewcomers(before []uint64) {
 	p.slow = slices.DeleteFunc(slices.Clone(p.slow), func(id uint64) bool { return !slices.Contains(p.ids, id) })
 	if !p.c.cfg.Standby {

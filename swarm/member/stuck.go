@@ -50,7 +50,7 @@ func (c *Core) watch() {
 	c.event(Stuck{Missing: lost, Reason: reason})
 }
 
-// unheld counts the ranges whose holders are all in lost.
+// unheld counts the ranges that only the given lost members hold.
 func (c *Core) unheld(lost []Member) (n int) {
 	if len(lost) == 0 {
 		return 0
@@ -184,7 +184,8 @@ func (c *Core) quorumDown() bool {
 	return false
 }
 
-// quorumHeard returns the latest tick up to which a majority of the voters, this leader included, has been heard.
+// quorumHeard returns the latest tick t such that a majority of the voters, this leader included, was heard at t or
+// later.
 func (c *Core) quorumHeard() uint64 {
 	oldest := c.tick
 	for _, voters := range [][]uint64{c.conf.GetVoters(), c.conf.GetVotersOutgoing()} {

@@ -62,7 +62,7 @@ func (c *Core) usualOf(p *peer) uint64 {
 	return max(c.usual, p.silences.usual)
 }
 
-// silence returns how many ticks of silence are suspect, given the usual silence. least is the limit on idle machines.
+// silence returns how many ticks of silence are suspect, given the limit for idle machines and the usual silence.
 func (t Timing) silence(least int, usual uint64) uint64 {
 	return min(max(uint64(least), silenceTimes*usual), uint64(maxStretch*t.Suspect))
 }

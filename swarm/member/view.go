@@ -111,8 +111,9 @@ func moves(from, to []uint64) []int {
 	return rank
 }
 
-// onlyHolders checks that every holder in now already held that range in before. from and to list the members of the
-// old and the new view. So a view can't invent a holder or drop a range's last one (docs/protocol.md, rules 6 and 8).
+// onlyHolders checks that every holder of a range in the new placement also held it in the old one. This keeps a view
+// from inventing a holder or dropping a range's last one (docs/protocol.md, rules 6 and 8). The last two arguments list
+// the members of the old and the new view.
 func onlyHolders(before, now place.Map, from, to []uint64) error {
 	old := moves(to, from)
 	for i := range now.Owner {

@@ -56,7 +56,8 @@ func (c *Core) confChanges() (changes []*raftpb.ConfChangeSingle) {
 	return changes
 }
 
-// votersFor returns how many of the daemons should vote. Surviving one death takes three voters, and two take five.
+// votersFor returns how many of the daemons should vote. It takes three voters to survive one death, and five to
+// survive two.
 func votersFor(daemons int) int {
 	switch {
 	case daemons >= 5:
@@ -187,8 +188,8 @@ func (c *Core) handOver() bool {
 	return c.stopRun(c.cfg.ID, c.removalReason(Member{ID: c.cfg.ID})+"; nobody else can keep the run's log")
 }
 
-// abdicate transfers the lead to another voter, if there is one. It waits while the voters are changing, because its
-// choice might be about to lose its vote.
+// abdicate transfers the lead to another voter, if there is one. It does nothing while the voters are changing, because
+// the successor might be about to lose its vote.
 func (c *Core) abdicate() bool {
 	if c.lead.confTick > 0 || len(c.conf.GetVotersOutgoing()) > 0 {
 		return false

@@ -128,7 +128,7 @@ type Offer struct {
 type Heir uint8
 
 const (
-	NoIdea  Heir = iota // its release predates heirs; a run with such a member has none
+	NoIdea  Heir = iota // its version doesn't support heirs; a run with such a member has no heir
 	NoHeir              // it won't
 	IsAHeir             // it will, if it is the first heir
 )

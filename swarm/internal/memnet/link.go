@@ -25,7 +25,7 @@ type end struct {
 	l             *link
 	peer          *end
 	local, remote string
-	in            [bufferSize]byte // ring buffer of n bytes, starting at first
+	in            [bufferSize]byte // ring buffer that holds n bytes, starting at in[first]
 	first, n      int
 	read, write   deadline
 	gone          bool // this end was closed while the link was mute
