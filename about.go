@@ -12,7 +12,7 @@ const maxLosses = 500
 // About describes a run to someone who is considering joining it. docs/browser.md explains its JSON.
 type About struct {
 	Run     AboutRun     `json:"run"`
-	Link    string       `json:"link"` // to this peer, with its current certificates and the run's secret
+	Link    string       `json:"link"` // for joining via this peer; has its certificates and the run's secret
 	Joining AboutJoining `json:"joining"`
 	Status  Status       `json:"status"`
 	// Losses are pairs of step (from 1) and loss, thinned out evenly to at most 500. A non-finite loss is null in JSON.
@@ -65,7 +65,7 @@ func (l *Live) About() About {
 	return a
 }
 
-// aboutTask describes the task to a peer that would join the given number of members.
+// aboutTask describes the task to a prospective peer, given the run's current number of members.
 func aboutTask(t *task.Task, runID string, members int) (AboutRun, AboutJoining) {
 	r := t.Run
 	run := AboutRun{ID: runID, Name: r.Name, Model: task.ModelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,

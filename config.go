@@ -20,18 +20,20 @@ type Config struct {
 	Data  Dataset
 	Eval  Dataset
 
-	// Files locates the run's data files on this machine, one per line, as in "text:FILE". Their contents must be the
-	// same on every peer. If Files is empty, the starting peer uses the run file's data.path, and a joining peer
-	// fetches the data from the others.
+	// Files lists the paths of the run's data files on this machine, one per line. A path may be prefixed with the kind
+	// of data, as in "text:corpus.txt". The files' contents must be the same on every peer. If Files is empty, the
+	// starting peer uses the run file's data.path, and a joining peer fetches the data from the others.
 	Files string
 	// Cache is the folder for fetched data, or "none" to keep it in memory only. Empty means shoal/chunks under
 	// os.UserCacheDir.
 	Cache string
 
-	// Link names the run to join. If it is empty, the peer starts a run or joins the one that LAN names.
+	// Link is the link of the run to join (see OnLink). Leave it empty to start a run, or to join one by its name on
+	// the local network (see LAN).
 	Link string
-	// Via lists addresses (host:port or multiaddrs) of peers in any run. A joining peer asks them where its run is, and
-	// Link must then have the short form RUN-ID.SECRET. A new run can be found through them.
+	// Via lists the addresses (host:port or multiaddrs) of peers that help with finding a run. They need not be members
+	// of that run. A starting peer publishes its run through them, and a joining peer looks the run up through them.
+	// When joining this way, Link must have the short form RUN-ID.SECRET.
 	Via []string
 	// LAN is the run's name on the local network. A peer that starts a run advertises it under this name, and anyone on
 	// that network may join. A peer with neither RunFile nor Link joins the run with this name.
@@ -39,12 +41,12 @@ type Config struct {
 	// Peers is how many peers a new run waits for, this one included. 0 means 1.
 	Peers int
 
-	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU if there is one that
-	// computes the same bits and has enough memory, and the CPU otherwise.
+	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU that has enough
+	// memory and matches the CPU's results bit for bit. If there is no such GPU, it selects the CPU.
 	Device string
 	// Memory is the number of bytes that this peer offers. It determines the peer's share of the parameters and the
-	// work. 0 means the memory of the machine or container, less the program and a margin. If the shards are kept on a
-	// GPU, 0 means the GPU's free memory.
+	// work. 0 means the memory of the machine or container, minus what the program itself needs and a safety margin. If
+	// the shards are kept on a GPU, 0 means the GPU's free memory.
 	Memory int64
 	// Cores is the number of cores to compute with. 0 means all.
 	Cores int
@@ -59,19 +61,20 @@ type Config struct {
 	// Identity is the file that holds this peer's key. It is created if missing. Empty means a new key for this run.
 	Identity string
 
-	// Out is a folder for the trained model: model.safetensors and config.json, which OpenTrained reads. Empty means that
-	// this peer doesn't keep it.
+	// Out is the folder that receives the trained model, as model.safetensors and config.json (see OpenTrained). Empty
+	// means that this peer doesn't keep the model.
 	Out string
 
-	// SpareOut creates and returns a fallback folder for a model that would otherwise be lost. why is the failure in
-	// the previous folder. It is called repeatedly until a folder works or it returns an error.
+	// SpareOut creates and returns a fallback folder when the trained model can't be written to Out. Its argument is
+	// the error from the last folder tried. Run keeps calling it until a folder works or SpareOut returns an error.
 	//
-	// On a peer without Out, it is called with nil if the starting peer wanted the model and every peer that wanted it
-	// has left.
+	// If the starting peer set Out or SpareOut, and no peer with Out remains in the run, a peer with only SpareOut
+	// keeps the model instead. On that peer, the first call passes a nil error.
 	SpareOut func(why error) (dir string, err error)
 
-	// Checkpoint is the folder for this peer's parts of checkpoints. Peers on one machine may share it. It is required
-	// unless the run file's checkpoint.every is 0, in which case only Live.Pause saves a checkpoint.
+	// Checkpoint is the folder where this peer saves its part of each checkpoint. Peers on one machine may share a
+	// folder. It is required if the run saves checkpoints periodically or resumes from one. If the run file's
+	// checkpoint.every is 0, a checkpoint is saved only by Live.Pause.
 	Checkpoint string
 	// Resume starts the run from the newest good checkpoint in Checkpoint, which must then hold the files of all peers.
 	// If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
@@ -84,22 +87,22 @@ type Config struct {
 	// OnOwnLink is called on every peer with a link for joining through that peer. This link still works after the
 	// starting peer has left.
 	OnOwnLink func(link string)
-	// OnNotice receives lines for the user: for example which GPU was chosen, which checkpoint the run resumes from,
-	// that a checkpoint could not be saved, or that the result depends on the peers. It may be called at any time
-	// before Run returns, one call at a time.
+	// OnNotice receives one-line messages for the user, such as the choice of GPU or a failure to save a checkpoint. It
+	// may be called at any time before Run returns, but never concurrently.
 	OnNotice func(text string)
 	// OnWait is called whenever the number of peers changes before the run starts.
 	OnWait func(have, want int)
 	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
 	OnLost func(reason string)
-	// Progress is called after each step and at the start of each later phase, one call at a time.
+	// Progress is called after each step, and at the start of each Phase that follows training. It is never called
+	// concurrently.
 	Progress func(Progress)
-	// Trace is called for each span of a step, from several goroutines.
+	// Trace is called for each timed event within a step. It may be called from several goroutines.
 	Trace func(fsdp.Event)
 	// OnLive is called once, when this peer has joined, with a handle for observing and controlling the run.
 	OnLive func(*Live)
-	// At and Slow are for tests. The computing goroutine calls At at each point of a step where a fault can be
-	// injected. If Slow is more than 1, this peer computes that many times slower.
+	// The fields At and Slow are for tests. At is a hook for injecting faults: the computing goroutine calls it
+	// whenever it reaches an fsdp.Point. Slow, if greater than 1, slows this peer's computation by that factor.
 	At   func(fsdp.Point)
 	Slow float64
 

@@ -34,11 +34,12 @@ func (l *Live) Memory() (used int64) { return l.live().Memory() }
 // Transports lists the transports of this peer's connections, such as "ws" or "webtransport".
 func (l *Live) Transports() []string { return l.live().Transports() }
 
-// Links returns a link through each other known member that can be dialled. Use them to rejoin if the peer in the
+// Links returns one link for each other known member that can be dialled. Use them to rejoin if the peer in the
 // original link has gone.
 func (l *Live) Links() (links []string) { return l.live().Links() }
 
-// Last reports whether this peer is the only daemon in the run. If so, the run ends when it leaves.
+// Last reports whether this peer is the run's only daemon (a peer that is not a browser). If so, the run ends when this
+// peer leaves.
 func (l *Live) Last() bool { return l.live().Last() }
 
 // Pause stops the run on all members and saves a checkpoint to resume from. Run then returns a *PausedError.

@@ -23,12 +23,13 @@ type PlanConfig struct {
 	RunFile *RunFile
 	Files   string // as in Config
 
-	// Peers is the number of peers. All are assumed to have this machine's kind of cores. 0 means 1.
+	// Peers is the number of peers. Their cores are assumed to be as fast as this machine's. 0 means 1.
 	Peers int
-	// Here is how many of the peers share this machine, as in a testnet. They are measured together. 0 means 1.
+	// The field Here is the number of peers that share this machine, as in a testnet. They are measured together. 0
+	// means 1.
 	Here int
-	// Memory, Cores and Kernel apply to each peer, as in Config. If Memory is 0, the machine's memory is divided by
-	// Here. Cores can't exceed the machine's cores.
+	// Memory, Cores and Kernel apply to each peer, as in Config. If Memory is 0, the peers on this machine share its
+	// memory equally. Cores can't exceed the machine's cores.
 	Memory int64
 	Cores  int
 	Kernel string
@@ -89,8 +90,8 @@ const maxStepSeconds = 1e12
 // planVersion is Plan.Version. It grows when a field changes its meaning or goes away.
 const planVersion = 1
 
-// MakePlan computes a run's memory and traffic from formulas, and measures a peer's step time on this machine. It takes
-// a few seconds and the memory of cfg.Here peers. It returns a *ConfigError if cfg is invalid.
+// MakePlan computes a run's memory and traffic from formulas, and measures a peer's step time on this machine. It runs
+// for a few seconds and uses as much memory as cfg.Here peers would. It returns a *ConfigError if cfg is invalid.
 func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	offered := cfg.Memory != 0
 	if err := cfg.fill(); err != nil {

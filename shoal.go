@@ -7,7 +7,8 @@
 // [MakePlan] predicts what a run will need. [OpenTrained] and [Checkpoints] read the files that a run has written. To
 // train your own model, see package [shoal/model] and examples/ownmodel.
 //
-// This package is only the API. The implementation starts in internal/session, and docs/architecture.md is its map.
+// This package is only the API. The implementation starts in internal/session; see docs/architecture.md for an
+// overview.
 package shoal
 
 import (
@@ -67,7 +68,7 @@ type Progress struct {
 	Peers       int
 }
 
-// ErrEnded is wrapped in Run's error if the run ended without this peer, because it joined or rejoined too late.
+// ErrEnded is wrapped in Run's error if this peer tried to join or rejoin a run that had already ended.
 var ErrEnded = session.ErrEnded
 
 // PausedError is returned by Run, along with a partial report, if the run was paused (see [Live.Pause]). Its fields:

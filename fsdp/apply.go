@@ -168,8 +168,8 @@ func (e *Engine) measureAtRest() {
 	e.res.BackupBytes = meter.Live(kernel.Backups)
 }
 
-// describeState prepares what the next Ready reports about the current state: its hash, the audit and this member's
-// part of a checkpoint, each if it is due. A new view repeats this, since the owners have changed.
+// describeState computes the state hash, makes the audit and saves this member's part of a checkpoint, whichever of
+// these are due. The next Ready reports the results. It runs again in a new view, since the owners have changed.
 func (e *Engine) describeState() error {
 	e.cover, e.audit, e.saved = nil, nil, nil
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step

@@ -122,7 +122,7 @@ func (a *attempt) runPass(kind EventKind, unit int, w *work, f func()) error {
 	f()
 	err := e.dev.Sync()
 	w.busy += e.endSpan(s)
-	if e.checking { // a slow member may have to do all of a fast one's work
+	if e.checking { // extend the deadline: a slow member may be redoing all of a fast one's work
 		e.peers.Untimed()
 	}
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 )
 
 // An audit compares the copies of each range. Every holder reports a short hash of the parameters and the AdamW state,
-// and the leader compares them. They differ only if a member computes incorrectly. If steps were computed with the
-// wrong copy, only the last checkpoint is known to be right, because it was audited.
+// and the leader compares the hashes. They differ only if a member computes incorrectly. If steps have used a corrupt
+// copy, the only state known to be correct is the last checkpoint, because checkpoints are always audited.
 
 const auditBytes = 8 // length of the short hash
 

@@ -7,9 +7,9 @@ import (
 	"shoal/kernel"
 )
 
-// Backups are kept current with gradients. The owner of a range sends its complete sum to the range's backups, and they
-// take the same AdamW step. For each unit, a backup receives one part per owner: the ranges it backs up for that owner,
-// in order.
+// Backups stay up to date by repeating the owner's update. The owner of a range sends its complete gradient sum to the
+// range's backups, and they take the same AdamW step. For each unit, a backup receives one part from each owner. That
+// part holds the sums of the ranges it backs up for that owner, in order.
 
 // route works out who sends which of unit i's sums to whom. It uses only the log, so both ends agree.
 func (a *attempt) route(i int) {
@@ -31,7 +31,7 @@ func (a *attempt) route(i int) {
 	}
 }
 
-// receivers returns the backups of range k, including those being filled.
+// receivers returns the backups of range k, including members that receive the range in this attempt (see fill.go).
 func (a *attempt) receivers(k int) []int {
 	list := slices.Clone(a.e.place.Backups[k])
 	for _, f := range a.fills {
@@ -42,7 +42,7 @@ func (a *attempt) receivers(k int) []int {
 	return list
 }
 
-// backupSum returns the memory for the sum of range k, which this member backs up or is being filled with.
+// backupSum returns the buffer for the sum of range k, which this member backs up or is receiving in a fill.
 func (u *unit) backupSum(k int, r Range) []int32 {
 	for _, f := range u.fills {
 		if f.k == k {

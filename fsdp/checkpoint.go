@@ -8,10 +8,10 @@ import (
 	"shoal/kernel"
 )
 
-// A checkpoint is made between two steps. Every member passes the ranges it owns to its Saver and reports the result in
-// its next Ready. If an owner stores no files (View.NoFiles), a backup saves its ranges. The entry that ends that
-// attempt tells everybody whether the checkpoint is complete (Saved). Resume loads a checkpoint. Where checkpoints are
-// stored is up to the Saver.
+// A checkpoint is made between two steps. Every member passes the ranges it owns to its Saver, which decides where to
+// store them. If an owner stores no files (View.NoFiles), a backup saves that owner's ranges. Each member reports the
+// result in its Ready for the next attempt. The log entry that ends that attempt tells all members whether the
+// checkpoint is complete (see Saved). To load a checkpoint, set Config.Resume.
 
 // Position is where a run stands between two steps. Together with the parameters and the AdamW state, it is all that a
 // member needs to resume.
@@ -71,7 +71,7 @@ type UnitPart struct {
 	dev        kernel.Device
 	progressed func() // called after each chunk
 	chunk      []byte
-	at         [][3]kernel.Buffer // by piece and State: where the numbers are
+	at         [][3]kernel.Buffer // buffers, indexed by piece and State
 }
 
 // Part is one member's part of a checkpoint. It is valid only during Saver.Save.

@@ -2,10 +2,11 @@ package fsdp
 
 import "slices"
 
-// A non-finite gradient makes everybody skip the step, and a huge one makes everybody round more coarsely. So the
-// leader first treats either as a claim: it retries the step and gives the claimants no work. If the others get the
-// same result, the claim stands. If not, the claimant is at fault, and its report has not changed the run. The second
-// attempt includes an audit, because an owner with damaged state makes everybody compute such numbers.
+// A non-finite gradient makes all members skip the step, and a huge one makes them all round more coarsely. The leader
+// therefore treats a report of either as an unverified claim. It retries the step and gives no work to the members that
+// made the claim. If the others get the same result, the claim stands. If not, the claimant is at fault, and its report
+// has not changed the run. The retry includes an audit, because an owner with damaged parameters would cause such
+// gradients on every member.
 
 const (
 	maxGrowth = 16 // a gradient may grow by 2^maxGrowth in one step without a check

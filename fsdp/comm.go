@@ -27,13 +27,14 @@ type Collectives interface {
 	// goes to sink. The returned context is cancelled as soon as a log entry ends the attempt.
 	Begin(ctx context.Context, fence uint64, sink Sink) (context.Context, error)
 
-	// AllGather sends mine to every other member r for which takes[r] is set (nil means all), and fills parts[r] with
-	// member r's data. This member's entry in parts is left alone. Lengths are in bytes and agreed in advance. Any may
-	// be 0, and all parts are empty on a member that only sends. width is the size of one element. tag names the
-	// collective within its attempt; every member passes the same tags and takes in the same order.
+	// AllGather sends this member's data (the argument mine) to every other member r for which takes[r] is set, or to
+	// all members if that slice is nil. It fills parts[r] with member r's data, and leaves this member's own entry
+	// alone. Lengths are in bytes and agreed in advance. Any length may be 0, and all parts are empty on a member that
+	// only sends. width is the size of one element. tag identifies the collective within its attempt. Every member must
+	// pass the same sequence of (tag, takes) pairs.
 	//
-	// AllGather returns at once. wait blocks until all parts have arrived; they then belong to the caller. given blocks
-	// until every receiver has mine, which must not change until then.
+	// AllGather returns two functions without blocking. wait() blocks until all parts have arrived; they then belong to
+	// the caller. given() blocks until every receiver has this member's data, which must not change until then.
 	AllGather(ctx context.Context, tag uint32, width int, mine []byte, takes []bool,
 		parts [][]byte) (wait, given func() error)
 

@@ -98,7 +98,7 @@ type Config struct {
 	Backups int
 
 	// Export receives the final parameters, one tensor at a time (see View.Exporting and View.Spared). The values are
-	// valid only during the call. If a member is lost during the export, it starts over.
+	// valid only during the call. The export starts over if a member is lost partway through.
 	Export func(p model.Param, values []float32) error
 
 	// Progress, if set, is called after each Commit and Retry with the losses and hashes of all steps so far. The

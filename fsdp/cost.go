@@ -44,10 +44,11 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 
 // correctCosts raises the costs that members report to match what the others observed.
 //
-// A member is done when its last gradient has reached the owners. Much of that time may be waiting that is nobody's
-// fault, as on slow links. So we assume that the member computed for the same fraction of its time as the last other
-// member to finish. It is charged all of that if it finished last, and half otherwise. A false cost or a slow link
-// therefore gains a member extra work only until it finishes last.
+// A member has finished when its last gradient reaches the owners. Much of the time until then may be waiting that is
+// nobody's fault, as on slow links. To estimate a member's compute time, we take whichever other member finished last,
+// and assume that both spent the same fraction of their time computing. The last member to finish is charged at least
+// this estimate, and the rest at least half of theirs. So a member that understates its cost or has a slow link stops
+// gaining work once it is the last to finish.
 func correctCosts(shares []Share, old []int64, members []ready) {
 	type finisher struct {
 		rank        int
@@ -103,11 +104,11 @@ func arrived(rank int, members []ready) int64 {
 // weight of 1/4, or the measurement itself if the cost has more than doubled or halved. A member that computed nothing
 // keeps its cost.
 //
-// A single slow step, even the first, raises the cost at most fourfold. Trials are exempt from this limit, since the
-// member was slow before.
+// A single slow step, even the first, raises the cost at most fourfold. Trials (see deal.go) are exempt from this
+// limit, since the member was already slow.
 //
-// A member that sat out for being late gets at least twice its old cost, and enough that it only gets trials. It is
-// back soon after a brief hiccup, but gets ever fewer trials if it stays late.
+// If a member was given no work because it was late, its cost at least doubles, and rises far enough that it gets only
+// trials. The member recovers quickly from a brief hiccup, but its trials become rarer if it stays late.
 //
 // In inexact formats the sums depend on who computes what, so measured times are ignored and only lateness counts.
 func (d *Decider) updateCosts(step int, old []int64, members []ready) []int64 {

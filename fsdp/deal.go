@@ -18,8 +18,8 @@ const NoWork = -1
 // maxCost is the upper bound on the cost of a microbatch, in microseconds.
 const maxCost = 1 << 40
 
-// A member that is too slow to get any work gets an occasional trial, in case it has become faster. The more a trial
-// costs, the rarer it is, so that all trials together take at most 1/trialShare of the time.
+// A member that is too slow to get any work is occasionally given one microbatch as a trial, in case it has become
+// faster. The more a trial costs, the rarer it is, so that all trials together take at most 1/trialShare of the time.
 const (
 	trialShare = 32
 	trialLeast = 8 // minimum number of steps between trials
@@ -143,8 +143,9 @@ func finishTime(m int, cost []int64) int64 {
 	return hi
 }
 
-// last chooses the n members that get one microbatch less, because by time end the members could finish n more than
-// exist. It picks the slowest of those that finish exactly at end. Equal members take turns.
+// last chooses n members that each get one microbatch fewer. It is needed when the members could finish n more
+// microbatches by the end time than the step has. It picks the slowest of those that finish exactly at the end time.
+// Equally fast members take turns.
 func last(step int, end int64, n int, cost []int64) []int {
 	groups := map[int64][]int{} // by cost: ranks
 	var slowest []int64

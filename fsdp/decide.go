@@ -42,7 +42,8 @@ func (d *Decider) next(prev *Outcome) (step, retries, updates, bad int, exps []i
 	}
 }
 
-// Decide is Judge for anonymous, trusted members. next is the work of the next attempt. An error ends the run.
+// Decide is like Judge, but treats the members as anonymous and trusted. Its results are the Verdict's Kind, Payload
+// and Work. An error ends the run.
 func (d *Decider) Decide(
 	prev []byte, work []int64, readies [][]byte,
 ) (kind EntryKind, payload []byte, next []int64, err error) {
@@ -285,9 +286,9 @@ func notFinite(exps []int16) int {
 	return -1
 }
 
-// nextExponents follows the maxima just seen, but lets an exponent fall by at most one per step. Late in training, a
-// batch with one mistake has far larger gradients than a batch with none, so a range that followed every dip would keep
-// overflowing. A tensor whose gradient was all zero keeps its exponent.
+// nextExponents returns the exponents for the next step. They track the largest gradients just seen, but fall by at
+// most one per step. Late in training, a batch with one wrong prediction has far larger gradients than a batch with
+// none, so following every dip would cause repeated overflows. A tensor whose gradient was all zero keeps its exponent.
 func nextExponents(exps, seen []int16) []int16 {
 	next := make([]int16, len(exps))
 	for t, e := range seen {

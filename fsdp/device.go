@@ -97,9 +97,10 @@ func (t *tracker) freeStep() {
 	clear(t.live)
 }
 
-// concurrentBytes limits the memory for processing several microbatches' gradients, or several pieces of state, at
-// once. A quarter of Config.ActivationBudget is a second limit. If two don't fit, all cores work on one, whose ops are
-// then large enough to split. A layer's forward pass needs temporary memory of a similar size.
+// concurrentBytes limits the memory used by concurrent tasks, each of which processes one microbatch's gradients or one
+// piece of state. That memory is also limited to a quarter of Config.ActivationBudget. If two tasks don't fit, all
+// cores work on a single task, whose ops are then large enough to split. A layer's forward pass needs temporary memory
+// of a similar size.
 const concurrentBytes = 32 << 20
 
 // concurrency returns how many tasks may run at once if each needs this many elements.

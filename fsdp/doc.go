@@ -17,7 +17,7 @@
 //
 // One step, in reading order:
 //
-//	step.go       conducts the step; start here
+//	step.go       drives the step; start here
 //	forward.go    the forward pass
 //	backward.go   the backward pass
 //	reduce.go     gradients go to their owners, which add them up

@@ -37,8 +37,8 @@ type Result struct {
 	First    time.Duration // the part of Wall up to the first commit, which includes start-up
 	Steps    int           // committed steps that this member took part in after its first
 	Times    Times         // the breakdown of Wall - First, failed attempts included
-	// Timeline holds up to MaxEvents events of TimelineStep, from the previous commit (time 0) to the step's own. It is
-	// empty unless this member saw both commits.
+	// Timeline holds up to MaxEvents events of the step that TimelineStep selects, from the previous commit (time 0) to
+	// that step's commit. It is empty unless this member saw both commits.
 	Timeline []Event
 
 	// Memory at rest, measured between two steps.

@@ -8,7 +8,7 @@ import (
 )
 
 // A member that receives a NaN parameter computes NaN through no fault of its own, so it records the sender. When the
-// claim is checked, owners report whether they really have such a parameter.
+// leader checks that member's report (see claim.go), each owner says whether it really has a non-finite parameter.
 
 // inspect notes the ranks whose part of a gathered unit is not finite.
 func (a *attempt) inspect(g *gathering) {

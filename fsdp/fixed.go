@@ -13,9 +13,10 @@ import (
 // Gradients are quantized and summed as integers, because an integer sum, unlike a float sum, does not depend on order.
 // Tensor t has an exponent E_t with |g| <= 2^E_t, and a microbatch's gradient becomes round(g * 2^(F-E_t)).
 //
-// In fixed32, F leaves room in 31 bits for the sum of all microbatches and a 16-fold growth. In fixed16, each summand
-// has room for that growth in 16 bits, which halves the traffic. Rounding to nearest would then lose small gradients
-// for good, so fixed16 rounds stochastically, which preserves their mean.
+// F is the number of fraction bits. In fixed32, it is chosen so that the sum of all microbatches fits in 31 bits even
+// if gradients grow 16-fold. In fixed16, it is chosen so that each summand fits in 16 bits after such growth, which
+// halves the traffic. At that precision, rounding to nearest would always lose small gradients, so fixed16 rounds
+// stochastically, which preserves their mean.
 
 // Special exponent values.
 const (
@@ -138,8 +139,8 @@ func (f *fixed) factor(o *Outcome, tensor int) float32 {
 	return float32(math.Ldexp(float64(o.Scale), int(o.Used[tensor])-f.fraction))
 }
 
-// fractionBits returns the largest F, up to top, for which the sum fits. m is the number of microbatches in the global
-// batch, and uses is the most stages that share one tensor.
+// fractionBits returns the largest F <= top for which the sum fits. m is the number of microbatches in the global
+// batch. The last argument is the maximum number of stages that share one tensor.
 func fractionBits(top, m, uses int) int { return min(top, 26-bits.Len(uint(m*max(uses, 1)-1))) }
 
 // exponentOf returns the smallest E with x <= 2^E, for x >= 0.

@@ -64,7 +64,7 @@ type format interface {
 	// addHere adds this member's own part of the local sum to the total without a download. It reports whether it
 	// could.
 	addHere(e *Engine, u *unit, sum kernel.Buffer) bool
-	// add adds a piece of a member's local sum to the total, own, starting at element offset. The caller holds u.mu.
+	// add adds a piece of a member's local sum to the total, at own[offset:]. The caller holds u.mu.
 	add(u *unit, own []int32, source, offset int, data []byte)
 	// finish completes the total once every local sum has arrived. The caller holds u.mu.
 	finish(u *unit, own []int32)

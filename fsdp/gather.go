@@ -14,7 +14,8 @@ type gathering struct {
 	wait    func() error
 }
 
-// share deals m microbatches and returns this member's share. step only determines whose turn it is.
+// share divides m microbatches among the members and returns this member's share. The step number only rotates the work
+// among equally fast members.
 func (a *attempt) share(step, m int) Share {
 	shares := Deal(step, m, a.e.work)
 	a.takes = make([]bool, len(shares))

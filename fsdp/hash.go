@@ -59,7 +59,7 @@ func cover(lo, hi, n int, data []byte) []Node {
 	return list
 }
 
-// subtree returns the hash of the node at the given level whose first leaf is at. data holds n leaves.
+// subtree returns the hash of a node, given the index of its first leaf and its level. data holds n leaves.
 func subtree(at, level, n int, data []byte) [sha256.Size]byte {
 	if level == 0 {
 		return hashLeaf(data[at*Granule*4 : min(len(data), (at+1)*Granule*4)])
@@ -134,7 +134,7 @@ func (r *Result) hashed(step int, h Hash) {
 	}
 }
 
-// stateHash joins the covers of all owners: covers[i][v] are owner i's nodes of vector v.
+// stateHash computes the state hash from all owners' nodes: covers[i][v] are owner i's nodes of vector v.
 func stateHash(l *Layout, covers [][][]Node) (string, error) {
 	h := sha256.New()
 	h.Write([]byte{2})

@@ -9,7 +9,8 @@ import (
 )
 
 // holding is the state of a part of a unit: its parameters (p), AdamW state (m, v) and this step's gradient sum (acc).
-// The runs are stored back to back in p, trained ones first. m, v and acc contain only the trained runs.
+// The part consists of runs of consecutive elements, which are stored back to back in p, trained ones first. m, v and
+// acc contain only the trained runs.
 type holding struct {
 	runs    []run
 	trained int // elements that are trained
@@ -73,8 +74,8 @@ func (e *Engine) freeHolding(h *holding) {
 	h.acc = nil
 }
 
-// find returns the index in p of the unit's element off, and the length of its run from there. n is 0 if h doesn't hold
-// the element.
+// find converts an offset in the unit to an index in h.p. n is the number of elements from there to the end of the run,
+// or 0 if h doesn't hold that offset.
 func (h *holding) find(off int) (at, n int) {
 	for _, r := range h.runs {
 		if r.off <= off && off < r.off+r.n {
@@ -85,8 +86,8 @@ func (h *holding) find(off int) (at, n int) {
 	return 0, 0
 }
 
-// each calls f for each piece of a tensor that h holds. The piece has n elements, starting at index off in the unit and
-// at index at in p.
+// each calls f for each piece of a tensor that h holds. It passes the tensor's span, the piece's offset in the unit,
+// its length, and its index in h.p.
 func (h *holding) each(u *UnitLayout, f func(s Span, off, n, at int)) {
 	at := 0
 	for _, r := range h.runs {

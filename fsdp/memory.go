@@ -3,9 +3,9 @@ package fsdp
 import "cmp"
 
 // Need estimates the bytes that this member needs for parameters, gradients and optimizer state in the view
-// c.Start.View, backups included. rest applies between steps. peak adds gathered units and gradients in flight. Without
-// a view, the member is assumed to be alone. A member that holds nothing yet is assumed to get an equal share of the
-// model and of c.Backups copies.
+// c.Start.View, backups included. The first result is the memory at rest, between steps. The second is the peak, which
+// adds gathered units and gradients in flight. Without a view, the member is assumed to be alone. A member that holds
+// nothing yet is assumed to get an equal share of the model and of its backups (see c.Backups).
 //
 // Activations are not included; they depend on the model and the microbatch. Neither are the gradients of additional
 // microbatches computed concurrently, whose number adapts to the available memory.

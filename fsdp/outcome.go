@@ -36,7 +36,7 @@ type Outcome struct {
 	EvalLoss   float64
 	EvalCount  int64
 	Correct    int64
-	MemberRows [][]byte // in rank order, at the end; before it, see [Note: pausing]
+	MemberRows [][]byte // by rank, once the run ends; for its earlier use, see [Note: pausing]
 
 	Notes notes // for the next decision; members don't read them
 }

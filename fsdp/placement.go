@@ -88,7 +88,7 @@ func (p *placement) place(i int) unitPlace {
 	return x
 }
 
-// runs returns the ranges of a unit for which has is true, with adjacent ones merged.
+// runs returns each range k of a unit for which has(k) is true, with adjacent ranges merged.
 func (p *placement) runs(unit int, has func(k int) bool) []run {
 	u := &p.layout.Units[unit]
 	var list []run

@@ -167,7 +167,7 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 }
 
 // awaitSums waits for the sums and fills of every range that this member holds or is about to hold. It need not wait
-// for this member's backups: they confirm their copies with their own Ready, which the commit requires.
+// for outgoing sums to reach their backups: each backup confirms receipt with its own Ready, which the commit requires.
 func (a *attempt) awaitSums() error {
 	defer a.e.endSpan(a.e.startSpan(TraceSum, -1))
 	if err := a.reclaim(&a.sending, 0); err != nil {

@@ -82,7 +82,7 @@ func (c *Company) reach(ctx context.Context, rank int, w waypoint) (wait func() 
 	}
 }
 
-// has reports whether p has reached waypoint w as often as at has, or is further along.
+// has reports whether p has caught up with the other pace at waypoint w, or is further along.
 func (p *pace) has(w waypoint, at *pace) bool {
 	return p.gone || p.attempt > at.attempt || p.attempt == at.attempt && (p.done[w] >= at.done[w] || p.done[readies] > 0)
 }

@@ -82,7 +82,7 @@ func (r *rehearsal) carry(g Given) (wait func() error) {
 	return r.network(g)
 }
 
-// AllGather implements Comm. The others' parts are filled with copies of mine.
+// AllGather implements Comm. The others' parts are filled with copies of this member's data.
 func (r *rehearsal) AllGather(ctx context.Context, _ uint32, width int, mine []byte, takes []bool,
 	parts [][]byte) (wait, given func() error) {
 	var to []int

@@ -23,8 +23,8 @@ func (sched *schedule) backward() []pass { return sched.passes[sched.stages:] }
 // stays gathered from its first use to its last. Any other unit is released when the schedule moves on, so at most the
 // root and two others are held at once.
 //
-// This is where mesh.reshard takes effect. If it is false, keep is set, and units stay gathered until their backward
-// pass is over.
+// This is where mesh.reshard takes effect. With mesh.reshard: false, the keep flag is true, and units stay gathered
+// until their backward pass is over.
 func newSchedule(units []int, training, keep bool) schedule {
 	sched := schedule{stages: len(units)}
 	for s, u := range units {

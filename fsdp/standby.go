@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Every step waits for each holder's parameters, sums and Ready. So the leader identifies slow members, and the log
-// gives them no state if the others have room: they are on standby. A slow member still gets the microbatches that it
-// can finish in time.
+// Every step waits for each holder's parameters, sums and Ready, so one slow holder delays all members. The leader
+// therefore puts slow members on standby if the others have room for their state. A member on standby holds no state,
+// but still gets the microbatches that it can finish in time.
 
 const (
 	slowTimes = 3 // a member is slow if it takes this many times as long as the others
@@ -64,7 +64,7 @@ func (d *Decider) findSlow(a *Attempt, o *Outcome, old, work []int64, members []
 		}
 		cost, lags := members[r].Cost, members[r].sure > slowTimes*usual || member.Lag > 0 || hasSlowLink(r, held, members)
 		switch {
-		case !member.Slow && old[r] < 0: // it was late, which is too expensive to repeat often
+		case !member.Slow && old[r] < 0: // lateness is expensive, so it counts as several measurements
 			n += inARow / 2
 		case !member.Slow && lags, member.Slow && !lags && cost > 0 && 2*cost <= slowTimes*usual:
 			n++

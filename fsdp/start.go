@@ -55,8 +55,8 @@ func (e *Engine) loadHistory(last *Outcome) {
 	}
 }
 
-// enter begins the first view. If made is set, nothing has been committed yet, and this member initializes its ranges
-// itself.
+// enter begins the first view. made == true means that nothing has been committed yet, so this member initializes its
+// ranges itself.
 func (e *Engine) enter(v *View, made bool) error {
 	if v.Rank < 0 {
 		return ErrLeft

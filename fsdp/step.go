@@ -8,7 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// This file conducts the training step. Read it from top to bottom. Each attempt at a step has three parts:
+// This file drives the training step. Read it from top to bottom. Each attempt at a step has three parts:
 //
 //	compute   forward, backward and reduce; changes no parameters and yields a report
 //	decide    the leader turns all members' reports into a log entry (decide.go)
@@ -71,7 +71,8 @@ func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 	return entry, err
 }
 
-// compute does this member's part of an attempt and returns its report. After the last step, that is the evaluation.
+// compute does this member's part of an attempt and returns its report. After the last step, it evaluates the model
+// instead of training it.
 func (a *attempt) compute() (*ready, error) {
 	e := a.e
 	report := &ready{Step: e.step, Finite: true, Cover: e.cover, Audit: e.audit, Saved: e.saved}

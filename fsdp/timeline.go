@@ -49,7 +49,7 @@ func (w *stopwatch) start(now time.Duration) {
 	w.at, w.since = &w.times.Idle, now
 }
 
-// turn switches to counting the field to, and returns the previous field.
+// turn starts adding time to the given field, and returns the field that was being counted before.
 func (w *stopwatch) turn(to *time.Duration, now time.Duration) (before *time.Duration) {
 	before = w.at
 	if before != nil { // nil before the first attempt
@@ -71,7 +71,7 @@ func TimelineStep(steps int) int { return steps - 1 - min(steps, 10)/2 }
 // MaxEvents is the most events that a member keeps for one step. The shortest ones are dropped.
 const MaxEvents = 256
 
-// lane records the events of one step, from the previous commit to the step's own.
+// lane records the events of one step, from the previous commit to that step's commit.
 type lane struct {
 	on     atomic.Bool
 	zero   time.Duration // when the step before was committed

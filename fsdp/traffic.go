@@ -52,8 +52,8 @@ func Received(c *Config, retried []int) int64 {
 	return total + p.evaluated(c, once, kept)
 }
 
-// evaluated returns the bytes of parameters received in the evaluation. once is the cost of gathering every unit one
-// time. kept means that the strategy keeps parameters whole.
+// evaluated returns the bytes of parameters received in the evaluation. Its last two arguments are the bytes needed to
+// gather every unit once, and whether the strategy keeps parameters unsharded.
 func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
 	if c.Eval == nil {
 		return 0
@@ -71,8 +71,8 @@ func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
 	return n
 }
 
-// reduced returns the bytes of gradients received in a step. given and summed are the bytes per element of a local sum
-// and of the total.
+// reduced returns the bytes of gradients received in a step. Its last two arguments are the bytes per element of a
+// local sum and of the total.
 func (p *placement) reduced(shares []Share, given, summed int64) (n int64) {
 	givers := int64(0)
 	for r, s := range shares {
@@ -97,9 +97,9 @@ func (p *placement) reducedOf(unit int, givers, given, summed int64) int64 {
 	return n
 }
 
-// Edges returns the part of a step's traffic that computation can't hide, in bytes of tensors received when all members
-// compute. first is the parameters needed before computing can begin. last is the final gradients and their backup
-// sums. gathers is the number of consecutive gathers in a step. c is the same as for Received.
+// Edges returns the part of a step's traffic that can't overlap with computation, assuming that all members compute.
+// Its results are the bytes of parameters received before computing can begin, the bytes of the final gradients and
+// their backup sums, and the number of consecutive gathers in a step. c is the same as for Received.
 func Edges(c *Config) (first, last int64, gathers int) {
 	p := c.placement()
 	if p == nil {

@@ -47,14 +47,14 @@ func (c *Ctx) AllowFrozen() {
 	c.Ops = &c.frozen
 }
 
-// Temp returns n float32 that are freed when this call of Forward or Backward returns.
+// Temp returns a buffer of n float32 values. It is freed when this call of Forward or Backward returns.
 func (c *Ctx) Temp(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
 	c.temps = append(c.temps, b)
 	return b
 }
 
-// Keep returns n float32 that Forward fills for Backward. Backward gets the i-th such buffer from Kept(i).
+// Keep returns a buffer of n float32 values for Forward to fill. Backward gets the i-th such buffer from Kept(i).
 func (c *Ctx) Keep(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
 	c.kept = append(c.kept, b)
@@ -64,7 +64,7 @@ func (c *Ctx) Keep(n int) kernel.Buffer {
 // Kept returns the i-th buffer (from 0) that Forward got from Keep.
 func (c *Ctx) Kept(i int) kernel.Buffer { return c.kept[i] }
 
-// Out returns n float32 for the layer's result. The layer's caller frees them.
+// Out returns a buffer of n float32 values for the layer's result. The layer's caller frees it.
 func (c *Ctx) Out(n int) kernel.Buffer { return c.dev.Alloc(kernel.Activations, kernel.F32, n) }
 
 // Predict records the model's answer for each label, from logits (rows, cols). The last stage of a classifier or

@@ -86,7 +86,7 @@ type Layer interface {
 	Backward(c *Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) kernel.Buffer
 }
 
-// Spec is the number of values that one sample has. A model reads floats (images) or tokens (text).
+// Spec says how many values of each kind one sample has. A model reads floats (images) or tokens (text).
 type Spec struct {
 	Floats int // float32 inputs
 	Tokens int // int32 token ids

@@ -1,4 +1,4 @@
-// Package checkpoint keeps checkpoints of a run in a folder, and reads them for any number of peers.
+// Package checkpoint stores a run's checkpoints in a folder. A run can resume from them with any number of peers.
 //
 //	DIR/run.json                 the run that these checkpoints belong to
 //	DIR/lock                     the id of the run that is using the folder

@@ -150,7 +150,7 @@ func readManifest(path string, step int) (*Manifest, string, error) {
 	return m, hash, nil
 }
 
-// readSmall reads a file that is at most as long as a manifest.
+// readSmall reads a file of at most maxManifest bytes.
 func readSmall(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -216,8 +216,8 @@ func SetAside(e Entry) error {
 	return durable.Rename(e.Path, e.Path+damaged)
 }
 
-// prune removes all but the newest keep checkpoints up to step, and tidies the ones it keeps. It leaves later steps
-// alone. Other peers may prune the same folder at the same time.
+// prune removes old checkpoints, leaving the given number of recent ones, which it tidies. It ignores checkpoints after
+// the given step. Other peers may prune the same folder at the same time.
 func prune(dir string, step, keep int) error {
 	entries, err := List(dir)
 	if err != nil {

@@ -58,8 +58,8 @@ func Open(e Entry) (*Checkpoint, error) {
 	return c, nil
 }
 
-// Newest returns the hash of the newest checkpoint in dir that fits and has all its files, or "". It doesn't verify the
-// files.
+// Newest returns the hash of the newest checkpoint e in dir that satisfies fits(e) and has all its files, or "" if
+// there is none. It doesn't verify the files.
 func Newest(dir string, fits func(e Entry) bool) string {
 	entries, err := List(dir)
 	if err != nil {
@@ -178,7 +178,7 @@ func (c *Checkpoint) trust(name string) error {
 	return c.open(name)
 }
 
-// Read fills dst with a tensor's elements, starting at first. They may come from the files of several owners.
+// Read fills dst with a tensor's values, starting at index first. They may come from the files of several owners.
 func (c *Checkpoint) Read(s fsdp.State, name string, first int, dst []float32) error {
 	key := prefix[s] + name
 	for len(dst) > 0 {

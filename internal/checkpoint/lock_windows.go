@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases it. Windows
-// locks are mandatory, so it locks a byte far past the content. They can't be converted, so it unlocks first.
+// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases the lock. On
+// Windows a lock blocks access to the locked bytes, so we lock a byte far past the content. Windows also can't convert
+// between shared and exclusive locks, so we unlock first.
 func lock(f *os.File, exclusive bool) error {
 	at := &windows.Overlapped{OffsetHigh: 1}
 	how := uint32(windows.LOCKFILE_FAIL_IMMEDIATELY)

@@ -43,7 +43,7 @@ func modelBytes(m model.Model) int64 {
 	return need
 }
 
-// checkRoom returns an error if dir's disk is known to have fewer than need bytes free.
+// checkRoom returns an error if dir's disk is known to lack the given number of free bytes.
 func checkRoom(dir, what string, need int64) error {
 	if free, ok := sysinfo.FreeBytes(dir); ok && free < need {
 		return fmt.Errorf("%s needs %s, and the disk of %s has %s left", what, report.Bytes(need), dir, report.Bytes(free))

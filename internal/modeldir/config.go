@@ -39,7 +39,7 @@ type Config struct {
 }
 
 // ownType is the prefix of model_type for models other than GPT. Without it, other programs would mistake the model for
-// their own vision transformer, miss its tensors, and continue with random parameters.
+// their own vision transformer, fail to find the tensors they expect, and continue with random parameters.
 const ownType = "shoal-"
 
 // endOfText is GPT-2's token between texts, which programs assume unless config.json says otherwise.

@@ -84,8 +84,8 @@ func (m *Model) read(name string, first int, dst []float32) error {
 	return m.file.ReadAt(name, first, kernel.Bytes(dst))
 }
 
-// Verify repeats what the run did after its last step. It evaluates the model if full has held-out samples, and checks
-// that the state hash matches config.json.
+// Verify repeats what the run did after its last step. It evaluates the model if the given task has held-out samples,
+// and checks that the state hash matches config.json.
 func (m *Model) Verify(ctx context.Context, dev kernel.Device, full *task.Task) (*fsdp.Result, error) {
 	res, err := withParameters(ctx, full, dev, m.read)
 	if err == nil && res.StateHash != m.Config.StateHash {
@@ -96,7 +96,8 @@ func (m *Model) Verify(ctx context.Context, dev kernel.Device, full *task.Task) 
 	return res, err
 }
 
-// withParameters runs zero steps on one peer, with parameters from read. That yields the evaluation and state hash.
+// withParameters computes the evaluation and state hash of the parameters that the read function supplies. It does so
+// by running zero steps on one peer.
 func withParameters(ctx context.Context, t *task.Task, dev kernel.Device,
 	read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
 	c := t.EngineConfig()

@@ -51,7 +51,7 @@ func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 	return safetensors.Create(filepath.Join(dir, modelFile), list, map[string]string{"format": "pt"})
 }
 
-// move switches to a spare folder. why is the failure in the previous folder, or nil if there was no folder.
+// move switches to a spare folder. Its argument is the error from the previous folder, or nil if there was no folder.
 func (w *Writer) move(why error) error {
 	if w.Spare == nil {
 		return why

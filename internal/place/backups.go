@@ -22,7 +22,7 @@ func (d *dealer) chooseBackups(have Map) {
 	}
 }
 
-// safe reports whether a daemon holds range i. It is also true if there are no daemons.
+// safe reports whether a daemon (a peer that is not a browser) holds range i. It is also true if there are no daemons.
 func (d *dealer) safe(i int) bool { return !d.daemons || d.daemonsExcept(i, -1) > 0 }
 
 // daemonsExcept counts the daemons that hold range i, ignoring one rank.

@@ -77,9 +77,9 @@ func perWeight(x, wx, y, wy int64) int {
 	return 1
 }
 
-// Missing lists the fills that lead from have to want. The senders, which are the owners in have, take turns so that
-// all of them send at once. Each starts with the ranges that have the fewest holders. A range that nobody holds can't
-// be filled.
+// Missing lists the fills needed to get from the current map (have) to the target map (want). The list alternates among
+// the current owners, so that they can all send at the same time. Each owner starts with the ranges that have the
+// fewest holders. A range that nobody holds can't be filled.
 func Missing(have, want Map) []Fill {
 	var donors [][]Fill // by rank
 	total := 0
@@ -120,7 +120,8 @@ func (m Map) Apply(fills []Fill) Map {
 	return after
 }
 
-// Settle returns have, with each range switched to want if all its wanted holders already hold it.
+// Settle returns the current map (have), updated to match the target map (want) for each range that all of its target
+// holders already hold.
 func Settle(have, want Map) Map {
 	after := have.Clone()
 	for i := range have.Owner {

@@ -21,6 +21,6 @@
 //	change.go    Survive, Missing, Settle
 //	want.go      Start and Want: owners
 //	backups.go   Want: backups
-//	standby.go   which slow peers can be spared
+//	standby.go   which slow peers need not hold any ranges
 //	even.go      how loads are evened out with few moves
 package place

@@ -72,7 +72,7 @@ func (e *evener) neediest(full []bool) int {
 	return best
 }
 
-// feed moves one range to rank to, from the most overloaded rank that has a suitable one.
+// feed moves one range to the given rank, taking it from the most overloaded rank that has a suitable one.
 func (e *evener) feed(to int) bool {
 	var donors []int
 	for r, may := range e.may {

@@ -5,12 +5,12 @@ import "slices"
 // Room reports whether a peer of this weight has the memory to hold this many elements.
 type Room func(weight, elements int64) bool
 
-// StandBy returns peers with Standby set for as many of the slow ranks as the others can do without. If some are
-// needed, they are taken from the front of slow.
+// StandBy returns the peers with Standby set on as many of the slow ranks as possible. If some slow ranks must hold
+// ranges, they are chosen in the order listed.
 //
-// Slow daemons are needed until there are enough daemons to hold all copies of a range. Browsers don't count here,
-// because a run without daemons is over whatever its browsers hold. After that, slow peers of either kind are added
-// until everybody has enough room.
+// First, slow daemons are chosen until there are enough daemons to hold all copies of a range. Browsers don't count
+// here, because a run ends when its last daemon is gone, no matter what the browsers hold. Then slow peers of either
+// kind are chosen until every peer has room for its share.
 func StandBy(ranges []Range, peers []Peer, backups int, slow []int, room Room) []Peer {
 	if len(slow) == 0 {
 		return peers

@@ -77,7 +77,7 @@ func newDealer(ranges []Range, peers []Peer, backups int) *dealer {
 	return d
 }
 
-// shares divides n among the peers in may by weight, or equally if all their weights are 0.
+// shares divides n by weight among the ranks r for which may[r] is set, or equally if all their weights are 0.
 func (d *dealer) shares(n int64, may []bool) []int64 {
 	weight := d.weights(may)
 	var total, before, given int64
@@ -93,7 +93,8 @@ func (d *dealer) shares(n int64, may []bool) []int64 {
 	return share
 }
 
-// weights returns the weights of the peers in may, and 0 for the rest. If all are 0, the peers in may get 1.
+// weights returns the weight of each eligible rank (may[r] is set), and 0 for the rest. If all eligible ranks have
+// weight 0, each gets 1.
 func (d *dealer) weights(may []bool) []int64 {
 	weight := make([]int64, len(d.peers))
 	some := false
@@ -154,7 +155,7 @@ func (d *dealer) cutGroup(lo, hi int, weight []int64, total, sum int64, given []
 	}
 }
 
-// improve turns d.m into the target map. have shows where the data already is.
+// improve turns d.m into the target map. Its argument is the current map, which shows where the data already is.
 func (d *dealer) improve(have Map) {
 	d.evict()
 	d.evenOwners(have)

@@ -70,7 +70,7 @@ func (t *packingTrial) given(g fsdp.Given) {
 func (t *packingTrial) result() (share, cost float64) {
 	all, left := 0.0, 0.0
 	for _, c := range []*packedClass{&t.parameters, &t.gradients} {
-		if all += c.all; c.raw > 0 && c.choose.Pack(8, 4) { // too small for the chooser to pack as a probe
+		if all += c.all; c.raw > 0 && c.choose.Pack(8, 4) { // a tiny size, so that it is never packed as a probe
 			left += c.all * c.wire / c.raw
 			cost += c.all * 2 * c.took / c.raw
 		} else {

@@ -112,7 +112,7 @@ func Alone(ctx context.Context, t *task.Task, cfg Config) (float64, error) {
 	}
 	cfg.Peers, cfg.Here, cfg.MeasureFor = 1, 1, cfg.MeasureFor/2
 	r, err := Rehearse(ctx, t, &cfg, views)
-	if err != nil { // a part of the model has just worked, so the whole must be too large
+	if err != nil { // the sharded rehearsal succeeded, so the whole model must be too large for one peer
 		return 0, context.Cause(ctx)
 	}
 	return float64(len(t.Order(0))) / r.Step, nil

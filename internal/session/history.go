@@ -40,8 +40,8 @@ type position struct {
 	View  uint64 `json:"view"`
 }
 
-// partRequest requests the part of a history that follows a position. Until bounds the answer: the run doesn't wait for
-// a peer that stands by, so the history may have grown past what that peer wants.
+// partRequest requests the part of a history that follows a position. The Until field says where to stop. It is needed
+// because the run doesn't wait for a peer on standby, so the history may have grown past what that peer wants.
 type partRequest struct {
 	position
 	Until *position `json:"until,omitempty"`
@@ -230,7 +230,7 @@ func (s *session) fetchHistory(ctx context.Context, first position, last *fsdp.O
 	return fmt.Errorf("fetch the run's history: %w", err)
 }
 
-// collect assembles a history part by part, up to the position most.
+// collect assembles a history part by part, up to the given position.
 func collect(tell func(ask []byte) ([]byte, error), most position) (p past, err error) {
 	for {
 		ask, err := json.Marshal(partRequest{p.end(), &most})
@@ -259,7 +259,7 @@ func (p *past) end() position {
 	return k
 }
 
-// add appends a part to p. An empty part marks the end, and makes more false.
+// add appends a part to p and reports whether more may follow. An empty part marks the end.
 func (p *past) add(next *past, most position) (more bool, err error) {
 	view := p.end().View
 	for _, v := range next.Views {

@@ -8,7 +8,8 @@ import (
 	"shoal/swarm"
 )
 
-// modelWriter returns a writer for the final parameters, or nil if this peer neither wants the model nor is an heir.
+// modelWriter returns a writer for the final parameters. It returns nil if this peer did not ask for the model and
+// can't inherit it either (see heir).
 func (s *session) modelWriter() (w *modeldir.Writer, err error) {
 	switch {
 	case s.cfg.Out != "":
@@ -24,7 +25,7 @@ func (s *session) modelWriter() (w *modeldir.Writer, err error) {
 	return w, nil
 }
 
-// heir reports whether this peer keeps the model if all peers that asked for it have left.
+// heir reports whether this peer is an heir: one that can keep the model if all peers that asked for it have left.
 func (s *session) heir() swarm.Heir {
 	if s.cfg.Out == "" && s.cfg.SpareOut != nil && s.task.Kept {
 		return swarm.IsAHeir
@@ -38,7 +39,7 @@ func (s *session) keepsModel() bool {
 	return slices.Contains(keepers(v.Members), v.Rank)
 }
 
-// tellHeir tells the user which peer will keep the model now that this one has left.
+// tellHeir tells the user which peer will keep the model now that this peer has left.
 func (s *session) tellHeir() {
 	if s.cfg.Out == "" {
 		return

@@ -110,7 +110,7 @@ func (l *Live) Transports() []string {
 	return s.host.Transports()
 }
 
-// Links returns a link through each other known member that can be dialled.
+// Links returns one link for each other known member that can be dialled.
 func (l *Live) Links() (links []string) {
 	l.mu.Lock()
 	s, members := l.session, l.members
@@ -168,7 +168,7 @@ func (l *Live) Last() bool {
 	})
 }
 
-// Overview is the material for shoal.About.
+// Overview holds the data from which shoal.About is built.
 type Overview struct {
 	Task   *task.Task
 	Link   string // for joining through this peer

@@ -122,7 +122,7 @@ func (s *session) report(res *fsdp.Result) *report.Report {
 }
 
 // compareWithPlan compares a run with its forecast. It returns nil unless the formulas apply: the run had a single view
-// from its first step on, and no peer stood by.
+// from its first step on, and no peer was on standby.
 func (s *session) compareWithPlan(r *report.Report) *report.Plan {
 	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
 	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {

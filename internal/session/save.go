@@ -92,7 +92,7 @@ func (k *saver) Finish(s *fsdp.Saved) {
 	k.session.tellReadable()
 }
 
-// tellReadable tells the other members the newest checkpoint of this run that is complete in Config.Checkpoint.
+// tellReadable finds this run's newest complete checkpoint in Config.Checkpoint, and announces it to the other members.
 func (s *session) tellReadable() {
 	if s.cfg.Checkpoint == "" {
 		return

@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 			s.undo()
 		}
 	}()
-	// The network and the data must outlive ctx, because a peer that leaves first hands over its shards.
+	// The network and the data must outlive ctx, because a peer hands over its shards before it leaves.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })

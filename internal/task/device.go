@@ -10,7 +10,7 @@ import (
 	"shoal/internal/sysinfo"
 )
 
-// Open opens a CPU or GPU device that meets the requirements in use.
+// Open opens a CPU or GPU device that meets the given requirements.
 func (h Hardware) Open(use device.Config) (*device.Device, error) {
 	use.Name, use.Cores, use.Kernel, use.Bytes = h.Device, cmp.Or(h.Cores, AllCores()), h.Kernel, memoryLimit()
 	d, err := device.Open(use)

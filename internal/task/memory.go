@@ -34,8 +34,8 @@ func ExplainMemory(err error) error {
 	return err
 }
 
-// room returns a function that reports whether a peer can hold a number of elements. It sets aside what a step borrows,
-// and a quarter of the memory for activations.
+// room returns a function that reports whether a peer can hold a given number of elements. It reserves space for a
+// step's temporary buffers, and a quarter of the memory for activations.
 func (t *Task) room() place.Room {
 	const held = BytesPerParameter + 4 // with its gradient
 	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})

@@ -126,8 +126,8 @@ func (t *Task) Copies(members int) int {
 	return members - 1
 }
 
-// standby reports whether slow peers may stand by. They may not if the result depends on who computes what, because
-// timing would then change the result.
+// standby reports whether slow peers may be put on standby. That is not allowed if the result depends on who computes
+// what, because timing would then change the result.
 func (t *Task) standby() bool {
 	return t.Run.Mesh.Standby != "never" && fsdp.Format(t.Run.Precision.Reduce).Exact()
 }
