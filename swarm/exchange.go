@@ -17,16 +17,19 @@ import (
 type Kind uint8
 
 const (
-	Gradient = Kind(wire.KindGradient) // partial gradients, for owners; the tag is the unit
-	Forward  = Kind(wire.KindForward)  // reduced gradients, for backups; the tag is the unit
-	State    = Kind(wire.KindState)    // an owner's state, for a new holder; the tag is the range
+	Gradient  = Kind(wire.KindGradient)  // partial gradients, for owners; the tag is the unit
+	BackupSum = Kind(wire.KindBackupSum) // reduced gradients, for backups; the tag is the unit
+	State     = Kind(wire.KindState)     // an owner's state, for a new holder; the tag is the range
+
+	// Deprecated: Use BackupSum.
+	Forward = BackupSum
 )
 
 func (k Kind) String() string {
 	switch k {
 	case Gradient:
 		return "gradient"
-	case Forward:
+	case BackupSum:
 		return "reduced gradient"
 	case State:
 		return "state"

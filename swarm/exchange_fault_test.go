@@ -226,7 +226,7 @@ func TestExchangeProtocolFaults(t *testing.T) {
 	}
 	forward := func(part, offset, raw, microbatches int) wire.Header {
 		h := gradient(1, part, offset, raw, microbatches)
-		h.Kind = wire.KindForward
+		h.Kind = wire.KindBackupSum
 		return h
 	}
 	state := func(part, offset, raw int) wire.Header {

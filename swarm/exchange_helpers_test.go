@@ -221,7 +221,7 @@ func (m *mesh) begin(r int, fence uint64, units []layout) (*attemptRun, error) {
 }
 
 // kinds lists every Kind. The test data differs by kind.
-var kinds = []Kind{Gradient, Forward, State}
+var kinds = []Kind{Gradient, BackupSum, State}
 
 func (m *mesh) post(r int, a *attemptRun) {
 	ctx := m.t.Context()

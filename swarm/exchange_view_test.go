@@ -149,7 +149,7 @@ func TestExchangeOutsideTheView(t *testing.T) {
 		}
 		s := m.byHand(peerName(2), wire.Hello{Run: "run", From: 102, To: 100, Class: wire.Gradients})
 		writeFrame(t, s, wire.Header{Kind: wire.KindGradient, Fence: 3, Part: 16, Raw: 16, Microbatches: 1})
-		writeFrame(t, s, wire.Header{Kind: wire.KindForward, Fence: 3, Part: 16, Raw: 16, Microbatches: 1})
+		writeFrame(t, s, wire.Header{Kind: wire.KindBackupSum, Fence: 3, Part: 16, Raw: 16, Microbatches: 1})
 		synctest.Wait()
 		if len(sink.got) != 0 || m.x[0].now.err != nil {
 			t.Errorf("the sink got %v, the attempt: %v", sink.got, m.x[0].now.err)

@@ -25,7 +25,7 @@ type frameCounts struct {
 
 // classes holds the display names of the frame kinds that carry tensors.
 var classes = map[wire.Kind]string{
-	wire.KindParams: "parameters", wire.KindGradient: "gradients", wire.KindForward: "forwards", wire.KindState: "state",
+	wire.KindParams: "parameters", wire.KindGradient: "gradients", wire.KindBackupSum: "forwards", wire.KindState: "state",
 }
 
 // codecs holds the display names of the codecs. Both ways of narrowing share a name.

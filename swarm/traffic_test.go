@@ -16,7 +16,7 @@ func TestFrameCounts(t *testing.T) {
 	f.received[wire.KindGradient][wire.CodecLow].Add(7)
 	f.sent[wire.KindGradient][wire.CodecHigh].Add(3)
 	f.sent[wire.KindState][wire.CodecPlanes].Add(2)
-	f.received[wire.KindForward][wire.CodecHighPlanes].Add(1)
+	f.received[wire.KindBackupSum][wire.CodecHighPlanes].Add(1)
 	want := []Traffic{{"parameters", "raw", 5, 0}, {"gradients", "narrowed", 3, 7}, {"forwards", "narrowed-packed", 0, 1},
 		{"state", "packed", 2, 0}}
 	got := f.list()

@@ -69,11 +69,11 @@ func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
 }
 
 var giveKinds = map[fsdp.Kind]swarm.Kind{
-	fsdp.Gradient: swarm.Gradient, fsdp.Forward: swarm.Forward, fsdp.FillData: swarm.State,
+	fsdp.Gradient: swarm.Gradient, fsdp.BackupSum: swarm.BackupSum, fsdp.FillData: swarm.State,
 }
 
 var sinkKinds = map[swarm.Kind]fsdp.Kind{
-	swarm.Gradient: fsdp.Gradient, swarm.Forward: fsdp.Forward, swarm.State: fsdp.FillData,
+	swarm.Gradient: fsdp.Gradient, swarm.BackupSum: fsdp.BackupSum, swarm.State: fsdp.FillData,
 }
 
 // engineSink passes the data that a Node receives to the engine.

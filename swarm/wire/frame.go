@@ -32,22 +32,25 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Kind uint8
 
 const (
-	KindParams   Kind = 1 // a piece of the sender's part of an all-gather
-	KindGradient Kind = 2 // a piece of the sender's part of a reduce-scatter
-	KindAck      Kind = 3 // the receiver's acknowledgement of a complete part
-	KindForward  Kind = 4 // a piece of a reduced gradient, from an owner to a backup
-	KindState    Kind = 5 // a piece of an owner's state, which makes its receiver a holder
+	KindParams    Kind = 1 // a piece of the sender's part of an all-gather
+	KindGradient  Kind = 2 // a piece of the sender's part of a reduce-scatter
+	KindAck       Kind = 3 // the receiver's acknowledgement of a complete part
+	KindBackupSum Kind = 4 // a piece of a reduced gradient, from an owner to a backup
+	KindState     Kind = 5 // a piece of an owner's state, which makes its receiver a holder
+
+	// Deprecated: Use KindBackupSum.
+	KindForward = KindBackupSum
 )
 
 // Counted reports whether frames of this kind carry a microbatch count. Such frames are consumed on arrival.
-func (k Kind) Counted() bool { return k == KindGradient || k == KindForward || k == KindState }
+func (k Kind) Counted() bool { return k == KindGradient || k == KindBackupSum || k == KindState }
 
 // Class returns the stream on which parts of this kind travel, or 0.
 func (k Kind) Class() Class {
 	switch k {
 	case KindParams:
 		return Params
-	case KindGradient, KindForward:
+	case KindGradient, KindBackupSum:
 		return Gradients
 	case KindState:
 		return State

@@ -42,9 +42,9 @@ func TestFrameSurvives(t *testing.T) {
 			chunk},
 		"gradient": {Header{Kind: KindGradient, Part: MaxPart, Offset: MaxPart - 600, Raw: 600, Microbatches: 3},
 			chunk},
-		"forward": {Header{Kind: KindForward, Part: 600, Raw: 600, Microbatches: 9}, chunk},
+		"forward": {Header{Kind: KindBackupSum, Part: 600, Raw: 600, Microbatches: 9}, chunk},
 		"state":   {Header{Kind: KindState, Part: 4000, Raw: 600, Microbatches: 1}, chunk},
-		"ack":     {Header{Kind: KindAck, Of: KindForward, Tag: 1<<32 - 1, Fence: 5, Part: 12}, nil},
+		"ack":     {Header{Kind: KindAck, Of: KindBackupSum, Tag: 1<<32 - 1, Fence: 5, Part: 12}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := bytes.NewReader(frame(t, c.h, c.payload))
