@@ -3,8 +3,9 @@ package fsdp
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
+
+	"shoal/internal/median"
 )
 
 // Rehearsal holds the measurements of Rehearse. Times are medians.
@@ -60,8 +61,8 @@ func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Giv
 	if _, err = e.Run(ctx); !errors.Is(err, errRehearsed) {
 		return nil, err
 	}
-	return &Rehearsal{Share: r.share, Microbatches: r.own, Step: median(r.clock.steps), Microbatch: median(r.clock.costs),
-		Update: median(r.clock.updates)}, nil
+	return &Rehearsal{Share: r.share, Microbatches: r.own, Step: median.High(r.clock.steps),
+		Microbatch: median.High(r.clock.costs), Update: median.High(r.clock.updates)}, nil
 }
 
 var errRehearsed = errors.New("fsdp: the rehearsal is over")
@@ -86,8 +87,3 @@ func (c *rehearsalClock) stepped() bool {
 // fits returns how many microbatches a step may have so that several steps fit in the time budget. It assumes that the
 // attempt now ending had one.
 func (c *rehearsalClock) fits() int { return int(c.about / 4 / max(1, time.Since(c.began))) }
-
-func median(list []time.Duration) time.Duration {
-	slices.Sort(list)
-	return list[len(list)/2]
-}

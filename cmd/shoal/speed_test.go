@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/median"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -32,8 +33,7 @@ func medianOf(done map[int]time.Duration, first, last int) time.Duration {
 	if len(gaps) == 0 {
 		return 0
 	}
-	slices.Sort(gaps)
-	return gaps[len(gaps)/2]
+	return median.High(gaps)
 }
 
 // A fifth peer joins four that train 10 million parameters. It must commit its first step within 3 s of starting. While

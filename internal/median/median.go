@@ -17,7 +17,12 @@ func Of(x []float64) float64 {
 }
 
 // High is like Of, but returns the larger of the two middle values. x must not be empty.
-func High(x []float64) float64 {
-	_, high := middle(slices.Sorted(slices.Values(x)))
-	return high
+func High[T ~int | ~int64 | ~float64](x []T) T {
+	sorted := make([]float64, len(x))
+	for i, v := range x {
+		sorted[i] = float64(v)
+	}
+	slices.Sort(sorted)
+	_, high := middle(sorted)
+	return T(high)
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"shoal/internal/data"
+	"shoal/internal/median"
 )
 
 // Guess returns the data.source that suits the files at paths.
@@ -231,8 +232,7 @@ func fitImageFolder(path string) (map[string]int, error) {
 	if len(sides) == 0 {
 		return nil, fmt.Errorf("data: %s has no pictures that can be read: save them as PNG or JPEG", path)
 	}
-	slices.Sort(sides)
-	size := min(largest, sides[len(sides)/2])
+	size := min(largest, median.High(sides))
 	if size >= 8 {
 		size = size / 4 * 4 // so that patches divide it
 	}
