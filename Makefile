@@ -188,8 +188,10 @@ check-interop:
 		$(GOTEST) -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
 		grep -q -e '--- PASS: TestInterop' build/interop.log)
 
-# Subtests that run the WebAssembly kernels once more, in another host or with other threading.
+# Variants that are left to make long: the WebAssembly kernels in another host or with other threading, and the bytes of
+# the strategies other than fsdp.
 REPEATS := Hosts/node,_(one|queue)|(Suite|Products|RandomShapes)/kernels-.*(unshared|1_parts)
+REPEATS := $(REPEATS)|(PlanOf|Received)Bytes/^(ddp|zero)
 check-unit: wasm
 	$(call step,tests,$(GOTEST) -skip '$(REPEATS)' $(call packages,cmd/shoal))
 	$(call step,tests of scripts,cd scripts && $(GOTEST) -short ./...)
@@ -229,6 +231,7 @@ check-cuda:
 
 long-unit:
 	$(call step,all WebAssembly kernels,$(GOTEST) ./kernel/wasm/bits && $(GOTEST) ./kernel/wasm -long)
+	$(call step,the bytes of all strategies,$(GOTEST) -run '(PlanOf|Received)Bytes' .)
 	$(call step,all tests of scripts,cd scripts && $(GOTEST) ./...)
 
 # The skipped tests take minutes under the race detector, and others cover the same goroutines.
