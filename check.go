@@ -25,8 +25,7 @@ const (
 	// exchange.
 	MaxPeers = member.MaxMembers
 
-	minMemory = 1 << 20 // bytes
-	maxCores  = 4096
+	maxCores = 4096
 )
 
 // ConfigError reports an invalid setting. Its fields:
@@ -46,8 +45,8 @@ func (c *Config) Check() error {
 		{"peers", func() error { return setting.InRange(c.Peers, 1, MaxPeers) }},
 		{"cores", func() error { return setting.InRange(c.Cores, 1, maxCores) }},
 		{"memory", func() error {
-			if c.Memory != 0 && c.Memory < minMemory {
-				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, minMemory>>20)
+			if c.Memory != 0 && c.Memory < setting.MinMemory {
+				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, setting.MinMemory>>20)
 			}
 			return nil
 		}},

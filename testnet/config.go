@@ -9,6 +9,7 @@ import (
 
 	"shoal"
 	"shoal/internal/device"
+	"shoal/internal/setting"
 	"shoal/internal/sysinfo"
 )
 
@@ -105,7 +106,7 @@ func (c *Config) Validate() error {
 	}
 	switch every := c.RunFile.Checkpoint.Every; {
 	case c.Resume && c.Checkpoint == "":
-		return wrong("resume", "also give the checkpoint folder, with --checkpoint DIR")
+		return wrong("resume", setting.NameCheckpoint)
 	case c.Checkpoint == "" && every > 0:
 		return wrong("checkpoint",
 			"the run saves its state every %d steps (checkpoint.every in the run file): give a folder", every)

@@ -169,7 +169,7 @@ func TestWhatGoesWrong(t *testing.T) {
 	skipShort(t)
 	for _, tc := range []struct{ wrong, want string }{
 		{"forks", "ended with state another hash, peer 1 with one hash"},
-		{"crashes", "crashed, --verbose shows where: panic: what now"},
+		{"crashes", "crashed, Config.Verbose shows where: panic: what now"},
 	} {
 		cfg := fakes(t, 3, 200, tc.wrong)
 		cfg.Faults = faults(t, "kill 3@step:20")

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"shoal/internal/setting"
 )
 
 // killAfter is how long a process may take to exit before it is killed.
@@ -111,7 +113,7 @@ func (p *process) failure() (err error, sudden bool) {
 		return fmt.Errorf("%s ran out of memory: "+
 			"use fewer peers, a smaller model, or more memory (ulimit -v limits it, too)", who), true
 	case crash != "":
-		return fmt.Errorf("%s crashed, --verbose shows where: %s", who, crash), true
+		return fmt.Errorf("%s crashed, %s: %s", who, setting.ShowLogs, crash), true
 	case !p.cmd.ProcessState.Exited():
 		return fmt.Errorf("%s was ended by %w", who, p.err), !p.killed
 	case last == "":

@@ -67,7 +67,7 @@ func TestHowProcessesEnd(t *testing.T) {
 		{"done", "", false},
 		{"complain", "): no such thing", false},
 		{"silent", "exited without a message: exit status 3", false},
-		{"crash", "crashed, --verbose shows where: panic: what now", true},
+		{"crash", "crashed, Config.Verbose shows where: panic: what now", true},
 		{"exhausted", "ran out of memory: use fewer peers", true},
 		{"babble", "sent an invalid event", true},
 	} {

@@ -27,6 +27,7 @@ var flagAdvice = strings.NewReplacer(
 	setting.JoinWithFiles, "can run shoal join LINK --data ",
 	setting.AllowOtherData, "add --other-data",
 	setting.NameLink, "as in --link 100Mbit",
+	setting.ShowLogs, "--verbose shows where",
 	setting.PlanAgain, "make another with shoal plan --json",
 )
 

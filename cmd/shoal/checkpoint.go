@@ -20,7 +20,7 @@ func (a *app) checkpointCommand() *cobra.Command {
 		Short: "List, verify or export the checkpoints in a folder",
 		Example: "  shoal checkpoint list kept/\n" +
 			"  shoal checkpoint verify kept/\n" +
-			"  shoal checkpoint export kept/ --out model/",
+			"  shoal checkpoint export kept/ --out my-model/",
 		Args: cobra.ArbitraryArgs,
 		RunE: onlyCommands,
 	}
@@ -104,7 +104,7 @@ func (a *app) checkpointExport() *cobra.Command {
 	var out, step string
 	cmd := &cobra.Command{
 		Use:     "export DIR --out FOLDER",
-		Example: "  shoal checkpoint export kept/ --out model/ --step 200",
+		Example: "  shoal checkpoint export kept/ --out my-model/ --step 200",
 		Short:   "Write a checkpoint's model as model.safetensors and config.json",
 		Long: "Write a checkpoint's model as model.safetensors and config.json, as `up --out`\n" +
 			"does at the end of a run. You can pass the result to `sample` and `eval`.",

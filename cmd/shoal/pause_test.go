@@ -82,6 +82,17 @@ func TestStoppedRunGoesOn(t *testing.T) {
 	}
 }
 
+func TestResumeLineKeepsOutNone(t *testing.T) {
+	parallel(t)
+	p := startProgram(t, "testnet", "--run", writeRun(t, smallRun(100000)), "--peers", "1", "--out", "none")
+	p.line(t, "step ")
+	p.cmd.Process.Signal(os.Interrupt)
+	if command := p.line(t, "to resume "); !strings.Contains(command, " --out none ") {
+		t.Errorf("%s, want --out none in it", command)
+	}
+	p.end(t, patient)
+}
+
 // For a run without a run file, the command to resume names the data by its absolute path.
 func TestStoppedRunOfData(t *testing.T) {
 	skipShort(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/setting"
 	"shoal/internal/text"
 	"shoal/report"
 )
@@ -82,7 +83,7 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	row("parameters", report.Count(p.ModelParameters), "")
 	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
 	row("memory in a step", report.Bytes(p.PeakBytes),
-		"per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes)))
+		"per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes, setting.MinMemory)))
 	fits := "this is enough"
 	if !p.Fits {
 		fits = "THIS IS TOO LITTLE"

@@ -197,3 +197,12 @@ func TestPlanSaysSlowerThanOne(t *testing.T) {
 		}
 	}
 }
+
+// A tiny model needs less memory than a peer is allowed to offer.
+func TestPlanAdvisesAValidOffer(t *testing.T) {
+	skipShort(t)
+	out := shoalOut(t, "plan", "../../examples/small.yaml", "--peers", "2")
+	if want := "offer at least 1.00 MiB"; !strings.Contains(out, want) {
+		t.Errorf("want %q in\n%s", want, out)
+	}
+}

@@ -47,7 +47,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.IntSliceVar(&cfg.Weights, "weights", nil, "memory that each peer offers, relative to the others, as in `4,2,1,1`")
 	f.StringVar(&file, "run", "", "run `file` (default: the one that shoal init prints)")
 	f.StringVar(&report, "report", "shoal-report", "`folder` for the report")
-	f.StringVar(&cfg.Out, "out", "", outUsage+", or none (default: a new folder named after the run)")
+	out := f.String("out", "", outUsage+", or none (default: a new folder named after the run)")
 	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for all peers' checkpoints"+checkpointUsage)
 	f.BoolVar(&cfg.Resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder")
 	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout and everything else on stderr")
@@ -60,6 +60,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.IntVar(&soak, "soak", 0, "`number` of random kills, stops and leaves to inject into a tiny run; --seed picks them")
 	o := addOverrides(cmd)
 	cmd.RunE = func(cmd *cobra.Command, more []string) error {
+		cfg.Out = *out // the flag keeps what the user typed, for the command that resumes the run
 		*o.data = append(*o.data, more...)
 		if len(cfg.Weights) > 0 && !f.Changed("peers") {
 			cfg.Peers = len(cfg.Weights) - cfg.Browsers

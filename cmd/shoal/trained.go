@@ -18,7 +18,7 @@ func openTrained(dir string) (*shoal.Trained, error) {
 	}
 	if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
 		err = fmt.Errorf("%s has checkpoints: "+
-			"`shoal checkpoint export %[1]s --out model/` writes the model of the newest one", dir)
+			"`shoal checkpoint export %[1]s --out my-model/` writes the model of the newest one", dir)
 	} else if file, other := os.Stat(dir); other == nil && !file.IsDir() {
 		err = fmt.Errorf("%s is a file: give the folder that it is in", dir)
 	}
@@ -33,7 +33,7 @@ func (a *app) sampleCommand() *cobra.Command {
 		Short:      "Continue a text with a trained language model",
 		Long: "Continue a text with a trained byte-level language model. DIR is the --out\n" +
 			"folder of `up`, `join` or `testnet`. The same seed gives the same text.",
-		Example: "  shoal sample model/ --prompt 'To be' --tokens 200",
+		Example: "  shoal sample my-model/ --prompt 'To be' --tokens 200",
 		Args:    takes(1, "the folder of a trained model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := openTrained(args[0])
@@ -65,8 +65,8 @@ func (a *app) evalCommand() *cobra.Command {
 		Use:        "eval DIR",
 		SuggestFor: []string{"evaluate", "validate", "score"},
 		Short:      "Evaluate a trained model on held-out samples",
-		Example: "  shoal eval model/ --data text:FILE\n" +
-			"  shoal eval model/ --data text:ANOTHER --other-data",
+		Example: "  shoal eval my-model/ --data text:FILE\n" +
+			"  shoal eval my-model/ --data text:ANOTHER --other-data",
 		Args: takes(1, "the folder of a trained model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := openTrained(args[0])

@@ -162,7 +162,7 @@ func TestNoTrainedModel(t *testing.T) {
 	kept := filepath.Join(release1, "gpt-checkpoints")
 	for dir, want := range map[string]string{
 		kept: kept + " has checkpoints: `shoal checkpoint export " + kept +
-			" --out model/` writes the model of the newest one",
+			" --out my-model/` writes the model of the newest one",
 		filepath.Join(release1, "gpt-model", "model.safetensors"): "is a file: give the folder that it is in",
 		t.TempDir(): "no trained model",
 	} {

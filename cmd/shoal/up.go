@@ -22,7 +22,7 @@ func (a *app) upCommand() *cobra.Command {
 			"them, and train. Use - to read the run file from stdin.",
 		Example: "  shoal up run.yaml --peers 3\n" +
 			"  shoal up run.yaml --peers 2 --listen :4001 --announce example.org:4001\n" +
-			"  shoal up run.yaml --report report/ --out model/\n" +
+			"  shoal up run.yaml --report my-report/ --out my-model/\n" +
 			"  shoal up run.yaml --checkpoint kept/ --resume\n" +
 			"  shoal init | shoal up -",
 		Args: takesRunFile,

@@ -23,5 +23,6 @@ const (
 	JoinWithFiles  = "can join with Config.Files set to "
 	AllowOtherData = "set Trained.OtherData"
 	NameLink       = "in PlanConfig.Link"
+	ShowLogs       = "Config.Verbose shows where"
 	PlanAgain      = "make another with MakePlan"
 )

@@ -38,6 +38,9 @@ func Wrap(ctx context.Context, err error) error {
 	return &ConfigError{Err: err}
 }
 
+// MinMemory is the least memory that a peer may offer, in bytes.
+const MinMemory = 1 << 20
+
 // InRange checks that n is between lo and hi. It also accepts 0, which selects the default.
 func InRange(n, lo, hi int) error {
 	if n != 0 && (n < lo || n > hi) {
