@@ -108,7 +108,7 @@ test long $(TEST) $(LONG): WASM_FLAGS := -quick
 # These steps mostly compile, which is quicker with fewer garbage collections.
 check-vet check-quick check-generated check-static check-platforms check-race: export GOGC := 400
 
-GOTEST := go test -vet=off -shuffle=on -timeout 90m
+GOTEST := go test -vet=off -shuffle=on -timeout 30m
 # $(call packages,patterns) lists the packages of this module that match none of the patterns.
 packages = $$(go list ./... | grep -v -w $(1:%=-e %))
 
@@ -241,10 +241,10 @@ long-race:
 		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT))
 
 long-lies:
-	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50)
+	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50 -timeout 1h)
 
 long-processes: wasm
-	$(call step,all tests with processes,$(GOTEST) -v -parallel 4 ./cmd/shoal -long)
+	$(call step,all tests with processes,$(GOTEST) -v -parallel 4 ./cmd/shoal -long -timeout 3h)
 
 long-page: wasm build
 	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs)
