@@ -1,6 +1,7 @@
 package shoal_test
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"strings"
@@ -96,8 +97,11 @@ func skipEntries() func(*swarm.Node, context.Context) (swarm.Entry, error) {
 		}
 		once.Do(func() {
 			view := e.View
-			for i := 0; i < 3 && err == nil; i++ {
-				e, err = node.Next(ctx)
+			for commits := 0; commits < 3 && err == nil; { // other entries don't make it miss a step
+				if e, err = node.Next(ctx); e.Kind == swarm.EntryCommit {
+					commits++
+				}
+				view = cmp.Or(e.View, view)
 			}
 			e.Kind, e.View = swarm.EntryView, view
 		})
@@ -116,6 +120,6 @@ func TestStandbyMissesSteps(t *testing.T) {
 	}
 	reports := runTogether(t, cfgs...)
 	if sameRun(t, reports[0], reports[2]); engines != 2 || reports[2].StateHash != golden(t) {
-		t.Errorf("state %s after %d engines", reports[2].StateHash, engines)
+		t.Errorf("state %s after %d engines, views %+v", reports[2].StateHash, engines, reports[0].Views)
 	}
 }

@@ -298,3 +298,15 @@ func TestWhoIsWaitedFor(t *testing.T) {
 	c.play(rollCall-2, absent)
 	waits("roll call", absent)
 }
+
+// A fast member with one bad step must not take the microbatch that measures a slow one.
+func TestEverySuspectIsMeasured(t *testing.T) {
+	work, suspects := []int64{1895, 5970, 8480}, []int{0, 2}
+	oneEach(4, work, suspects)
+	shares := Deal(4, 4, work)
+	for _, r := range suspects {
+		if shares[r].idle() {
+			t.Errorf("rank %d computes nothing: costs %v, shares %v", r, work, shares)
+		}
+	}
+}

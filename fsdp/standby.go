@@ -98,11 +98,7 @@ func usualCost(m int, cost []int64) int64 {
 
 // oneEach lowers the costs of the given ranks until each gets one of m microbatches, if there are enough.
 func oneEach(m int, work []int64, ranks []int) {
-	others := costs(work)
-	for _, r := range ranks {
-		others[r] = 0
-	}
-	end := finishTime(max(1, m-len(ranks)), others)
+	end := finishTime(max(1, m-len(ranks)), costs(work))
 	for _, r := range ranks {
 		work[r] = min(work[r], max(1, end-1))
 	}
