@@ -1,10 +1,14 @@
 package model
 
-import "shoal/kernel"
+import (
+	"slices"
+
+	"shoal/kernel"
+)
 
 // Ctx gives a Layer what it needs to compute one stage for one microbatch: the device's ops, the batch, and memory with
-// the right lifetime. Layers only read its fields and call Temp, Keep, Kept, Out and Predict. The other methods are for
-// the code that runs the model.
+// the right lifetime. Layers only read its fields and call Temp, Constant, Keep, Kept, Out, Predict and Remember. The
+// other methods are for the code that runs the model.
 type Ctx struct {
 	kernel.Ops
 
@@ -12,6 +16,14 @@ type Ctx struct {
 	Input  kernel.Buffer // (N, Spec.Floats) F32, or zero
 	Tokens kernel.Buffer // (N, Spec.Tokens) I32, or zero
 	Labels kernel.Buffer // (N, Spec.Labels) I32
+
+	// Lengths is Batch.Lengths. If it is set, Tokens and Labels hold the samples back to back, without their padding.
+	Lengths []int32
+
+	// Cache is set while a LanguageModel generates text. The batch is then one sample, which continues the Past tokens
+	// before it. There are no labels and no backward pass.
+	Cache *Cache
+	Past  int
 
 	// KeepAll asks Forward to save time by also keeping activations that are cheap to recompute. Backward sees the same
 	// value.
@@ -34,7 +46,7 @@ func NewCtx(dev kernel.Device, in DeviceBatch) *Ctx {
 
 // Reset prepares c for another stage or microbatch. Call Drop first.
 func (c *Ctx) Reset(in DeviceBatch) {
-	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels,
+	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels, Lengths: in.Lengths,
 		dev: c.dev, temps: c.temps, kept: c.kept}
 }
 
@@ -51,6 +63,13 @@ func (c *Ctx) AllowFrozen() {
 func (c *Ctx) Temp(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
 	c.temps = append(c.temps, b)
+	return b
+}
+
+// Constant is like Temp, but fills the buffer with values from the host.
+func (c *Ctx) Constant(values []float32) kernel.Buffer {
+	b := c.Temp(len(values))
+	c.dev.Upload(b, kernel.Bytes(values))
 	return b
 }
 
@@ -100,23 +119,34 @@ func (c *Ctx) Drop() {
 type DeviceBatch struct {
 	N                     int
 	Input, Tokens, Labels kernel.Buffer
+	Lengths               []int32
 }
 
-// UploadBatch copies b to dev.
+// UploadBatch copies b to dev, without the padding that b.Lengths marks.
 func UploadBatch(dev kernel.Device, b *Batch) DeviceBatch {
-	d := DeviceBatch{N: b.N}
+	d := DeviceBatch{N: b.N, Tokens: b.upload(dev, b.Tokens), Labels: b.upload(dev, b.Labels),
+		Lengths: slices.Clone(b.Lengths)}
 	if len(b.Floats) > 0 {
 		d.Input = dev.Alloc(kernel.Activations, kernel.F32, len(b.Floats))
 		dev.Upload(d.Input, kernel.Bytes(b.Floats))
 	}
-	if len(b.Tokens) > 0 {
-		d.Tokens = dev.Alloc(kernel.Activations, kernel.I32, len(b.Tokens))
-		dev.Upload(d.Tokens, kernel.Bytes(b.Tokens))
+	return d
+}
+
+// upload copies the batch's tokens or labels to dev.
+func (b *Batch) upload(dev kernel.Device, ids []int32) kernel.Buffer {
+	if len(ids) == 0 {
+		return kernel.Buffer{}
 	}
-	if len(b.Labels) > 0 {
-		d.Labels = dev.Alloc(kernel.Activations, kernel.I32, len(b.Labels))
-		dev.Upload(d.Labels, kernel.Bytes(b.Labels))
+	if len(b.Lengths) > 0 {
+		width, packed := len(ids)/b.N, make([]int32, 0, len(ids))
+		for i, n := range b.Lengths {
+			packed = append(packed, ids[i*width:][:n:width]...)
+		}
+		ids = packed
 	}
+	d := dev.Alloc(kernel.Activations, kernel.I32, len(ids))
+	dev.Upload(d, kernel.Bytes(ids))
 	return d
 }
 

@@ -100,6 +100,10 @@ type Batch struct {
 	Tokens []int32
 	Labels []int32
 
+	// Lengths gives the number of tokens in each sample, from 1 to Spec.Tokens. It is nil if no sample is padded. The
+	// padding follows a sample's tokens, has labels < 0, and is not computed. Only a LanguageModel accepts Lengths.
+	Lengths []int32
+
 	spare []float32 // for EncodeBatch
 }
 

@@ -7,13 +7,17 @@ import (
 	"shoal/model/internal/nn"
 )
 
-// Config is the shape of a language model. Every field must be given.
+// Config is the shape of a language model. Every field except Positions must be given.
 type Config struct {
 	Vocab   int // size of the vocabulary: 256 for bytes; at most 2^24
 	Context int // tokens per sample, and how far a token looks back; at most 65536
 	Dim     int // width of a token's vector, a multiple of Heads; at most 65536
 	Depth   int // blocks; at most 1024
 	Heads   int // attention heads per block
+
+	// Positions is the number of position embeddings, from Context (the default) to 65536. A pretrained model often has
+	// more of them than the samples that it is fine-tuned on have tokens.
+	Positions int
 }
 
 func (c Config) block() nn.Block {

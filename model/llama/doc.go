@@ -1,0 +1,6 @@
+// Package llama is a causal language model with Llama's architecture (Touvron et al. 2023, arXiv 2302.13971): RMSNorm,
+// rotary positions, grouped-query attention and SwiGLU. It also covers SmolLM2, Qwen2 (Config.QKVBias) and Qwen3
+// (Config.QKNorm). Parameters have the same names and shapes as in Hugging Face's files.
+//
+// It is a model.LanguageModel: unit 0 holds the embeddings, final norm and head, each further unit one block.
+package llama
