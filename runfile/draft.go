@@ -153,7 +153,7 @@ func (d *Draft) complete() (best Run, least Faults) {
 			d.origin("data.source") != fromDefault && p.source != d.run.Data.Source {
 			continue
 		}
-		if p.model == "vit" && p.source != "digits" && d.origin("data.source") == fromDefault &&
+		if (Model{Type: p.model}).Vision() && p.source != "digits" && d.origin("data.source") == fromDefault &&
 			d.origin("data.path") == fromDefault {
 			continue // never assume image files unless a source or a path is given
 		}

@@ -27,13 +27,17 @@ type field struct {
 
 // fields lists the keys of r in the order of the documentation.
 func fields(r *Run) []field {
-	m, d, t, h := &r.Model, &r.Data, &r.Train, &r.Mesh
-	vit, gpt := m.Type == "vit", m.Type == "gpt"
-	list := []field{
-		name("name", &r.Name, "name of the run"),
+	return slices.Concat([]field{name("name", &r.Name, "name of the run")},
+		modelFields(&r.Model), ropeFields(&r.Model), otherFields(r))
+}
 
+func modelFields(m *Model) []field {
+	vit, llama, hfViT := m.Vision(), m.Llama(), m.Type == "hf-vit"
+	return []field{
 		choice("model.type", &m.Type, "model architecture; with `custom`, a Go program supplies the model",
-			"vit", "gpt", Custom),
+			"vit", "gpt", Custom, "llama", "qwen2", "qwen3", "hf-vit"),
+		only(m.Type != Custom, folder("model.from", &m.From,
+			"model folder or checkpoint to start from, on this machine; `--from` overrides it")),
 		only(vit, integer("model.image", &m.Image, 1, 1024, "width and height of an image in pixels")),
 		only(vit, integer("model.patch", &m.Patch, 1, 1024, "width and height of a patch in pixels; must divide `image`")),
 		only(vit, integer("model.channels", &m.Channels, 1, 64, "values per pixel; digits have 1")),
@@ -41,11 +45,42 @@ func fields(r *Run) []field {
 		only(m.Type != Custom, integer("model.depth", &m.Depth, 1, 1024, "number of transformer blocks")),
 		only(m.Type != Custom, integer("model.heads", &m.Heads, 1, 1024, "number of attention heads; must divide `dim`")),
 		only(vit, integer("model.classes", &m.Classes, 1, 65536, "number of classes; at least 10 for digits")),
-		only(gpt, integer("model.vocab", &m.Vocab, 1, 1<<24, "vocabulary size; at least 256 for text")),
-		only(gpt, integer("model.context", &m.Context, 1, 65536, "context length: tokens per sample")),
+		only(m.Language(), integer("model.vocab", &m.Vocab, 1, 1<<24, "vocabulary size; at least 256 for text")),
+		only(m.Language(), integer("model.context", &m.Context, 1, 65536, "context length: tokens per sample")),
+		only(m.Language(), addedLater("0", integer("model.positions", &m.Positions, 0, 1<<24,
+			"longest sequence that the model can take; 0 for `context`"))),
+		only(llama, integer("model.kv_heads", &m.KVHeads, 0, 1024,
+			"number of key and value heads; must divide `heads`; 0 for `heads`")),
+		only(llama, integer("model.head_dim", &m.HeadDim, 0, 16384, "width of a head; must be even; 0 for `dim` / `heads`")),
+		only(llama || hfViT, integer("model.hidden", &m.Hidden, 0, 1<<17, "width of the MLP; 0 for 4 x `dim`")),
+		only(llama || hfViT, number("model.norm_eps", &m.NormEps, 1e-20, 1, "epsilon of the norms")),
+		only(llama, boolean("model.untied", &m.Untied, "whether the head has its own weights instead of the embedding's")),
+	}
+}
 
+func ropeFields(m *Model) []field {
+	scaling := choice("model.rope_scaling", &m.RopeScaling, "how the rotary embedding is stretched for long sequences",
+		"none", "linear", "llama3")
+	if m.Llama() {
+		scaling = optional(scaling)
+	}
+	linear, llama3 := m.Llama() && m.RopeScaling == "linear", m.Llama() && m.RopeScaling == "llama3"
+	return []field{
+		only(m.Llama(), number("model.rope_theta", &m.RopeTheta, 1, 1e12, "base of the rotary embedding's wavelengths")),
+		only(m.Llama(), scaling),
+		only(linear || llama3, number("model.rope_factor", &m.RopeFactor, 1, 1e6, "factor by which it is stretched")),
+		only(llama3, number("model.rope_low_freq", &m.RopeLowFreq, 1e-6, 1e6, "llama3's `low_freq_factor`")),
+		only(llama3, number("model.rope_high_freq", &m.RopeHighFreq, 1e-6, 1e6, "llama3's `high_freq_factor`")),
+		only(llama3, integer("model.rope_positions", &m.RopePositions, 1, 1<<24,
+			"llama3's `original_max_position_embeddings`")),
+	}
+}
+
+func otherFields(r *Run) []field {
+	d, t, h := &r.Data, &r.Train, &r.Mesh
+	return []field{
 		choice("data.source", &d.Source, "kind of training data; with `custom`, a Go program supplies it",
-			"digits", "mnist", "text", "tokens", "texts", "jsonl", "images", Custom),
+			"digits", "mnist", "text", "tokens", "texts", "jsonl", "chat", "images", Custom),
 		only(d.Files(), path("data.path", &d.Path,
 			"where the files are on this machine; not part of the run; `--data` overrides it")),
 		only(d.Source == "digits", integer("data.samples", &d.Samples, 1, 1<<30,
@@ -69,6 +104,10 @@ func fields(r *Run) []field {
 		number("train.clip", &t.Clip, 0, 1e9, "maximum gradient norm; 0 for no clipping"),
 		seed("train.seed", &t.Seed, "random seed for the initial parameters and the sample order"),
 		patterns("train.frozen", &t.Frozen, "names of parameters that are not trained"),
+		addedLater("0", integer("train.eval_every", &t.EvalEvery, 0, 1_000_000_000,
+			"steps between evaluations on the held-out samples; 0 for only after the last step")),
+		optional(choice("train.keep", &t.Keep, "which model to keep: the last step's, or the one with the best held-out loss",
+			"last", "best")),
 
 		choice("mesh.strategy", &h.Strategy,
 			"ddp shards nothing, zero1 shards optimizer state, zero2 adds gradients, fsdp adds parameters",
@@ -107,7 +146,6 @@ func fields(r *Run) []field {
 		integer("checkpoint.every", &r.Checkpoint.Every, 0, 1_000_000_000, "steps between checkpoints; 0 for none"),
 		integer("checkpoint.keep", &r.Checkpoint.Keep, 1, 1000, "number of recent checkpoints to keep"),
 	}
-	return list
 }
 
 // addedLater marks a key that older run files lack. Its first argument is the value that such files imply. That value
@@ -175,6 +213,12 @@ func path(key string, p *string, help string) field {
 				return len(path) > maxPath || strings.ContainsFunc(path, isControl)
 			})
 		}}
+}
+
+func folder(key string, p *string, help string) field {
+	return field{key: key, value: p, help: help, local: true,
+		allowed: fmt.Sprintf("a path of at most %d bytes without control characters", maxPath),
+		ok:      func() bool { return len(*p) <= maxPath && !strings.ContainsFunc(*p, isControl) }}
 }
 
 // isControl reports whether r is not allowed in a path. YAML produces such characters from \t, \n, \N, \L and \P in a

@@ -19,7 +19,8 @@ const Custom = "custom"
 
 // Model describes the neural network: a vision transformer or a language model.
 type Model struct {
-	Type     string `yaml:"type"`     // "vit", "gpt" or Custom
+	Type     string `yaml:"type"`     // "vit", "hf-vit", "gpt", "llama", "qwen2", "qwen3" or Custom
+	From     string `yaml:"from"`     // local folder of the model to start from; its contents are part of the run
 	Image    int    `yaml:"image"`    // vit: width and height of an image in pixels
 	Patch    int    `yaml:"patch"`    // vit: width and height of a patch in pixels; must divide Image
 	Channels int    `yaml:"channels"` // vit: values per pixel
@@ -27,13 +28,37 @@ type Model struct {
 	Depth    int    `yaml:"depth"`    // number of transformer blocks
 	Heads    int    `yaml:"heads"`    // number of attention heads; must divide Dim
 	Classes  int    `yaml:"classes"`  // vit: number of classes
-	Vocab    int    `yaml:"vocab"`    // gpt: vocabulary size
-	Context  int    `yaml:"context"`  // gpt: tokens per sample
+	Vocab    int    `yaml:"vocab"`    // language models: vocabulary size
+	Context  int    `yaml:"context"`  // language models: tokens per sample
+
+	Positions int     `yaml:"positions"` // language models: the longest sequence; 0 means Context
+	KVHeads   int     `yaml:"kv_heads"`  // Llama family: number of key and value heads; 0 means Heads
+	HeadDim   int     `yaml:"head_dim"`  // Llama family: width of a head; 0 means Dim / Heads
+	Hidden    int     `yaml:"hidden"`    // Llama family and hf-vit: width of the MLP; 0 means 4 * Dim
+	NormEps   float64 `yaml:"norm_eps"`  // Llama family and hf-vit: epsilon of the norms
+	Untied    bool    `yaml:"untied"`    // Llama family: the head doesn't share the embedding's weights
+
+	// The rotary position embedding of the Llama family.
+	RopeTheta     float64 `yaml:"rope_theta"`     // base of the wavelengths
+	RopeScaling   string  `yaml:"rope_scaling"`   // "none" (or empty), "linear" or "llama3"
+	RopeFactor    float64 `yaml:"rope_factor"`    // linear and llama3: how much longer the wavelengths get
+	RopeLowFreq   float64 `yaml:"rope_low_freq"`  // llama3: low_freq_factor
+	RopeHighFreq  float64 `yaml:"rope_high_freq"` // llama3: high_freq_factor
+	RopePositions int     `yaml:"rope_positions"` // llama3: original_max_position_embeddings
 }
+
+// Vision reports whether the model classifies images.
+func (m Model) Vision() bool { return m.Type == "vit" || m.Type == "hf-vit" }
+
+// Language reports whether the model predicts tokens.
+func (m Model) Language() bool { return m.Type == "gpt" || m.Llama() }
+
+// Llama reports whether the model belongs to the Llama family, which includes Qwen2 and Qwen3.
+func (m Model) Llama() bool { return m.Type == "llama" || m.Type == "qwen2" || m.Type == "qwen3" }
 
 // Data describes the training data.
 type Data struct {
-	Source  string `yaml:"source"`  // "digits", "mnist", "images", "text", "texts", "jsonl", "tokens" or Custom
+	Source  string `yaml:"source"`  // "digits", "mnist", "images", "text", "texts", "jsonl", "chat", "tokens" or Custom
 	Path    string `yaml:"path"`    // local files or folders, one per line; not part of the run
 	Samples int    `yaml:"samples"` // digits: training samples per epoch
 	Eval    int    `yaml:"eval"`    // maximum number of held-out samples; 0 means no evaluation
@@ -57,6 +82,12 @@ func (r *Run) SetModel(kind string) {
 		r.Model.Type = kind
 		r.clearOff()
 	}
+}
+
+// WithoutPaths returns r without Model.From and Data.Path, which are private to this machine.
+func (r Run) WithoutPaths() Run {
+	r.Model.From, r.Data.Path = "", ""
+	return r
 }
 
 // clearOff zeroes the keys that do not apply to r's model type and data source.
@@ -85,6 +116,8 @@ type Train struct {
 	Clip        float64 `yaml:"clip"`         // maximum gradient norm; 0 means no clipping
 	Seed        uint64  `yaml:"seed"`         // random seed for the initial parameters and the sample order
 	Frozen      string  `yaml:"frozen"`       // name patterns of parameters not to train, separated by spaces
+	EvalEvery   int     `yaml:"eval_every"`   // steps between evaluations; 0 means only after the last step
+	Keep        string  `yaml:"keep"`         // which step's model is the result: "last" (or empty) or "best"
 }
 
 // Mesh controls how work and state are divided among the peers.
@@ -132,11 +165,12 @@ func allDefaults() Run {
 	return Run{
 		Name: "digits",
 		Model: Model{Type: "vit", Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10,
-			Vocab: 256, Context: 128},
+			Vocab: 256, Context: 128, NormEps: 1e-5, RopeTheta: 10000, RopeScaling: "none",
+			RopeFactor: 8, RopeLowFreq: 1, RopeHighFreq: 4, RopePositions: 8192},
 		Data: Data{Source: "digits", Samples: 60000, Eval: 2000, Seed: 1, Width: 16},
 		Train: Train{
 			Steps: 450, Batch: 64, Microbatch: 8, LR: 2e-3, Schedule: "cosine", Warmup: 20,
-			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1,
+			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1, Keep: "last",
 		},
 		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50,
 			Timing: "lan", LostAfter: 60, Offload: "none", Standby: "auto"},

@@ -99,10 +99,11 @@ func TestDefaultsNeverChange(t *testing.T) {
 	want := Run{
 		Name: "digits",
 		Model: Model{Type: "vit", Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10,
-			Vocab: 256, Context: 128},
+			Vocab: 256, Context: 128, NormEps: 1e-5, RopeTheta: 10000, RopeScaling: "none",
+			RopeFactor: 8, RopeLowFreq: 1, RopeHighFreq: 4, RopePositions: 8192},
 		Data: Data{Source: "digits", Samples: 60000, Eval: 2000, Seed: 1, Width: 16},
 		Train: Train{Steps: 450, Batch: 64, Microbatch: 8, LR: 0.002, Schedule: "cosine", Warmup: 20,
-			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1},
+			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1, Keep: "last"},
 		Mesh: Mesh{Strategy: "fsdp", Backups: 1, Wrap: "block", Reshard: "auto", Recompute: "auto", AuditEvery: 50,
 			Timing: "lan", LostAfter: 60, Offload: "none", Standby: "auto"},
 		Precision:  Precision{Params: "bf16", Reduce: "fixed32", Exact: true, Compute: "float32"},
@@ -166,7 +167,7 @@ checkpoint: {every: 7, keep: 3}
 		Model: Model{Type: "vit", Image: 14, Patch: 2, Channels: 1, Dim: 16, Depth: 3, Heads: 1, Classes: 12},
 		Data:  Data{Source: "digits", Samples: 100, Seed: math.MaxUint64},
 		Train: Train{Steps: 30, Batch: 5, Microbatch: 5, LR: 1e-3, MinLR: 1e-4, Schedule: "cosine", Warmup: 30, Beta2: 0.999,
-			Eps: 1e-6},
+			Eps: 1e-6, Keep: "last"},
 		Mesh: Mesh{Strategy: "ddp", Backups: 8, Wrap: "block", Reshard: "false", Recompute: "never", Timing: "wan",
 			LostAfter: 3600, Offload: "cpu", Standby: "auto"},
 		Precision: Precision{Params: "fp32", Reduce: "fixed32", Compute: "bf16"},
@@ -215,7 +216,7 @@ func TestParseErrors(t *testing.T) {
 		{"unknown section", "name: a\nmodle: {}", `line 2: unknown key "modle", use model`},
 		{"foreign section", "name: a\noptimizer: {}",
 			`line 2: unknown key "optimizer", a run file has name, model, data, train, mesh, precision, wire, checkpoint`},
-		{"unknown key", "model:\n  dim: 64\n  bias: 3", `line 3: unknown key "model.bias", model has type, image, patch`},
+		{"unknown key", "model:\n  dim: 64\n  bias: 3", `line 3: unknown key "model.bias", model has type, from, image`},
 		{"mistyped key", "train:\n  stesp: 3", `line 2: unknown key "train.stesp", use steps`},
 		{"key of another trainer", "train: {learning-rate: 3}", `line 1: unknown key "train.learning-rate", use lr`},
 		{"key of another section", "model: {batch_size: 3}",
@@ -562,10 +563,12 @@ func TestCanonicalStays(t *testing.T) {
 
 // runUsing returns a run to which field i applies, and that field.
 func runUsing(i int) (*Run, *field) {
-	for source, kind := range map[string]string{"digits": "vit", "tokens": "gpt", "mnist": "vit"} {
+	for source, kind := range map[string]string{"digits": "vit", "tokens": "gpt", "mnist": "vit", "chat": "llama"} {
 		r := Default()
 		r.SetSource(source)
-		r.SetModel(kind)
+		if r.SetModel(kind); r.Model.Llama() {
+			r.Model.RopeScaling = "llama3"
+		}
 		if f := &fields(&r)[i]; !f.off {
 			return &r, f
 		}

@@ -20,6 +20,7 @@ var sources = []source{
 	{"text", "FILE", true},
 	{"texts", "DIR", true},
 	{"jsonl", "FILE", true},
+	{"chat", "FILE", false},
 	{"tokens", "FILE", false},
 }
 
@@ -49,7 +50,7 @@ func (d *Data) Files() bool {
 	return slices.ContainsFunc(sources, func(s source) bool { return s.name == d.Source && s.place != "" })
 }
 
-// Bytes reports whether the data is text in which each byte is a token.
+// Bytes reports whether the data is text in which each byte is a token, unless the model brings a tokenizer.
 func (d *Data) Bytes() bool {
 	return slices.ContainsFunc(sources, func(s source) bool { return s.name == d.Source && s.bytes })
 }

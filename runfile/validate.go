@@ -1,6 +1,7 @@
 package runfile
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -72,6 +73,9 @@ func (r *Run) kindOf(key string) string {
 	if strings.HasPrefix(key, "data.") {
 		return "data.source " + r.Data.Source
 	}
+	if r.Model.Llama() && strings.HasPrefix(key, "model.rope_") {
+		return "model.rope_scaling " + r.Model.RopeScaling
+	}
 	return "model.type " + r.Model.Type
 }
 
@@ -98,20 +102,26 @@ func (f *field) refuse(text string, line int) Fault {
 type pair struct{ model, source string }
 
 // pairs lists the valid combinations. If a run file leaves the choice open, the first one that fits is used.
-var pairs = []pair{
-	{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"},
-	{"gpt", "texts"}, {"gpt", "jsonl"}, {"vit", "images"}, {Custom, Custom},
-}
+var pairs = slices.Concat(
+	[]pair{{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"},
+		{"gpt", "texts"}, {"gpt", "jsonl"}, {"vit", "images"}, {Custom, Custom}},
+	allPairs([]string{"llama", "qwen2", "qwen3"}, "text", "tokens", "texts", "jsonl", "chat"),
+	allPairs([]string{"gpt"}, "chat"),
+	allPairs([]string{"hf-vit"}, "digits", "mnist", "images"),
+)
 
-// modelsFor returns the model types that can train on source.
-func modelsFor(source string) string {
-	var types []string
-	for _, p := range pairs {
-		if p.source == source {
-			types = append(types, p.model)
+func allPairs(models []string, sources ...string) (list []pair) {
+	for _, model := range models {
+		for _, source := range sources {
+			list = append(list, pair{model, source})
 		}
 	}
-	return strings.Join(types, " or ")
+	return list
+}
+
+// modelFor returns the usual model type for a valid source.
+func modelFor(source string) string {
+	return pairs[slices.IndexFunc(pairs, func(p pair) bool { return p.source == source })].model
 }
 
 // maxValues bounds the memory of a microbatch of images, in float32 values.
@@ -122,10 +132,10 @@ const maxLogits = 1 << 30
 
 // maxMicrobatch returns the largest microbatch that these limits allow.
 func (r *Run) maxMicrobatch() int {
-	switch m := &r.Model; m.Type {
-	case "vit":
+	switch m := &r.Model; {
+	case m.Vision():
 		return max(1, maxValues/(m.Channels*m.Image*m.Image))
-	case "gpt":
+	case m.Language():
 		return max(1, maxLogits/m.Vocab/m.Context)
 	}
 	return math.MaxInt
@@ -134,7 +144,7 @@ func (r *Run) maxMicrobatch() int {
 // conflicts returns the faults that involve several keys. Each value must already be valid by itself.
 func (r *Run) conflicts() (faults Faults) {
 	m, d, t := &r.Model, &r.Data, &r.Train
-	vit, gpt, custom := m.Type == "vit", m.Type == "gpt", m.Type == Custom
+	vit, language, custom := m.Vision(), m.Language(), m.Type == Custom
 	const hint = "; " + setting.OtherImages
 	for _, c := range []struct {
 		wrong   bool
@@ -142,24 +152,33 @@ func (r *Run) conflicts() (faults Faults) {
 		problem string
 	}{
 		{!slices.Contains(pairs, pair{m.Type, d.Source}), "data.source",
-			fmt.Sprintf("%s is for model.type %s, not %s", d.Source, modelsFor(d.Source), m.Type)},
+			fmt.Sprintf("%s is for model.type %s, not %s", d.Source, modelFor(d.Source), m.Type)},
 		{vit && m.Image%m.Patch != 0, "model.patch", fmt.Sprintf("%d does not divide model.image, %d", m.Patch, m.Image)},
-		{!custom && m.Dim%m.Heads != 0, "model.heads", fmt.Sprintf("%d does not divide model.dim, %d", m.Heads, m.Dim)},
+		{!custom && m.HeadDim == 0 && m.Dim%m.Heads != 0, "model.heads",
+			fmt.Sprintf("%d does not divide model.dim, %d", m.Heads, m.Dim)},
+		{m.KVHeads > 0 && m.Heads%m.KVHeads != 0, "model.kv_heads",
+			fmt.Sprintf("%d does not divide model.heads, %d", m.KVHeads, m.Heads)},
+		{m.Llama() && cmp.Or(m.HeadDim, m.Dim/m.Heads)%2 != 0, "model.head_dim",
+			"the rotary embedding needs heads of an even width"},
+		{m.Positions > 0 && m.Context > m.Positions, "model.context",
+			fmt.Sprintf("%d is more than the model's %d positions", m.Context, m.Positions)},
+		{m.RopeScaling == "llama3" && m.RopeHighFreq <= m.RopeLowFreq, "model.rope_high_freq",
+			"must be more than model.rope_low_freq"},
 		{(d.Source == "digits" || d.Source == "mnist") && vit && m.Channels != 1, "model.channels",
 			fmt.Sprintf("%d is not allowed here, digits have 1%s", m.Channels, hint)},
 		{d.Source == "images" && vit && m.Channels != 1 && m.Channels != 3, "model.channels",
 			fmt.Sprintf("%d is not allowed here, use 1 for grey or 3 for colour", m.Channels)},
 		{d.Source == "digits" && vit && m.Classes < 10, "model.classes",
 			fmt.Sprintf("%d is not allowed here, digits have 10%s", m.Classes, hint)},
-		{d.Bytes() && gpt && m.Vocab < 256, "model.vocab",
+		{d.Bytes() && language && m.Vocab < 256, "model.vocab",
 			fmt.Sprintf("%d is not allowed here, text has 256 different bytes", m.Vocab)},
 		{t.Microbatch > t.Batch, "train.microbatch", fmt.Sprintf("%d is more than train.batch, %d", t.Microbatch, t.Batch)},
 		{vit && t.Microbatch > r.maxMicrobatch(), "train.microbatch",
 			fmt.Sprintf("%d images are more than %d values, use fewer", t.Microbatch, maxValues)},
-		{gpt && t.Microbatch > r.maxMicrobatch(), "train.microbatch",
+		{language && t.Microbatch > r.maxMicrobatch(), "train.microbatch",
 			fmt.Sprintf("%d samples of model.context x model.vocab scores are more than %d values, use fewer",
 				t.Microbatch, maxLogits)},
-		{gpt && m.Context > maxLogits/m.Vocab, "model.context",
+		{language && m.Context > maxLogits/m.Vocab, "model.context",
 			fmt.Sprintf("%d tokens x model.vocab %d are more than %d scores, use less", m.Context, m.Vocab, maxLogits)},
 		{t.MinLR > t.LR, "train.min_lr", fmt.Sprintf("%s is more than train.lr, %s", decimal(t.MinLR), decimal(t.LR))},
 		{t.MinLR > 0 && t.Schedule != "cosine", "train.min_lr",
@@ -167,6 +186,8 @@ func (r *Run) conflicts() (faults Faults) {
 		{r.Precision.Exact && r.Precision.Compute != "float32", "precision.compute",
 			r.Precision.Compute + " changes the result, because only GPUs use it: set exact: false as well"},
 		{t.Warmup > t.Steps, "train.warmup", fmt.Sprintf("%d is more than train.steps, %d", t.Warmup, t.Steps)},
+		{t.EvalEvery > 0 && !custom && d.Eval == 0, "train.eval_every", "needs held-out samples, but data.eval is 0"},
+		{t.Keep == "best" && t.EvalEvery == 0, "train.keep", "best needs evaluations to compare: set train.eval_every"},
 	} {
 		if c.wrong {
 			faults = append(faults, Fault{Key: c.key, Problem: c.problem})

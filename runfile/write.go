@@ -11,7 +11,7 @@ import (
 )
 
 // Canonical returns a stable encoding of r, from which the run id is derived. Equal runs have equal encodings, however
-// their files are formatted. Data.Path is not included.
+// their files are formatted. Model.From and Data.Path are not included.
 func (r Run) Canonical() []byte {
 	var b bytes.Buffer
 	b.WriteString("shoal run file 1\n")

@@ -109,7 +109,7 @@ func (w *Writer) Finish(run runfile.Run, learned *data.Identity, runID, stateHas
 	if w.err != nil {
 		return lost(w.err)
 	}
-	run.Data.Path = "" // a local path is private
+	run = run.WithoutPaths()
 	c := describeModel(run.Model)
 	c.RunFile, c.RunID, c.StateHash, c.Data = string(runfile.Marshal(run)), runID, stateHash, learned
 	for i, name := range w.Classes {

@@ -91,7 +91,7 @@ func (s *session) report(res *fsdp.Result) *report.Report {
 		KernelFingerprint: s.opened.Fingerprint, WallSeconds: res.Wall.Seconds(), ResumedStep: s.firstStep(),
 		TimelineStep: fsdp.TimelineStep(s.task.Run.Train.Steps) + 1,
 	}
-	if r.LossUnit = report.PerLabel; s.task.Run.Model.Type == "gpt" {
+	if r.LossUnit = report.PerLabel; s.task.Run.Model.Language() {
 		r.LossUnit = report.PerToken
 	}
 	for i, p := range s.view.Load().Members {

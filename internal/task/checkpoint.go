@@ -13,8 +13,7 @@ import (
 
 // CheckpointRun returns the identity that marks checkpoints as belonging to this run.
 func (t *Task) CheckpointRun(runID string) checkpoint.Run {
-	run := t.Run
-	run.Data.Path = ""
+	run := t.Run.WithoutPaths()
 	return checkpoint.Run{Task: t.resultHash, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.Identity()}
 }
 

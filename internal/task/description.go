@@ -15,7 +15,7 @@ import (
 
 // description is what a joining peer fetches before it is admitted. Its JSON fields are part of the protocol.
 type description struct {
-	RunFile string         `json:"run_file"`       // without data.path
+	RunFile string         `json:"run_file"`       // without local paths
 	Model   string         `json:"model"`          // fingerprint of the task
 	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
 	Resume  *ResumePoint   `json:"resume,omitempty"`
@@ -25,8 +25,7 @@ type description struct {
 // Describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
 // nil.
 func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
-	run := t.Run
-	run.Data.Path = ""
+	run := t.Run.WithoutPaths()
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
 		Resume: from, Kept: t.Kept})
 }
@@ -42,7 +41,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 	if err != nil {
 		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
 	}
-	run.Data.Path = "" // another peer must not choose which local files are opened
+	run = run.WithoutPaths() // another peer must not choose which local files are opened
 	var others openFetcher
 	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
 		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }

@@ -6,6 +6,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io/fs"
+	"os"
 	"strings"
 
 	"shoal/fsdp"
@@ -19,6 +21,7 @@ import (
 type Task struct {
 	Run         runfile.Run
 	Model       model.Model
+	Parent      fs.FS // the files of the model that the run starts from, each an io.ReaderAt; or nil
 	Data, Eval  fsdp.Dataset
 	Chunks      data.ChunkSource       // the files' contents: a *data.Local or *dataserve.Fetcher; nil without files
 	Fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local
@@ -44,6 +47,8 @@ type Inputs struct {
 	Original *data.Identity
 	// EvalOnly is set when a trained model is evaluated. Data other than Original is then used in full.
 	EvalOnly bool
+	// Parent is the folder of the model that is evaluated. It becomes Task.Parent, for its tokenizer.
+	Parent fs.FS
 }
 
 // New builds the model and opens the data of a run. The data can be read until ctx ends.
@@ -107,6 +112,9 @@ func (t *Task) build(ctx context.Context, in Inputs, fetch openFetcher) (err err
 	}
 	if t.Model, err = BuildModel(m); err != nil {
 		return err
+	}
+	if t.Parent = in.Parent; m.From != "" {
+		t.Parent = os.DirFS(m.From)
 	}
 	return t.openData(ctx, in, fetch)
 }
