@@ -53,6 +53,9 @@ func (a *attempt) backwardStage(stage int, w *work) {
 		most = 1 // the sum depends on the order
 	}
 	e.dev.Each(len(w.list), most, one)
+	if e.fused(stage) != nil && a.ctx.Err() == nil {
+		w.reportLosses()
+	}
 	e.maxima = zeroed(e.maxima, maxima.Len)
 	if e.dev.Download(kernel.Bytes(e.maxima), maxima) == nil {
 		for i, x := range e.maxima {
@@ -91,7 +94,11 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 			at += s.N
 		}
 	}
-	m.backward(dev, e.stages[stage].Layer, stage, p)
+	if layer := e.fused(stage); layer != nil {
+		m.forwardBackward(dev, layer, stage, p)
+	} else {
+		m.backward(dev, e.stages[stage].Layer, stage, p)
+	}
 	for i, t := range ids {
 		g := m.grads[i]
 		if g.None() {
@@ -115,9 +122,7 @@ func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p
 		c.EndCall()
 	}
 	c.On(dev)
-	if slices.ContainsFunc(m.grads, kernel.Buffer.None) {
-		c.AllowFrozen()
-	}
+	m.allowFrozen(c)
 	dx := layer.Backward(c, p, m.grads, x, m.dy)
 	c.EndCall()
 	m.forget(c)
@@ -125,4 +130,23 @@ func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p
 	dev.Free(m.dy)
 	dev.Free(x)
 	m.dy = dx
+}
+
+// forwardBackward computes the losses of a fused last stage into m.loss, and its gradients into m.grads.
+func (m *microbatch) forwardBackward(dev kernel.Device, layer model.FusedLayer, stage int, p []kernel.Buffer) {
+	x, c := m.inputs[stage], m.context(dev)
+	m.allowFrozen(c)
+	losses, dx := layer.ForwardBackward(c, p, m.grads, x)
+	c.EndCall()
+	m.forget(c)
+	m.addLoss(dev, losses)
+	dev.Free(x)
+	m.dy = dx
+}
+
+// allowFrozen prepares c for the frozen tensors in m.grads, if there are any.
+func (m *microbatch) allowFrozen(c *model.Ctx) {
+	if slices.ContainsFunc(m.grads, kernel.Buffer.None) {
+		c.AllowFrozen()
+	}
 }

@@ -1,6 +1,9 @@
 package fsdp
 
-import "shoal/kernel"
+import (
+	"shoal/kernel"
+	"shoal/model"
+)
 
 // forward runs the forward pass: it gathers each stage's unit, computes the stage and releases the unit. All
 // microbatches go through a stage before any goes through the next, so they share one gather (layered accumulation:
@@ -27,6 +30,9 @@ func (a *attempt) forward(sched schedule, w *work) error {
 // yields the losses.
 func (a *attempt) forwardStage(stage int, w *work, training bool) {
 	e := a.e
+	if training && e.fused(stage) != nil {
+		return
+	}
 	p := e.tensors(stage)
 	e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
 		if a.ctx.Err() == nil {
@@ -36,9 +42,22 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) {
 			}
 		}
 	})
-	if stage < len(e.stages)-1 || a.ctx.Err() != nil {
-		return
+	if stage == len(e.stages)-1 && a.ctx.Err() == nil {
+		w.reportLosses()
 	}
+}
+
+// fused returns a stage's layer if it yields the losses in the backward pass, and nil otherwise.
+func (e *Engine) fused(stage int) model.FusedLayer {
+	if stage < len(e.stages)-1 {
+		return nil
+	}
+	layer, _ := e.stages[stage].Layer.(model.FusedLayer)
+	return layer
+}
+
+// reportLosses adds the results of the last stage to the report.
+func (w *work) reportLosses() {
 	for _, m := range w.list {
 		q, ok := fixedLoss(m.loss[0])
 		w.report.Loss += q

@@ -7,8 +7,8 @@ import (
 )
 
 // Ctx gives a Layer what it needs to compute one stage for one microbatch: the device's ops, the batch, and memory with
-// the right lifetime. Layers only read its fields and call Temp, Constant, Keep, Kept, Out, Predict and Remember. The
-// other methods are for the code that runs the model.
+// the right lifetime. Layers only read its fields and call the methods that give them memory, Predict and
+// Remember. The other methods are for the code that runs the model.
 type Ctx struct {
 	kernel.Ops
 
@@ -19,6 +19,8 @@ type Ctx struct {
 
 	// Lengths is Batch.Lengths. If it is set, Tokens and Labels hold the samples back to back, without their padding.
 	Lengths []int32
+	// Labeled lists the labels that are not ignored, so that a layer can skip the others. It is nil without Lengths.
+	Labeled []Rows
 
 	// Cache is set while a LanguageModel generates text. The batch is then one sample, which continues the Past tokens
 	// before it. There are no labels and no backward pass.
@@ -47,7 +49,7 @@ func NewCtx(dev kernel.Device, in DeviceBatch) *Ctx {
 // Reset prepares c for another stage or microbatch. Call Drop first.
 func (c *Ctx) Reset(in DeviceBatch) {
 	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels, Lengths: in.Lengths,
-		dev: c.dev, temps: c.temps, kept: c.kept}
+		Labeled: in.Labeled, dev: c.dev, temps: c.temps, kept: c.kept}
 }
 
 // On switches c to dev, which must share its memory with the previous device.
@@ -60,8 +62,11 @@ func (c *Ctx) AllowFrozen() {
 }
 
 // Temp returns a buffer of n float32 values. It is freed when this call of Forward or Backward returns.
-func (c *Ctx) Temp(n int) kernel.Buffer {
-	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)
+func (c *Ctx) Temp(n int) kernel.Buffer { return c.TempOf(kernel.F32, n) }
+
+// TempOf is like Temp for values of any type.
+func (c *Ctx) TempOf(t kernel.DType, n int) kernel.Buffer {
+	b := c.dev.Alloc(kernel.Activations, t, n)
 	c.temps = append(c.temps, b)
 	return b
 }
@@ -89,9 +94,14 @@ func (c *Ctx) Out(n int) kernel.Buffer { return c.dev.Alloc(kernel.Activations, 
 // Predict records the model's answer for each label, from logits (rows, cols). The last stage of a classifier or
 // language model calls it in Forward, so that accuracy can be measured.
 func (c *Ctx) Predict(logits kernel.Buffer, rows, cols int) {
+	c.dev.Argmax(c.NewPredictions(rows), logits, rows, cols)
+}
+
+// NewPredictions replaces Predict in a layer that never has all logits at once. The layer fills the result (I32).
+func (c *Ctx) NewPredictions(rows int) kernel.Buffer {
 	c.dev.Free(c.pred)
 	c.pred = c.dev.Alloc(kernel.Activations, kernel.I32, rows)
-	c.dev.Argmax(c.pred, logits, rows, cols)
+	return c.pred
 }
 
 // Predictions returns what Predict recorded (I32), or the zero Buffer.
@@ -120,17 +130,42 @@ type DeviceBatch struct {
 	N                     int
 	Input, Tokens, Labels kernel.Buffer
 	Lengths               []int32
+	Labeled               []Rows
 }
+
+// Rows is N consecutive rows of a matrix.
+type Rows struct{ First, N int }
 
 // UploadBatch copies b to dev, without the padding that b.Lengths marks.
 func UploadBatch(dev kernel.Device, b *Batch) DeviceBatch {
 	d := DeviceBatch{N: b.N, Tokens: b.upload(dev, b.Tokens), Labels: b.upload(dev, b.Labels),
-		Lengths: slices.Clone(b.Lengths)}
+		Lengths: slices.Clone(b.Lengths), Labeled: b.labeled()}
 	if len(b.Floats) > 0 {
 		d.Input = dev.Alloc(kernel.Activations, kernel.F32, len(b.Floats))
 		dev.Upload(d.Input, kernel.Bytes(b.Floats))
 	}
 	return d
+}
+
+// labeled returns Ctx.Labeled.
+func (b *Batch) labeled() []Rows {
+	if len(b.Lengths) == 0 || len(b.Labels) == 0 {
+		return nil
+	}
+	runs, row, width := []Rows{}, 0, len(b.Labels)/b.N
+	for i, n := range b.Lengths {
+		for _, label := range b.Labels[i*width:][:n] {
+			switch last := len(runs) - 1; {
+			case label < 0:
+			case last >= 0 && runs[last].First+runs[last].N == row:
+				runs[last].N++
+			default:
+				runs = append(runs, Rows{row, 1})
+			}
+			row++
+		}
+	}
+	return runs
 }
 
 // upload copies the batch's tokens or labels to dev.

@@ -86,6 +86,13 @@ type Layer interface {
 	Backward(c *Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) kernel.Buffer
 }
 
+// FusedLayer is a last stage that can compute its losses and gradients in one pass, and so needs to keep nothing
+// between two. In training, ForwardBackward replaces Forward and Backward. It must return the same bits as they do.
+type FusedLayer interface {
+	Layer
+	ForwardBackward(c *Ctx, p, dp []kernel.Buffer, x kernel.Buffer) (losses, dx kernel.Buffer)
+}
+
 // Spec says how many values of each kind one sample has. A model reads floats (images) or tokens (text).
 type Spec struct {
 	Floats int // float32 inputs
