@@ -91,6 +91,9 @@ func (c *Ctx) Kept(i int) kernel.Buffer { return c.kept[i] }
 // Out returns a buffer of n float32 values for the layer's result. The layer's caller frees it.
 func (c *Ctx) Out(n int) kernel.Buffer { return c.dev.Alloc(kernel.Activations, kernel.F32, n) }
 
+// Discard frees a buffer from Out that the layer does not return after all.
+func (c *Ctx) Discard(b kernel.Buffer) { c.dev.Free(b) }
+
 // Predict records the model's answer for each label, from logits (rows, cols). The last stage of a classifier or
 // language model calls it in Forward, so that accuracy can be measured.
 func (c *Ctx) Predict(logits kernel.Buffer, rows, cols int) {
