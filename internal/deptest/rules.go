@@ -35,6 +35,12 @@ var rules = []rule{
 		why:   "tasks and model folders open no connections",
 	},
 	{
+		from:  []string{"shoal/internal/pretrained"},
+		never: []string{"shoal/internal/task", "shoal/internal/tokenizer", "shoal/internal/chat", "shoal/fsdp/...", "net"},
+		deep:  true,
+		why:   "pretrained only reads files, and every tab links it",
+	},
+	{
 		from:  []string{"shoal/internal/setting"},
 		never: []string{"shoal/..."},
 		why:   "any package must be able to import setting",

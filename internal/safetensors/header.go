@@ -198,8 +198,8 @@ func (p *headerParser) tensor(name string) error {
 		return err
 	}
 	if begin, end := offsets[0], offsets[1]; begin > end || end > p.h.size || end-begin != n {
-		return fmt.Errorf("%s of %d bytes (%s, shape %v) can't be at %d to %d of %d bytes of data",
-			what, n, t.DType, t.Shape, begin, end, p.h.size)
+		return fmt.Errorf("%s of %d bytes (%s, shape %v) can't be at %d to %d of %d bytes of data: "+
+			"the file is cut short or damaged", what, n, t.DType, t.Shape, begin, end, p.h.size)
 	}
 	p.h.index[name] = len(p.h.tensors)
 	p.h.tensors = append(p.h.tensors, t)

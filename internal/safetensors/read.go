@@ -30,7 +30,7 @@ func Open(path string) (*File, error) {
 	}
 	var out *File
 	if err == nil {
-		out, err = newFile(path, f, info.Size())
+		out, err = NewFile(path, f, info.Size())
 	}
 	if err != nil {
 		f.Close()
@@ -40,10 +40,9 @@ func Open(path string) (*File, error) {
 	return out, nil
 }
 
-// NewFile checks the first size bytes of r. It never uses more memory than a small multiple of size.
-func NewFile(r io.ReaderAt, size int64) (*File, error) { return newFile("file", r, size) }
-
-func newFile(name string, r io.ReaderAt, size int64) (*File, error) {
+// NewFile checks the first size bytes of r. name is for errors. It never uses more memory than a small multiple of
+// size.
+func NewFile(name string, r io.ReaderAt, size int64) (*File, error) {
 	var length [lengthBytes]byte
 	if size < lengthBytes {
 		return nil, fmt.Errorf("safetensors: %s has %d bytes, too short for a safetensors file", name, size)
@@ -106,6 +105,17 @@ func (f *File) ReadAt(name string, element int, p []byte) error {
 		return fmt.Errorf("safetensors: read %s: %w", f.name, err)
 	}
 	return nil
+}
+
+// Locate returns the file's name and the range of its bytes that holds n elements of a tensor. The size is 0 if there
+// are no such elements.
+func (f *File) Locate(name string, element, n int) (file string, offset, size int64) {
+	t, _ := f.Tensor(name)
+	at, err := f.header.place(name, element, n*t.DType.Size())
+	if err != nil {
+		return f.name, 0, 0
+	}
+	return f.name, f.data + at, int64(n * t.DType.Size())
 }
 
 // Close closes the file if Open opened it.

@@ -320,7 +320,7 @@ func TestReadRefuses(t *testing.T) {
 		{"metadata twice", file(`{"__metadata__":{},"__metadata__":{}}`, 0), "two __metadata__"},
 		{"metadata key twice", file(`{"__metadata__":{"a":"","a":""}}`, 0), "two values"},
 	} {
-		_, err := NewFile(bytes.NewReader(tc.file), int64(len(tc.file)))
+		_, err := NewFile("file", bytes.NewReader(tc.file), int64(len(tc.file)))
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
 		}

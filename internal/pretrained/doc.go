@@ -1,0 +1,11 @@
+// Package pretrained reads a model folder in Hugging Face's format, which Shoal's own folders have too. It reads
+// through an fs.FS whose files implement io.ReaderAt, so the files may be local or come from other peers. Errors name a
+// file, and callers add the folder.
+//
+//	files.go         which files matter
+//	object.go        reading the keys of a JSON file
+//	architecture.go  from config.json to a run file's model
+//	describe.go      the other way round
+//	images.go        class names and pixel normalization
+//	weights.go       matching the stored tensors to a model, and reading them
+package pretrained
