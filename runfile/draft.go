@@ -47,9 +47,7 @@ func (d *Draft) origin(key string) origin {
 // Set overrides a key, such as "train.steps". Changing model.type or data.source discards the rest of that section. An
 // invalid value is reported by [Draft.Run]. Set panics if the key does not exist.
 func (d *Draft) Set(key string, value any) {
-	list := fields(&d.run)
-	f := &list[slices.IndexFunc(list, func(f field) bool { return f.key == key })]
-	text := fmt.Sprint(value)
+	f, text := d.field(key), fmt.Sprint(value)
 	if key == "model.type" || key == "data.source" {
 		d.forget(key, text)
 	}
@@ -61,11 +59,28 @@ func (d *Draft) Set(key string, value any) {
 	d.set[key] = true
 }
 
+func (d *Draft) field(key string) *field {
+	list := fields(&d.run)
+	return &list[slices.IndexFunc(list, func(f field) bool { return f.key == key })]
+}
+
+// Has reports whether the file or the program has set a key.
+func (d *Draft) Has(key string) bool { return d.origin(key) != fromDefault }
+
+// Default changes a key's default. It does nothing if the key is set or the value is invalid. It panics if the key does
+// not exist.
+func (d *Draft) Default(key string, value any) {
+	if !d.Has(key) {
+		d.field(key).trySet(fmt.Sprint(value))
+	}
+}
+
 // forget resets key's section to its defaults, unless the file already gives key this value.
 func (d *Draft) forget(key, value string) {
 	defaults := allDefaults()
 	switch {
 	case key == "model.type" && d.alone.Model.Type != value:
+		defaults.Model.From = d.run.Model.From // dropping it would silently start from scratch
 		d.run.Model = defaults.Model
 	case key == "data.source" && d.alone.Data.Source != value:
 		d.run.Data = defaults.Data
@@ -84,8 +99,11 @@ func (d *Draft) forget(key, value string) {
 	}
 }
 
-// MapPaths replaces each path in data.path by change(path). It only affects paths that come from the file.
+// MapPaths replaces each path in model.from and data.path by change(path), if it comes from the file.
 func (d *Draft) MapPaths(change func(path string) string) {
+	if d.origin("model.from") == fromFile {
+		d.run.Model.From = change(d.run.Model.From)
+	}
 	if d.origin("data.path") == fromFile {
 		paths := d.run.Data.Paths()
 		for i := range paths {

@@ -2,6 +2,7 @@
 //
 //	DIR/run.json                 the run that these checkpoints belong to
 //	DIR/lock                     the id of the run that is using the folder
+//	DIR/parent/                  the configuration and tokenizer of the model that the run started from, if any
 //	DIR/step-000000020/unit-0003.rank-01.k7qxw2ma.safetensors
 //	                             one owner's shard of one unit: parameters, and AdamW's m and v, all float32
 //	DIR/step-000000020/history.k7qxw2ma.safetensors

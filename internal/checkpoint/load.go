@@ -77,6 +77,33 @@ func Newest(dir string, fits func(e Entry) bool) string {
 	return ""
 }
 
+// Find returns the checkpoint that path names: one step's folder, or the newest finished checkpoint in a folder of
+// checkpoints. It returns nil if path is neither.
+func Find(path string) (*Entry, error) {
+	path, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	if err != nil {
+		return nil, nil
+	}
+	dir := path
+	if stepName.MatchString(filepath.Base(path)) {
+		dir = filepath.Dir(path)
+	}
+	entries, _ := List(dir) // what can't be listed has no checkpoints
+	for _, e := range slices.Backward(entries) {
+		if e.Path != path && (dir != path || errors.Is(e.Err, ErrPartial)) {
+			continue
+		}
+		if e.Err != nil {
+			return nil, fmt.Errorf("the checkpoint %s can't be used: %w", e.Path, e.Err)
+		}
+		return &e, nil
+	}
+	return nil, nil
+}
+
 // present returns an error if files are missing or have the wrong size.
 func (e *Entry) present() error {
 	var missing []string

@@ -27,10 +27,12 @@ const (
 // Run identifies the run that checkpoints belong to.
 type Run struct {
 	Task    string `json:"task"`     // fingerprint of the task; only the same task can resume
-	RunFile string `json:"run_file"` // without data.path
+	RunFile string `json:"run_file"` // without local paths
 	ID      string `json:"run_id"`   // the run's id when it wrote them
 
-	Data *data.Identity `json:"data,omitempty"` // the training data
+	Data    *data.Identity `json:"data,omitempty"`    // the training data
+	Classes []string       `json:"classes,omitempty"` // its class names, by label
+	Parent  *data.Parent   `json:"parent,omitempty"`  // the model that the run started from
 }
 
 // Manifest lists a checkpoint's files. A checkpoint is complete once its manifest is written.

@@ -31,17 +31,20 @@ type File struct {
 // Identity identifies a data set by its contents. Peers with equal identities train on the same samples, wherever their
 // files are and however they are compressed.
 type Identity struct {
-	Kind  string `json:"kind"` // data.source of the run file
+	Kind  string `json:"kind"` // data.source of the run file, or ModelKind
 	Files []File `json:"files"`
 }
 
 // String returns the identity's canonical text, which is part of the run id.
-func (id Identity) String() string {
+func (id Identity) String() string { return fmt.Sprintf("%s %s", id.Kind, id.root()) }
+
+// root returns the Merkle root over the files.
+func (id Identity) root() Hash {
 	var leaves []Hash
 	for _, f := range id.Files {
 		leaves = append(leaves, leaf(fmt.Appendf(nil, "%s %d %s", f.Name, f.Size, f.Root)))
 	}
-	return fmt.Sprintf("%s %s", id.Kind, merkleRoot(leaves))
+	return merkleRoot(leaves)
 }
 
 // Compare describes the first difference between other and id for the user, or returns "" if they are equal.
@@ -70,27 +73,40 @@ type Manifest struct {
 // Chunks returns the number of chunks, or an error if the identity is invalid or too large. Call it before using an
 // identity from another peer.
 func (id Identity) Chunks() (int, error) {
-	names, required := roles(id.Kind)
-	if names == nil {
-		return 0, fmt.Errorf("data: unknown kind %.40q", id.Kind)
+	if err := id.checkNames(); err != nil {
+		return 0, err
 	}
 	total := 0
-	for i, f := range id.Files {
-		if i >= len(names) || f.Name != names[i] {
-			return 0, fmt.Errorf("data: %s has no file %.40q at index %d", id.Kind, f.Name, i)
-		}
+	for _, f := range id.Files {
 		if f.Size < 0 || f.Size > MaxFileSize {
 			return 0, fmt.Errorf("data: %s has %d bytes: at most %d are allowed", f.Name, f.Size, int64(MaxFileSize))
 		}
 		total += chunks(f.Size)
 	}
-	if n := len(id.Files); n != required && n != len(names) {
-		return 0, fmt.Errorf("data: %s has %d files, not %d", id.Kind, required, n)
-	}
 	if total > MaxChunks {
 		return 0, fmt.Errorf("data: %d chunks, at most %d are allowed", total, MaxChunks)
 	}
 	return total, nil
+}
+
+// checkNames checks that the files are those of the identity's kind.
+func (id Identity) checkNames() error {
+	if id.Kind == ModelKind {
+		return id.checkModelNames()
+	}
+	names, required := roles(id.Kind)
+	if names == nil {
+		return fmt.Errorf("data: unknown kind %.40q", id.Kind)
+	}
+	for i, f := range id.Files {
+		if i >= len(names) || f.Name != names[i] {
+			return fmt.Errorf("data: %s has no file %.40q at index %d", id.Kind, f.Name, i)
+		}
+	}
+	if n := len(id.Files); n != required && n != len(names) {
+		return fmt.Errorf("data: %s has %d files, not %d", id.Kind, required, n)
+	}
+	return nil
 }
 
 // Validate checks that the identity is valid and that the hashes match it. Call it before using a manifest from another

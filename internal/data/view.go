@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime/debug"
@@ -33,9 +34,10 @@ func (v *inMemory) close() error {
 	return v.unmap(v.bytes)
 }
 
-// onDisk is a view of a file that cannot be mapped. It reads chunks on demand and caches some of them.
+// onDisk is a view of a file that is not mapped. It reads chunks on demand and caches some of them.
 type onDisk struct {
-	f *os.File
+	f     *os.File
+	limit int // chunks to keep; 0 means maxKept
 
 	mu   sync.Mutex
 	kept map[int64][]byte // by offset
@@ -54,7 +56,7 @@ func (v *onDisk) chunk(offset int64, n int) ([]byte, error) {
 	if _, err := v.f.ReadAt(b, offset); err != nil {
 		return nil, err
 	}
-	if len(v.kept) >= maxKept {
+	if len(v.kept) >= cmp.Or(v.limit, maxKept) {
 		for any := range v.kept {
 			delete(v.kept, any)
 			break

@@ -21,7 +21,8 @@ import (
 type Task struct {
 	Run         runfile.Run
 	Model       model.Model
-	Parent      fs.FS // the files of the model that the run starts from, each an io.ReaderAt; or nil
+	Parent      fs.FS        // the files of the model that the run starts from, each an io.ReaderAt; or nil
+	Origin      *data.Parent // identifies that model; nil without one
 	Data, Eval  fsdp.Dataset
 	Chunks      data.ChunkSource       // the files' contents: a *data.Local or *dataserve.Fetcher; nil without files
 	Fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local

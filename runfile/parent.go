@@ -1,0 +1,66 @@
+package runfile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Resolved returns m with the derived sizes in place of the zeros that stand for them.
+func (m Model) Resolved() Model {
+	if m.Language() {
+		m.Positions = cmp.Or(m.Positions, m.Context)
+	}
+	if m.Llama() {
+		m.KVHeads, m.HeadDim = cmp.Or(m.KVHeads, m.Heads), cmp.Or(m.HeadDim, m.Dim/max(1, m.Heads))
+	}
+	if m.Llama() || m.Type == "hf-vit" {
+		m.Hidden = cmp.Or(m.Hidden, 4*m.Dim)
+	}
+	return m
+}
+
+// inherited lists the keys that a model shares with its parent. The context and the classes depend on the data.
+func inherited(m *Model) []field {
+	return slices.DeleteFunc(slices.Concat(modelFields(m), ropeFields(m)), func(f field) bool {
+		return f.local || f.key == "model.context" || f.key == "model.classes"
+	})
+}
+
+// contradicts returns the fault for a value that differs from the parent's.
+func (f *field) contradicts(parent *field, line int) Fault {
+	return Fault{Line: line, Key: f.key,
+		Problem: fmt.Sprintf("is %s, but the model to start from has %s: leave the key out", f.text(), parent.text())}
+}
+
+// CheckParent returns an error of type [Faults] unless m has the architecture of the model that it starts from.
+func (m Model) CheckParent(parent Model) error {
+	m, parent = m.Resolved(), parent.Resolved()
+	own := inherited(&m)
+	for i, f := range inherited(&parent) {
+		if !f.off && own[i].text() != f.text() {
+			return Faults{own[i].contradicts(&f, 0)}
+		}
+	}
+	return nil
+}
+
+// From returns model.from as set so far.
+func (d *Draft) From() string { return d.run.Model.From }
+
+// Inherit gives the model the architecture of the model that it starts from. [Draft.Run] reports keys that were set to
+// something else.
+func (d *Draft) Inherit(parent Model) {
+	parent = parent.Resolved()
+	own := inherited(&d.run.Model)
+	for i, f := range inherited(&parent) {
+		if f.off {
+			continue
+		}
+		if was := own[i].text(); d.Has(f.key) && was != "0" && was != f.text() {
+			d.faults = append(d.faults, own[i].contradicts(&f, d.lines[f.key]))
+		}
+		own[i].set(f.text())
+		d.set[f.key] = true
+	}
+}
