@@ -161,7 +161,9 @@ func (w *Weights) match(stored map[string]tensor, params []model.Param) error {
 	return nil
 }
 
-func (w *Weights) isNew(name string) bool { return w.NewClassifier && slices.Contains(classifier, name) }
+func (w *Weights) isNew(name string) bool {
+	return w.NewClassifier && slices.Contains(classifier, name)
+}
 
 // Read fills dst with a parameter's values, starting at element first. It is safe for concurrent use.
 func (w *Weights) Read(name string, first int, dst []float32) error {
