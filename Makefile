@@ -57,7 +57,8 @@ gpu-bundle:
 
 # --- Measuring
 
-.PHONY: measure bench-python bench-npm compare growth faults bench bench-browser bench-mesh bench-wire numerics
+.PHONY: reference measure bench-python bench-npm
+.PHONY: compare growth faults bench bench-browser bench-mesh bench-wire numerics
 
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
@@ -77,6 +78,11 @@ endif
 bench-python: install-needs
 	scripts/venv.sh build/venv-bench scripts/measure/requirements.txt
 
+# PyTorch, transformers and five real models: about 8 GB.
+reference: install-needs
+	scripts/venv.sh build/venv-reference scripts/reference/requirements.txt
+	build/venv-reference/bin/python scripts/reference/download.py build/models
+
 bench-npm: install-needs
 	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent
 
@@ -92,8 +98,8 @@ bench-wire bench-mesh bench-browser growth faults numerics:
 
 CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
-	check-unit check-race check-processes check-tabs check-page
-LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes long-page
+	check-python check-unit check-race check-processes check-tabs check-page
+LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes long-page long-reference
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
@@ -188,6 +194,11 @@ check-interop:
 		$(GOTEST) -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
 		grep -q -e '--- PASS: TestInterop' build/interop.log)
 
+check-python:
+	$(call step,ruff and mypy,scripts/venv.sh build/venv scripts/requirements.txt && \
+		PATH="$$PWD/build/venv/bin:$$PATH" && cd scripts/reference && \
+		ruff check --quiet && ruff format --check --quiet && mypy .)
+
 # Variants that are left to make long: the WebAssembly kernels in another host or with other threading, and the bytes of
 # the strategies other than fsdp.
 REPEATS := Hosts/node,_(one|queue)|(Suite|Products|RandomShapes)/kernels-.*(unshared|1_parts)
@@ -248,3 +259,8 @@ long-processes: wasm
 
 long-page: wasm build
 	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs)
+
+# One package at a time, because each real model takes gigabytes of memory.
+long-reference: reference wasm
+	$(call step,real models beside Python,SHOAL_REFERENCE=1 $(GOTEST) -count=1 -p 1 -v -run '^TestReference' -timeout 1h \
+		$$(git grep -l '^func TestReference' '*_test.go' | xargs -n 1 dirname | sort -u | sed 's,^,./,'))
