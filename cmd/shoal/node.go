@@ -86,6 +86,9 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 	}, nil
 }
 
+// linkWarning is printed with every link. It follows the link, because scripts read that from the first line.
+const linkWarning = "before you share the link: anyone who joins can read the data and the model"
+
 // otherWays returns lines that explain how to join without the link.
 func otherWays(link, lan string) (ways []string) {
 	l, err := peer.ParseLink(link)
@@ -125,6 +128,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 			for _, way := range pageLinks(site, link) {
 				d.Line("%s", way)
 			}
+			d.Line(linkWarning)
 		}
 	}
 	cfg.OnLink = func(link string) {
@@ -134,7 +138,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 			lines = append(lines, "only machines on this network can join. For others, forward a port on the router "+
 				"and add --listen :PORT --announce HOST:PORT, or start the run on a machine they can reach")
 		}
-		d.Link(link, append(lines, self)...)
+		d.Link(link, append(lines, linkWarning, self)...)
 		if cfg.Peers > 1 && len(cfg.Listen)+len(cfg.Announce) == 0 && reach == thisMachine {
 			fmt.Fprintln(a.stderr,
 				"shoal: this machine has no network address that others can reach: only processes on this machine can join")
