@@ -76,6 +76,12 @@ var rules = []rule{
 		why:   "a model does not know that it is sharded",
 	},
 	{
+		from:  []string{"shoal/internal/generate"},
+		never: []string{"shoal", "shoal/fsdp/...", "shoal/internal/tokenizer", "shoal/internal/pretrained", "net"},
+		deep:  true,
+		why:   "generate takes and gives token ids, on one device",
+	},
+	{
 		from:  []string{"shoal/kernel/..."},
 		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "shoal/model/...", "net"},
 		deep:  true,

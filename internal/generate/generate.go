@@ -1,0 +1,86 @@
+package generate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"shoal/internal/setting"
+)
+
+// ErrNotFinite means that a score is NaN or infinite, as happens after training has diverged.
+var ErrNotFinite = errors.New("the model's scores are not finite")
+
+// Options say how tokens are chosen, and when to stop.
+type Options struct {
+	MaxTokens   int     // the most tokens to add
+	Temperature float64 // 0 always takes the likeliest token
+	TopK        int     // choose among this many of the likeliest tokens; 0 means all
+	TopP        float64 // then among the fewest whose probabilities add up to this; 0 means all
+	Seed        uint64  // different seeds give different texts
+	Stop        []int32 // tokens that end the text; they are not emitted
+	Vocab       int     // only ids below this are chosen; 0 means all
+
+	// Slide lets the text outgrow the model's positions, by showing the model only its end. Each further token then
+	// costs as much as a prompt of that length.
+	Slide bool
+}
+
+// Check returns a setting.ConfigError for the first option that is out of range.
+func (o Options) Check() error {
+	switch {
+	case o.MaxTokens < 0:
+		return setting.Invalid("tokens", fmt.Errorf("%d is not allowed here, use 0 or more", o.MaxTokens))
+	case o.TopK < 0:
+		return setting.Invalid("top-k", fmt.Errorf("%d is not allowed here, use 1 or more, or 0 for all", o.TopK))
+	case !(o.TopP >= 0 && o.TopP <= 1):
+		return setting.Invalid("top-p", fmt.Errorf("%v is not allowed here, use 0 to 1", o.TopP))
+	case !(o.Temperature >= 0 && o.Temperature <= 100):
+		return setting.Invalid("temperature", fmt.Errorf("%v is not allowed here, use 0 to 100", o.Temperature))
+	}
+	return nil
+}
+
+// Reason says why Generate ended. It is 0 after an error.
+type Reason int
+
+const (
+	Stopped   Reason = iota + 1 // the model chose one of Options.Stop
+	MaxTokens                   // it added Options.MaxTokens tokens
+	Full                        // the text has outgrown the model's positions
+)
+
+// Generate continues prompt, and calls emit with each new token. An error from emit ends it and is returned.
+//
+// For a chat, pass the whole conversation in each turn: what the previous call computed is reused.
+func (g *Generator) Generate(ctx context.Context, prompt []int32, o Options, emit func(int32) error) (Reason, error) {
+	if err := o.Check(); err != nil {
+		return 0, err
+	}
+	defer g.dev.Trim() // the next prompt will need buffers of other lengths
+	text := slices.Clone(prompt)
+	for i := range o.MaxTokens {
+		if extra := len(text) - g.model.Positions(); extra > 0 && o.Slide {
+			text = text[extra:]
+		} else if extra > 0 && i > 0 {
+			return Full, nil
+		}
+		scores, err := g.Scores(ctx, text)
+		if err != nil {
+			return 0, err
+		}
+		if slices.ContainsFunc(scores, func(v float32) bool { return v-v != 0 }) {
+			return 0, ErrNotFinite
+		}
+		next := o.pick(scores, o.draw(i))
+		if slices.Contains(o.Stop, next) {
+			return Stopped, nil
+		}
+		if err := emit(next); err != nil {
+			return 0, err
+		}
+		text = append(text, next)
+	}
+	return MaxTokens, nil
+}
