@@ -118,6 +118,12 @@ var rules = []rule{
 		why:    "only swarm/codec compresses, and internal/source unpacks users' files",
 	},
 	{
+		from:  []string{"shoal/internal/tokenizer", "shoal/internal/chat"},
+		never: []string{"shoal", "shoal/internal/data", "shoal/model/...", "shoal/kernel/...", "net"},
+		deep:  true,
+		why:   "tokenizers and templates know only text and ids",
+	},
+	{
 		from:  []string{"shoal/internal/source"},
 		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"},
 		deep:  true,

@@ -1,0 +1,133 @@
+package chat
+
+// Templates print tools as JSON, so the order of keys and the spelling of values decide the tokens. This file reads
+// and writes JSON as Python does.
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/ardanlabs/jinja"
+)
+
+// fromJSON decodes a value and keeps the order of its keys.
+func fromJSON(text []byte) (jinja.Value, error) {
+	if !json.Valid(text) { // this also limits the depth
+		return jinja.None(), errors.New("it is not valid JSON")
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	return nextValue(d), nil
+}
+
+// nextValue reads a value from valid JSON.
+func nextValue(d *json.Decoder) (v jinja.Value) {
+	switch token, _ := d.Token(); token {
+	case json.Delim('['):
+		for v = jinja.NewList(nil); d.More(); {
+			v.AsList().Append(nextValue(d))
+		}
+	case json.Delim('{'):
+		for v = jinja.NewDict(); d.More(); {
+			v.AsDict().Set(nextValue(d).AsString(), nextValue(d))
+		}
+	default:
+		return jinja.FromGoValue(token)
+	}
+	_, _ = d.Token() // the closing bracket
+	return v
+}
+
+// toJSON is the tojson filter of transformers. The library's own sorts keys when it indents, and writes 1.0 as 1.
+func toJSON(args []jinja.Value, options map[string]jinja.Value) (jinja.Value, error) {
+	if len(args) != 1 {
+		return jinja.None(), errors.New("tojson takes its options by name")
+	}
+	s := jsonStyle{comma: ", ", colon: ": ",
+		ascii: options["ensure_ascii"].IsTruthy(), sorted: options["sort_keys"].IsTruthy()}
+	if indent := options["indent"]; indent.IsInt() {
+		s.comma, s.newline, s.indent = ",", "\n", strings.Repeat(" ", int(indent.AsInt()))
+	}
+	if pair := options["separators"]; pair.IsList() {
+		s.comma, s.colon = pair.AsList().Get(0).AsString(), pair.AsList().Get(1).AsString()
+	}
+	return jinja.NewString(s.format(args[0])), nil
+}
+
+type jsonStyle struct {
+	comma, colon, indent string
+	newline              string // with the current indentation
+	ascii, sorted        bool
+}
+
+func (s jsonStyle) format(v jinja.Value) string {
+	inner := s
+	inner.newline += s.indent
+	var items []string
+	switch {
+	case v.IsList():
+		for _, item := range v.AsList().Items {
+			items = append(items, inner.format(item))
+		}
+		return "[" + s.join(items) + "]"
+	case v.IsDict():
+		keys := slices.Clone(v.AsDict().Keys)
+		if s.sorted {
+			slices.Sort(keys)
+		}
+		for _, key := range keys {
+			items = append(items, s.quote(key)+s.colon+inner.format(v.AsDict().Data[key]))
+		}
+		return "{" + s.join(items) + "}"
+	case v.IsString():
+		return s.quote(v.AsString())
+	case v.IsBool():
+		return strconv.FormatBool(v.AsBool())
+	case v.IsInt():
+		return strconv.FormatInt(v.AsInt(), 10)
+	case v.IsFloat():
+		return formatFloat(v.AsFloat())
+	}
+	return "null"
+}
+
+func (s jsonStyle) join(items []string) string {
+	if len(items) == 0 {
+		return ""
+	}
+	return s.newline + s.indent + strings.Join(items, s.comma+s.newline+s.indent) + s.newline
+}
+
+func (s jsonStyle) quote(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		switch i := strings.IndexRune("\"\\\b\f\n\r\t", r); {
+		case i >= 0:
+			b.WriteString(`\` + `"\bfnrt`[i:i+1])
+		case r < ' ' || s.ascii && r > '~':
+			for _, unit := range utf16.AppendRune(nil, r) {
+				fmt.Fprintf(&b, `\u%04x`, unit)
+			}
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return `"` + b.String() + `"`
+}
+
+func formatFloat(f float64) string {
+	switch size := math.Abs(f); {
+	case size != 0 && size < 1e-4 || size >= 1e16:
+		return strconv.FormatFloat(f, 'e', -1, 64)
+	case f == math.Trunc(f):
+		return strconv.FormatFloat(f, 'f', 1, 64)
+	}
+	return strconv.FormatFloat(f, 'f', -1, 64)
+}

@@ -1,0 +1,48 @@
+package tokenizer
+
+import (
+	"bufio"
+	"io"
+	"unicode"
+	"unicode/utf8"
+)
+
+// maxBlock is the most text that EncodeReader holds, in bytes.
+const maxBlock = 4 << 20
+
+// EncodeReader is Encode for a text of any length. It passes the ids to emit in blocks, which it cuts between words.
+// Only a word of more than 4 MiB is cut in two.
+func (t *Tokenizer) EncodeReader(r io.Reader, emit func(ids []int32) error) error {
+	blocks := bufio.NewScanner(r)
+	blocks.Buffer(nil, maxBlock)
+	blocks.Split(scanBlock)
+	for at := atStart; blocks.Scan(); at = continued {
+		if err := emit(t.encode(blocks.Text(), at)); err != nil {
+			return err
+		}
+	}
+	return blocks.Err()
+}
+
+// scanBlock is a bufio.SplitFunc. Its cuts depend on the text alone, not on how much each read returns.
+func scanBlock(text []byte, atEOF bool) (advance int, block []byte, err error) {
+	const minBlock = 16 << 10
+	for i := minBlock; i < len(text); i++ {
+		if endsWord(text, i) || i >= maxBlock-utf8.UTFMax && utf8.RuneStart(text[i]) {
+			return i, text[:i], nil
+		}
+	}
+	if atEOF && len(text) > 0 {
+		return len(text), text, nil
+	}
+	return 0, nil, nil
+}
+
+// endsWord reports whether offset i lies between a letter or digit and white space. Tokens don't span such places.
+func endsWord(text []byte, i int) bool {
+	if text[i] != ' ' && text[i] != '\n' {
+		return false
+	}
+	r, _ := utf8.DecodeLastRune(text[:i])
+	return unicode.IsLetter(r) || unicode.IsDigit(r)
+}
