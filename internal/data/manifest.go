@@ -33,6 +33,11 @@ type File struct {
 type Identity struct {
 	Kind  string `json:"kind"` // data.source of the run file, or ModelKind
 	Files []File `json:"files"`
+
+	// Tokenized marks a text that is stored as 32-bit ids of the parent's tokenizer, instead of bytes.
+	Tokenized bool `json:"tokenized,omitempty"`
+	// Chat is set if the data set holds chats. It follows from the files and the parent, so it is not hashed.
+	Chat *Chat `json:"chat,omitempty"`
 }
 
 // String returns the identity's canonical text, which is part of the run id.
@@ -169,6 +174,8 @@ func roles(kind string) (names []string, required int) {
 		return []string{"text"}, 1
 	case "texts", "jsonl":
 		return []string{"text", "held-out"}, 1
+	case "chat":
+		return []string{"chats", "lengths", "held-out-chats", "held-out-lengths"}, 2
 	case "tokens":
 		return []string{"tokens", "held-out"}, 1
 	}

@@ -47,6 +47,9 @@ func Open(ctx context.Context, m *Manifest, src ChunkSource, s Shape) (train, he
 	if m.Kind == "mnist" || m.Kind == "images" {
 		return openImages(st, s)
 	}
+	if m.Kind == "chat" {
+		return openChats(st, s)
+	}
 	return openTokens(st, s)
 }
 

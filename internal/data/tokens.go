@@ -7,7 +7,7 @@ import (
 	"shoal/model"
 )
 
-// tokens reads samples from a range of a file of little-endian token ids. Text is such a file, with one byte per id.
+// tokens reads samples from a range of a file of little-endian token ids. Raw text has one byte per id.
 //
 // Sample i has context tokens, starting at i*context. Each token's label is the next token, so every token except the
 // first is predicted once. A short last sample is padded with token 0 and label -1, which the loss ignores.
@@ -25,6 +25,9 @@ type tokens struct {
 // tokens, as nanoGPT does.
 func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 	width := 1
+	if s.manifest.Tokenized {
+		width = 4
+	}
 	if s.manifest.Kind == "tokens" {
 		if shape.Width != 8 && shape.Width != 16 && shape.Width != 32 {
 			return nil, nil, s.errorf(0, "data.width is %d: tokens have 8, 16 or 32 bits", shape.Width)
@@ -34,7 +37,7 @@ func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 	if shape.Context < 1 {
 		return nil, nil, s.errorf(0, "model.context is %d: a sample has at least 1 token", shape.Context)
 	}
-	if s.manifest.Kind != "tokens" && shape.Vocab < math.MaxUint8+1 {
+	if s.manifest.Kind != "tokens" && width == 1 && shape.Vocab < math.MaxUint8+1 {
 		return nil, nil, s.errorf(0, "model.vocab is %d: text is bytes and needs 256", shape.Vocab)
 	}
 	a, err := newTokens(s, 0, width, shape)
@@ -56,6 +59,10 @@ func openTokens(s *store, shape Shape) (train, held Samples, err error) {
 		return a, &b, nil
 	}
 	if least := int64(shape.Context) + 1; a.count < least {
+		if s.manifest.Tokenized {
+			return nil, nil, s.errorf(0, "it has %d tokens, but a sample needs %d: lower model.context or add text",
+				a.count, least)
+		}
 		return nil, nil, s.errorf(0,
 			"it has %d bytes, %d tokens: at least %d (%d bytes) are needed, model.context plus one to predict",
 			a.count*int64(width), a.count, least, least*int64(width))
@@ -101,7 +108,7 @@ func (t *tokens) Spec() model.Spec { return model.Spec{Tokens: t.context, Labels
 
 // Read fills Tokens and Labels, both (N, context).
 func (t *tokens) Read(indices []int, b *model.Batch) error {
-	b.N, b.Floats = len(indices), b.Floats[:0]
+	b.N, b.Floats, b.Lengths = len(indices), b.Floats[:0], nil
 	b.Tokens = resize(b.Tokens, len(indices)*t.context)
 	b.Labels = resize(b.Labels, len(indices)*t.context)
 	raw := make([]byte, (t.context+1)*t.width)
@@ -154,6 +161,9 @@ func (t *tokens) id(b []byte) uint32 {
 }
 
 func (t *tokens) outside(offset int64, id uint32) error {
+	if t.manifest.Tokenized {
+		return t.errorf(t.file, wrongTokenizer, id, t.vocab-1)
+	}
 	return t.errorf(t.file, "byte %d: the id of token %d is %d, model.vocab allows 0 to %d (data.width is %d)",
 		offset, offset/int64(t.width), id, t.vocab-1, 8*t.width)
 }

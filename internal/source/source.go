@@ -4,35 +4,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"shoal/internal/data"
+	"shoal/internal/tokenizer"
 )
 
 // Files names the files to open, and the run's requirements for them.
 type Files struct {
 	Kind  string   // data.source of the run file
-	Paths []string // files or folders; only texts, jsonl and tokens allow several
+	Paths []string // files or folders; only texts, jsonl, chat and tokens allow several
 
 	Width           int // tokens: bits per id, 8, 16 or 32
 	Vocab           int // tokens: vocabulary size
 	Image, Channels int // images: width and height in pixels, and values per pixel
 	Classes         int // images: the model's number of classes
+	Context         int // chat: the most tokens in a sample
+
+	// Parent is the folder of the model that the run starts from, or nil. Its tokenizer encodes texts and chats.
+	Parent fs.FS
 
 	// Notice, if not nil, is called with a message before a slow operation.
 	Notice func(text string)
 	// Began identifies the data set that the run or model started with, or is nil. A file whose raw bytes match it is
 	// not converted, because earlier releases trained on raw files.
 	Began *data.Identity
+
+	tokenizer *tokenizer.Tokenizer // for texts; nil if each byte is a token
 }
 
 // Set is an open data set, with information for the user.
 type Set struct {
 	*data.Local
-	Name  string   // display name
-	Notes []string // remarks on files that were skipped or are read in an unexpected way
+	Name     string   // display name
+	Notes    []string // remarks on files that were skipped or are read in an unexpected way
+	Contents string   // chat: the form that was found, in words
+
+	chat *data.Chat
 }
 
 // Open reads and converts the files. It returns an error if they cannot be read correctly.
@@ -43,9 +55,12 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	if s, err := f.openRaw(ctx); s != nil || err != nil {
 		return s, err
 	}
+	if err := f.loadTokenizer(); err != nil {
+		return nil, err
+	}
 	s := &Set{Name: f.name()}
 	parts, err := f.parts(ctx, s)
-	if err != nil && isFolder(f.Paths[0]) && ctx.Err() == nil {
+	if err != nil && f.Kind != "chat" && isFolder(f.Paths[0]) && ctx.Err() == nil {
 		if kind, unknown := Guess(f.Paths); unknown == nil && kind != f.Kind {
 			err = fmt.Errorf("%w (it looks like %s:DIR)", err, kind)
 		}
@@ -56,12 +71,13 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	if s.Local, err = data.NewLocal(ctx, f.Kind, parts...); err != nil {
 		return nil, err
 	}
+	s.SetText(f.tokenizer != nil, s.chat)
 	return s, nil
 }
 
 // openRaw opens a single file without conversion if its bytes match f.Began. Otherwise it returns nil.
 func (f *Files) openRaw(ctx context.Context) (*Set, error) {
-	if f.Began == nil || f.Began.Kind != f.Kind || len(f.Began.Files) != 1 || len(f.Paths) != 1 {
+	if f.Began == nil || f.Began.Tokenized || f.Began.Kind != f.Kind || len(f.Began.Files) != 1 || len(f.Paths) != 1 {
 		return nil, nil
 	}
 	if st, err := os.Stat(f.Paths[0]); err != nil || !st.Mode().IsRegular() || st.Size() != f.Began.Files[0].Size {
@@ -98,6 +114,8 @@ func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error
 	switch f.Kind {
 	case "text":
 		return f.text(ctx, s)
+	case "chat":
+		return f.chats(ctx, s)
 	case "mnist", "images":
 		if len(f.Paths) > 1 {
 			return nil, fmt.Errorf("data: %s takes one folder, but %d were named", f.Kind, len(f.Paths))
@@ -137,6 +155,13 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 	if text := in.remark(); text != "" {
 		s.Notes = append(s.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
 	}
+	if f.tokenizer != nil {
+		text := newCleanText(in.from(0))
+		in, err = in.convert(ctx, func(w io.Writer) error { return tokenWriter{w, f.tokenizer}.add(text) })
+		if err != nil {
+			return nil, err
+		}
+	}
 	return []data.Part{in.Part}, nil
 }
 
@@ -170,7 +195,7 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		if f.Kind == "tokens" {
 			in, err = openTokens(ctx, list, f.Width, f.Vocab)
 		} else {
-			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder}
+			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder, tokenizer: f.tokenizer}
 			in, err = texts.join(ctx)
 			rest, s.Notes = append(rest, texts.rest...), append(s.Notes, texts.notes...)
 		}

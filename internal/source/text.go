@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"shoal/internal/tokenizer"
 )
 
 // openText opens a text file. It decompresses the file and converts UTF-16 and UTF-32 to UTF-8. Other encodings are
@@ -56,6 +58,11 @@ const forTokens = "if they are token ids, give it as tokens:FILE; for other data
 // maxBinaryShare is the largest share of binary data that a text may have. Smaller shares only cause a note.
 const maxBinaryShare = 0.25
 
+// A documentWriter joins documents into one file: a joiner for bytes, or a tokenWriter.
+type documentWriter interface {
+	add(document io.Reader) error
+}
+
 // A joiner writes documents one after the other, with an empty line between them.
 type joiner struct {
 	w    io.Writer
@@ -70,16 +77,17 @@ func (j *joiner) Write(p []byte) (int, error) {
 	return j.w.Write(p)
 }
 
-// next begins a document.
-func (j *joiner) next() error {
+func (j *joiner) add(document io.Reader) error {
 	between := "\n\n"
 	if j.last == '\n' {
 		between = "\n"
 	}
-	if j.n++; j.n == 1 {
-		return nil
+	if j.n++; j.n > 1 {
+		if _, err := io.WriteString(j, between); err != nil {
+			return err
+		}
 	}
-	_, err := io.WriteString(j, between)
+	_, err := io.Copy(j, document)
 	return err
 }
 
@@ -89,6 +97,8 @@ type corpus struct {
 	lines  bool // the files are JSON Lines; use each value's "text"
 	folder bool // the user named a folder, not individual files
 
+	tokenizer *tokenizer.Tokenizer // nil if each byte is a token
+
 	rest  []string // skipped files, with the reason unless it is obvious
 	notes []string
 }
@@ -96,7 +106,10 @@ type corpus struct {
 // join concatenates the files, treating each as a document.
 func (f *corpus) join(ctx context.Context) (*input, error) {
 	s := newSpool(ctx)
-	j := &joiner{w: s}
+	var j documentWriter = &joiner{w: s}
+	if f.tokenizer != nil {
+		j = tokenWriter{s, f.tokenizer}
+	}
 	var read, left int64 // bytes on disk
 	var first error
 	for _, path := range f.paths {
@@ -126,15 +139,24 @@ func (f *corpus) join(ctx context.Context) (*input, error) {
 }
 
 // add appends a file's text.
-func (f *corpus) add(ctx context.Context, j *joiner, path string) error {
+func (f *corpus) add(ctx context.Context, j documentWriter, path string) error {
 	in, err := openText(ctx, path)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+	content := in.from(0)
+	if f.tokenizer != nil {
+		content = newCleanText(content)
+	}
 	json, _ := isJSON(in.head())
 	switch {
 	case f.lines && (json || len(f.paths) == 1):
+		if f.tokenizer != nil { // the JSON decoder would silently replace invalid UTF-8
+			if _, err = io.Copy(io.Discard, content); err != nil {
+				break
+			}
+		}
 		var note string
 		if note, err = joinLines(in.from(0), j); note != "" {
 			f.notes = append(f.notes, fmt.Sprintf("%s: %s", path, note))
@@ -147,9 +169,7 @@ func (f *corpus) add(ctx context.Context, j *joiner, path string) error {
 				f.notes = append(f.notes, path+" "+text)
 			}
 		}
-		if err = j.next(); err == nil {
-			_, err = io.Copy(j, in.from(0))
-		}
+		err = j.add(content)
 	}
 	if err != nil {
 		return in.errorf("%w", err)
@@ -176,7 +196,7 @@ const maxLine = 1 << 30
 
 // joinLines reads JSON Lines or a JSON array. It writes each value's "text" field, or the value itself if it is a
 // string. note describes any values that have no text.
-func joinLines(r io.Reader, j *joiner) (note string, err error) {
+func joinLines(r io.Reader, j documentWriter) (note string, err error) {
 	b := bufio.NewReaderSize(r, 1<<16)
 	if mark, _ := b.Peek(3); string(mark) == "\xef\xbb\xbf" {
 		b.Discard(3)
@@ -230,10 +250,7 @@ func joinLines(r io.Reader, j *joiner) (note string, err error) {
 			}
 			continue
 		}
-		if err := j.next(); err != nil {
-			return "", err
-		}
-		if _, err := io.WriteString(j, text); err != nil {
+		if err := j.add(strings.NewReader(text)); err != nil {
 			return "", err
 		}
 	}
@@ -347,6 +364,8 @@ func markupNote(head string) string {
 		return "is a web page, so the model will learn its markup: did you mean to download another file?"
 	case json && texts:
 		return "is JSON, so the model will learn its braces and quotes: jsonl:FILE trains on the text only"
+	case hasChats(head):
+		return "is JSON, so the model will learn its braces and quotes: to learn chats, use chat:FILE and set model.from"
 	case json:
 		return `is JSON, so the model will learn its braces and quotes: to avoid that, put the text under the key "text"`
 	case drawing.MatchString(head):

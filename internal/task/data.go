@@ -107,7 +107,12 @@ func (t *Task) DataSummary() []string {
 	}
 	bytes := t.Manifest.Files[0].Size
 	ids := fmt.Sprintf("%s bytes", grouped(bytes))
+	length, separate := fmt.Sprint(t.Run.Model.Context), len(t.Manifest.Files) > 1
 	switch d := t.Run.Data; {
+	case d.Source == "chat":
+		ids, length, separate = t.contents, "up to "+length, len(t.Manifest.Files) > 2
+	case t.Manifest.Tokenized:
+		ids = fmt.Sprintf("%s tokens", grouped(bytes/4))
 	case d.Source == "tokens":
 		ids = fmt.Sprintf("%s tokens", grouped(bytes*8/int64(d.Width)))
 	case !d.Bytes():
@@ -120,14 +125,14 @@ func (t *Task) DataSummary() []string {
 	}
 	if t.Eval != nil {
 		held = "the last tenth held out"
-		if len(t.Manifest.Files) > 1 {
+		if separate {
 			held = fmt.Sprintf("evaluated on %s others", grouped(int64(t.Eval.Len())))
 		}
 	}
-	line := fmt.Sprintf("%s: %s, %s samples of %d tokens, %s",
-		t.files, ids, grouped(int64(t.Data.Len())), t.Run.Model.Context, held)
+	line := fmt.Sprintf("%s: %s, %s samples of %s tokens, %s",
+		t.files, ids, grouped(int64(t.Data.Len())), length, held)
 	notes := append([]string{line}, t.notes...)
-	if v := t.Run.Model.Vocab; t.Run.Data.Bytes() && v > 256 {
+	if v := t.Run.Model.Vocab; t.Run.Data.Bytes() && t.Parent == nil && v > 256 {
 		notes = append(notes, fmt.Sprintf(
 			"model.vocab is %d, but text has only 256 byte values: with model.vocab: 256 the model is smaller", v))
 	}

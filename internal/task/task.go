@@ -28,6 +28,7 @@ type Task struct {
 	Fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local
 	Manifest    *data.Manifest         // describes Chunks
 	files       string                 // names the local files in messages
+	contents    string                 // what they hold, if they are chats
 	notes       []string               // remarks about the files for the user
 	Classes     []string               // class names by label; only for folders of images
 	Frozen      func(name string) bool // nil if no parameter is frozen

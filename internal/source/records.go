@@ -1,0 +1,84 @@
+package source
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	byteOrderMark = "\ufeff"
+	jsonSpace     = " \t\r\n"
+)
+
+var errNotUTF8 = errors.New("it is not valid UTF-8: save the file as UTF-8")
+
+// eachRecord calls f with each value of a file of JSON Lines or a JSON array, and its offset. Errors name the line.
+func (in *input) eachRecord(f func(offset int64, value []byte) error) error {
+	head := in.head()
+	body := strings.TrimLeft(head, byteOrderMark+jsonSpace)
+	start, list := int64(len(head)-len(body)), strings.HasPrefix(body, "[")
+	limited := &io.LimitedReader{R: in.from(start), N: maxLine}
+	d := json.NewDecoder(limited)
+	if list {
+		if _, err := d.Token(); err != nil {
+			return in.errorf("%w", err)
+		}
+	}
+	for d.More() {
+		offset := start + d.InputOffset()
+		value, err := nextRecord(d, limited)
+		if err == nil {
+			err = f(offset, value)
+		}
+		if err != nil {
+			return in.errorf("line %d: %w", in.lineAt(offset), err)
+		}
+	}
+	if list {
+		if _, err := d.Token(); err != nil {
+			return in.errorf("its list has no closing ]: the file may be cut short")
+		}
+	}
+	end := start + d.InputOffset()
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return in.errorf("line %d: unexpected text: %s", in.lineAt(end), onePerLine)
+	}
+	return nil
+}
+
+const onePerLine = `write one object per line, as in {"messages": [...]}`
+
+// nextRecord reads a value from d, which reads from limited.
+func nextRecord(d *json.Decoder, limited *io.LimitedReader) (value json.RawMessage, err error) {
+	limited.N = maxLine
+	switch err := d.Decode(&value); {
+	case limited.N == 0:
+		return nil, fmt.Errorf("it has more than %d bytes", maxLine)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, errors.New("the JSON is incomplete: the file may be cut short")
+	case err != nil:
+		return nil, fmt.Errorf("it is not JSON (%w): %s", err, onePerLine)
+	case !utf8.Valid(value):
+		return nil, errNotUTF8
+	}
+	return value, nil
+}
+
+// lineAt returns the number of the line on which the first value from offset on begins.
+func (in *input) lineAt(offset int64) int {
+	r, line := bufio.NewReader(in.from(0)), 1
+	for at := int64(0); ; at++ {
+		c, err := r.ReadByte()
+		if err != nil || at >= offset && strings.IndexByte(jsonSpace+",", c) < 0 {
+			return line
+		}
+		if c == '\n' {
+			line++
+		}
+	}
+}
