@@ -45,14 +45,14 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	switch was := d.Data(); {
 	case len(data) == 0:
 		if paths = was.Paths(); was.Source == "" && len(paths) > 0 {
-			if kind, err := source.Guess(paths); err == nil { // errors are reported when the run opens the files
+			if kind, err := guessSource(d, paths); err == nil { // errors are reported when the run opens the files
 				d.DefaultSource(kind)
 			}
 		}
-	case kind == "" && was.Source == "tokens": // token ids may look like text, so don't guess
+	case kind == "" && (was.Source == "tokens" || was.Source == "chat"): // these may look like text, so don't guess
 		d.Set("data.path", strings.Join(paths, "\n"))
 	case kind == "":
-		kind, err := source.Guess(paths)
+		kind, err := guessSource(d, paths)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s",
 				strings.Join(data, " "), runfile.Places())
@@ -74,6 +74,14 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 		}
 	}
 	return nil
+}
+
+// guessSource returns the data.source that suits the files. Only a pretrained model can learn chats as chats.
+func guessSource(d *runfile.Draft, paths []string) (string, error) {
+	if d.From() != "" && source.IsChat(paths) {
+		return "chat", nil
+	}
+	return source.Guess(paths)
 }
 
 // expand expands a glob pattern, because shells don't do that after a prefix such as "text:".

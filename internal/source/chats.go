@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
-	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -55,35 +53,6 @@ func writeSample(tokens, lengths *spool, s chat.Sample) error {
 		return err
 	}
 	return binary.Write(lengths, binary.LittleEndian, uint32(len(marked)))
-}
-
-// A Survey measures a data set of chats.
-type Survey struct {
-	Train, Held int // samples
-	Longest     int // the smallest model.context that cuts none of them
-}
-
-// SurveyChats tokenizes the chats at paths for the model in parent, and measures them.
-func SurveyChats(ctx context.Context, paths []string, parent fs.FS) (Survey, error) {
-	r, err := newChatReader(parent, math.MaxInt32-1)
-	if err != nil {
-		return Survey{}, err
-	}
-	lists, _, err := gatherChats(paths)
-	if err != nil {
-		return Survey{}, err
-	}
-	var counts [2]int
-	for i, paths := range lists {
-		if err := r.read(ctx, paths, func(chat.Sample) error { counts[i]++; return nil }); err != nil {
-			return Survey{}, err
-		}
-	}
-	if len(lists) == 1 {
-		counts[1] = data.HeldOutChats(counts[0])
-		counts[0] -= counts[1]
-	}
-	return Survey{Train: counts[0], Held: counts[1], Longest: r.longest}, nil
 }
 
 // IsChat reports whether the files at paths hold chats rather than plain texts.
