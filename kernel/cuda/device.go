@@ -57,7 +57,7 @@ func Open(c Config) (*Device, error) {
 		driver:    d,
 		index:     c.Index,
 		functions: map[string]driver.Function{},
-		memories:  memories{free: map[int][]*memory{}, taken: map[driver.Address]bool{}},
+		memories:  memories{taken: map[driver.Address]bool{}},
 	}
 	if g.device, g.info, err = describe(d, c.Index); err != nil {
 		return nil, fmt.Errorf("cuda: GPU %d: %w", c.Index, err)

@@ -17,7 +17,7 @@ import (
 type memory struct {
 	card       *card
 	at         driver.Address
-	bytes      int
+	bytes      int // may exceed the size of its buffer: see reuse
 	generation int // counts Frees, so a stale Buffer has a lower value
 	class      kernel.Class
 	t          kernel.DType
@@ -30,18 +30,22 @@ type memory struct {
 func (m *memory) DType() kernel.DType { return m.t }
 func (m *memory) Len() int            { return m.n }
 
+// size returns the bytes that the current buffer uses.
+func (m *memory) size() int { return m.n * m.t.Size() }
+
 // element returns the address of element i.
 func (m *memory) element(i int) driver.Address { return m.at + uint64(i*m.t.Size()) }
 
-// memories tracks all allocations. Allocating and freeing stall the GPU, so freed memory is cached by size. Every
-// training step asks for the same sizes.
+// memories tracks all allocations. Allocating and freeing stall the GPU, so freed memory is cached.
 type memories struct {
-	meter kernel.Meter
-	free  map[int][]*memory // by size; oldest first, since queued work is least likely to still use it
-	kept  int               // bytes in free
-	used  int               // bytes in buffers
-	most  int               // peak of used since the last Trim
-	taken map[driver.Address]bool
+	meter  kernel.Meter
+	free   []*memory // by size, then oldest first, since queued work is least likely to still use it
+	kept   int       // bytes in free
+	used   int       // bytes of the allocations that hold a buffer
+	wasted int       // the part of used that lies beyond the buffers' ends
+	room   int       // free bytes on the GPU after the last allocation
+	most   int       // peak of used since the last Trim
+	taken  map[driver.Address]bool
 
 	work      driver.Address // for scratch
 	workBytes int
@@ -63,7 +67,7 @@ func (g *card) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 		g.Fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: not possible (closed: %v)", n, t, c, g.closed))
 		return kernel.Buffer{}
 	}
-	m := g.reuse(n * t.Size())
+	m := g.reuse(c, n*t.Size())
 	if m == nil {
 		m = &memory{card: g, bytes: n * t.Size(), stretch: -stretches}
 		g.do(func() (err error) {
@@ -77,22 +81,34 @@ func (g *card) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 		}
 	}
 	m.class, m.t, m.n = c, t, n
-	g.meter.Add(c, int64(m.bytes))
+	g.meter.Add(c, int64(m.size()))
 	g.used += m.bytes
+	g.wasted += m.bytes - m.size()
 	g.most = max(g.most, g.used)
 	return kernel.Buffer{Mem: m, Len: n, Generation: m.generation}
 }
 
-// reuse returns cached memory of exactly this size, or nil.
-func (g *card) reuse(bytes int) *memory {
-	l := g.free[bytes]
-	if len(l) == 0 {
+// reuse returns cached memory for a buffer of this size, or nil. The sizes of activations change with the lengths of
+// the samples, so they accept up to four times the size, as long as the GPU can easily afford the waste.
+func (g *card) reuse(c kernel.Class, bytes int) *memory {
+	most := bytes
+	if c == kernel.Activations {
+		most += max(0, min(3*bytes, g.room/8-g.wasted))
+	}
+	i := g.firstFree(bytes)
+	if i == len(g.free) || g.free[i].bytes > most {
 		return nil
 	}
-	m := l[0]
-	g.free[bytes] = slices.Delete(l, 0, 1)
-	g.kept -= bytes
+	m := g.free[i]
+	g.free = slices.Delete(g.free, i, i+1)
+	g.kept -= m.bytes
 	return m
+}
+
+// firstFree returns the index in g.free of the first memory with at least this many bytes, or len(g.free).
+func (g *card) firstFree(bytes int) int {
+	i, _ := slices.BinarySearchFunc(g.free, bytes, func(m *memory, bytes int) int { return cmp.Compare(m.bytes, bytes) })
+	return i
 }
 
 // take allocates GPU memory, releasing the cache first if memory is short. It checks the free memory beforehand,
@@ -114,6 +130,7 @@ func (g *card) take(bytes int) (driver.Address, error) {
 	}
 	if err == nil {
 		g.taken[at] = true
+		g.room = int(free) - bytes
 	}
 	return at, err
 }
@@ -127,13 +144,10 @@ func (g *card) give(at driver.Address) error {
 // freeCache frees the cache and the scratch memory. The next op that needs scratch memory allocates it again.
 func (g *card) freeCache() error {
 	err := cmp.Or(g.finish(), g.freeScratch())
-	for _, l := range g.free {
-		for _, m := range l {
-			err = cmp.Or(err, g.give(m.at))
-		}
+	for _, m := range g.free {
+		err = cmp.Or(err, g.give(m.at))
 	}
-	clear(g.free)
-	g.kept = 0
+	g.free, g.kept = nil, 0
 	return err
 }
 
@@ -157,11 +171,12 @@ func (g *card) Free(b kernel.Buffer) {
 			b.Off, b.Len))
 		return
 	}
-	g.meter.Add(m.class, -int64(m.bytes))
+	g.meter.Add(m.class, -int64(m.size()))
 	m.generation++
 	g.used -= m.bytes
+	g.wasted -= m.bytes - m.size()
 	g.kept += m.bytes
-	g.free[m.bytes] = append(g.free[m.bytes], m)
+	g.free = slices.Insert(g.free, g.firstFree(m.bytes+1), m)
 	if g.used+g.kept > g.most+g.most/8+spare {
 		g.Trim()
 	}
