@@ -48,7 +48,7 @@ type arg struct {
 // dims are a call's sizes with their names, for messages.
 type dims struct {
 	names string
-	v     [5]int
+	v     [6]int
 }
 
 // in, inPlace and out describe F32 arguments of n elements.
@@ -136,8 +136,8 @@ func (d dims) String() string {
 	return s.String()
 }
 
-func rowsCols(rows, cols int) dims { return dims{"rows cols", [5]int{rows, cols}} }
-func lengths(n int) dims           { return dims{"n", [5]int{n}} }
+func rowsCols(rows, cols int) dims { return dims{"rows cols", [6]int{rows, cols}} }
+func lengths(n int) dims           { return dims{"n", [6]int{n}} }
 
 // CheckTransfer reports whether b is a valid buffer of exactly size bytes. If not, it records a fault with h. op is the
 // method's name, Upload or Download.

@@ -1,9 +1,14 @@
 package kernel
 
+import (
+	"fmt"
+	"math"
+)
+
 // The methods of Checked: one contract per op, in the order of Ops. Calls with nothing to compute end here.
 
 func (c *Checked) MatMul(t Trans, y, a, b Buffer, m, n, k int, accumulate bool) {
-	d := dims{"trans m n k", [5]int{int(t), m, n, k}}
+	d := dims{"trans m n k", [6]int{int(t), m, n, k}}
 	if t > TN {
 		c.refuse("MatMul", d, "trans is none of NN, NT, TN")
 		return
@@ -14,7 +19,7 @@ func (c *Checked) MatMul(t Trans, y, a, b Buffer, m, n, k int, accumulate bool) 
 }
 
 func (c *Checked) AddRows(y, x, table Buffer, rows, cols, period int) {
-	d := dims{"rows cols period", [5]int{rows, cols, period}}
+	d := dims{"rows cols period", [6]int{rows, cols, period}}
 	if period < 1 {
 		c.refuse("AddRows", d, "period must be at least 1")
 		return
@@ -26,7 +31,7 @@ func (c *Checked) AddRows(y, x, table Buffer, rows, cols, period int) {
 }
 
 func (c *Checked) SumRows(dtable, dy Buffer, rows, cols, period int) {
-	d := dims{"rows cols period", [5]int{rows, cols, period}}
+	d := dims{"rows cols period", [6]int{rows, cols, period}}
 	if period < 1 {
 		c.refuse("SumRows", d, "period must be at least 1")
 		return
@@ -74,6 +79,33 @@ func (c *Checked) GELUBackward(dx, x, dy Buffer) {
 	}
 }
 
+func (c *Checked) GELUErf(y, x Buffer) {
+	if c.ok("GELUErf", lengths(y.Len), out("y", y, y.Len), inPlace("x", x, y.Len)) {
+		c.Raw.GELUErf(y, x)
+	}
+}
+
+func (c *Checked) GELUErfBackward(dx, x, dy Buffer) {
+	n := dx.Len
+	if c.ok("GELUErfBackward", lengths(n), out("dx", dx, n), in("x", x, n), inPlace("dy", dy, n)) {
+		c.Raw.GELUErfBackward(dx, x, dy)
+	}
+}
+
+func (c *Checked) SwiGLU(y, gate, up Buffer) {
+	if c.ok("SwiGLU", lengths(y.Len), out("y", y, y.Len), inPlace("gate", gate, y.Len), inPlace("up", up, y.Len)) {
+		c.Raw.SwiGLU(y, gate, up)
+	}
+}
+
+func (c *Checked) SwiGLUBackward(dgate, dup, gate, up, dy Buffer) {
+	n := dgate.Len
+	if c.ok("SwiGLUBackward", lengths(n), out("dgate", dgate, n), out("dup", dup, n), in("gate", gate, n),
+		in("up", up, n), inPlace("dy", dy, n)) {
+		c.Raw.SwiGLUBackward(dgate, dup, gate, up, dy)
+	}
+}
+
 func (c *Checked) ReLU(y, x Buffer) {
 	if c.ok("ReLU", lengths(y.Len), out("y", y, y.Len), inPlace("x", x, y.Len)) {
 		c.Raw.ReLU(y, x)
@@ -94,6 +126,24 @@ func (c *Checked) LayerNorm(y, mean, rstd, x, gamma, beta Buffer, rows, cols int
 	}
 }
 
+// validEps reports whether a norm can work with eps.
+func (c *Checked) validEps(op string, d dims, eps float32) bool {
+	if eps >= 0 && eps <= math.MaxFloat32 {
+		return true
+	}
+	c.refuse(op, d, fmt.Sprintf("eps is %v, but must be finite and not negative", eps))
+	return false
+}
+
+func (c *Checked) LayerNormWithEps(y, mean, rstd, x, gamma, beta Buffer, rows, cols int, eps float32) {
+	const op = "LayerNormWithEps"
+	d, n := rowsCols(rows, cols), area(rows, cols)
+	if c.validEps(op, d, eps) && c.ok(op, d, out("y", y, n), out("mean", mean, rows), out("rstd", rstd, rows),
+		in("x", x, n), in("gamma", gamma, cols), in("beta", beta, cols)) {
+		c.Raw.LayerNormWithEps(y, mean, rstd, x, gamma, beta, rows, cols, eps)
+	}
+}
+
 func (c *Checked) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma Buffer, rows, cols int) {
 	n := area(rows, cols)
 	if c.ok("LayerNormBackward", rowsCols(rows, cols), out("dx", dx, n), out("dgamma", dgamma, cols),
@@ -103,7 +153,35 @@ func (c *Checked) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma 
 	}
 }
 
-func (s AttentionShape) dims() dims { return dims{"B T H D", [5]int{s.B, s.T, s.H, s.D}} }
+func (c *Checked) RMSNorm(y, rstd, x, gamma Buffer, rows, cols int, eps float32) {
+	d, n := rowsCols(rows, cols), area(rows, cols)
+	if c.validEps("RMSNorm", d, eps) &&
+		c.ok("RMSNorm", d, out("y", y, n), out("rstd", rstd, rows), in("x", x, n), in("gamma", gamma, cols)) {
+		c.Raw.RMSNorm(y, rstd, x, gamma, rows, cols, eps)
+	}
+}
+
+func (c *Checked) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma Buffer, rows, cols int) {
+	n := area(rows, cols)
+	if c.ok("RMSNormBackward", rowsCols(rows, cols), out("dx", dx, n), out("dgamma", dgamma, cols),
+		inPlace("dy", dy, n), in("x", x, n), in("rstd", rstd, rows), in("gamma", gamma, cols)) {
+		c.Raw.RMSNormBackward(dx, dgamma, dy, x, rstd, gamma, rows, cols)
+	}
+}
+
+func (c *Checked) RoPE(x, table Buffer, rows, heads, d, period int, inverse bool) {
+	sizes := dims{"rows heads d period", [6]int{rows, heads, d, period}}
+	switch {
+	case period < 1:
+		c.refuse("RoPE", sizes, "period must be at least 1")
+	case d%2 != 0:
+		c.refuse("RoPE", sizes, "d must be even")
+	case c.ok("RoPE", sizes, out("x", x, area(rows, heads, d)), in("table", table, area(period, d))) && x.Len > 0:
+		c.Raw.RoPE(x, table, rows, heads, d, period, inverse)
+	}
+}
+
+func (s AttentionShape) dims() dims { return dims{"B T H D", [6]int{s.B, s.T, s.H, s.D}} }
 
 func (c *Checked) Attention(y, stats, qkv Buffer, s AttentionShape) {
 	if s.D < 1 {
@@ -126,6 +204,48 @@ func (c *Checked) AttentionBackward(dqkv, dy, y, qkv, stats Buffer, s AttentionS
 	if c.ok("AttentionBackward", s.dims(), out("dqkv", dqkv, area(3, n)), in("dy", dy, n), in("y", y, n),
 		in("qkv", qkv, area(3, n)), in("stats", stats, area(s.B, s.H, s.T, 2))) && n > 0 {
 		c.Raw.AttentionBackward(dqkv, dy, y, qkv, stats, s)
+	}
+}
+
+func (s GroupedShape) dims() dims {
+	return dims{"B T Past H KV D", [6]int{s.B, s.T, s.Past, s.H, s.KV, s.D}}
+}
+
+// validGroups reports whether grouped attention can work with s.
+func (c *Checked) validGroups(op string, s GroupedShape) bool {
+	switch {
+	case s.D < 1 || s.H < 1 || s.KV < 1:
+		c.refuse(op, s.dims(), "H, KV and D must be at least 1")
+	case s.H%s.KV != 0:
+		c.refuse(op, s.dims(), "KV must divide H")
+	case s.Past < 0:
+		c.refuse(op, s.dims(), "Past must not be negative")
+	default:
+		return true
+	}
+	return false
+}
+
+func (c *Checked) GroupedAttention(y, stats, q, k, v Buffer, s GroupedShape) {
+	const op = "GroupedAttention"
+	n, kv := area(s.B, s.T, s.H, s.D), area(s.B, s.Past+s.T, s.KV, s.D)
+	if c.validGroups(op, s) && c.ok(op, s.dims(), out("y", y, n), out("stats", stats, area(s.B, s.H, s.T, 2)),
+		in("q", q, n), in("k", k, kv), in("v", v, kv)) && n > 0 {
+		c.Raw.GroupedAttention(y, stats, q, k, v, s)
+	}
+}
+
+func (c *Checked) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats Buffer, s GroupedShape) {
+	const op = "GroupedAttentionBackward"
+	if s.Past != 0 {
+		c.refuse(op, s.dims(), "Past must be 0")
+		return
+	}
+	n, kv := area(s.B, s.T, s.H, s.D), area(s.B, s.T, s.KV, s.D)
+	if c.validGroups(op, s) && c.ok(op, s.dims(), out("dq", dq, n), out("dk", dk, kv), out("dv", dv, kv),
+		in("dy", dy, n), in("y", y, n), in("q", q, n), in("k", k, kv), in("v", v, kv),
+		in("stats", stats, area(s.B, s.H, s.T, 2))) && n > 0 {
+		c.Raw.GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats, s)
 	}
 }
 
@@ -153,7 +273,7 @@ func (c *Checked) EmbeddingBackward(dtable, dy, ids Buffer, rows, cols int) {
 }
 
 func (c *Checked) MeanRows(y, x Buffer, groups, n, cols int) {
-	d := dims{"groups n cols", [5]int{groups, n, cols}}
+	d := dims{"groups n cols", [6]int{groups, n, cols}}
 	if n < 1 {
 		c.refuse("MeanRows", d, "n must be at least 1")
 		return
@@ -164,7 +284,7 @@ func (c *Checked) MeanRows(y, x Buffer, groups, n, cols int) {
 }
 
 func (c *Checked) MeanRowsBackward(dx, dy Buffer, groups, n, cols int) {
-	d := dims{"groups n cols", [5]int{groups, n, cols}}
+	d := dims{"groups n cols", [6]int{groups, n, cols}}
 	if n < 1 {
 		c.refuse("MeanRowsBackward", d, "n must be at least 1")
 		return

@@ -12,13 +12,15 @@ import (
 // the same fingerprint compute the same bits, apart from the sign and payload of NaN. A run that promises exact results
 // uses it to admit peers. It takes tens of milliseconds and frees all the memory it allocates.
 func Fingerprint(d Device) (string, error) {
+	return fingerprint(d, (*probe).basicOps, (*probe).activations, (*probe).norms, (*probe).groupedAttention)
+}
+
+// fingerprint hashes the results of the given parts of a probe.
+func fingerprint(d Device, parts ...func(*probe)) (string, error) {
 	p := &probe{d: d, h: sha256.New()}
-	p.products()
-	p.elementwise()
-	p.rows()
-	p.attention()
-	p.losses()
-	p.update()
+	for _, part := range parts {
+		part(p)
+	}
 	if err := d.Sync(); err != nil {
 		return "", fmt.Errorf("fingerprint of %s: %w", d.Name(), err)
 	}
@@ -27,24 +29,21 @@ func Fingerprint(d Device) (string, error) {
 
 // UpdateFingerprint is like Fingerprint but covers only AdamW. Peers that hold the same shard must agree on AdamW even
 // if their other ops differ.
-func UpdateFingerprint(d Device) (string, error) {
-	p := &probe{d: d, h: sha256.New()}
+func UpdateFingerprint(d Device) (string, error) { return fingerprint(d, (*probe).adamW) }
+
+func (p *probe) adamW() {
 	const n = 1003
 	for _, typ := range []DType{F32, I32} {
 		params, m, v, sum := p.floats(n), p.floats(n), p.floats(n), p.floats(n)
 		if typ == I32 {
 			sum = p.ints(n, -1<<30, 1<<30)
 		}
-		d.ReLU(v, v)
-		d.AdamW(params, m, v, sum, AdamW{
+		p.d.ReLU(v, v)
+		p.d.AdamW(params, m, v, sum, AdamW{
 			Scale: 0x1p-20, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6,
 		})
 		p.take(params, m, v)
 	}
-	if err := d.Sync(); err != nil {
-		return "", fmt.Errorf("fingerprint of %s: %w", d.Name(), err)
-	}
-	return hex.EncodeToString(p.h.Sum(nil)[:8]), nil
 }
 
 // probe makes inputs from a counter, and hashes outputs.
@@ -131,6 +130,16 @@ func canonicalNaN(raw []byte) {
 			raw[i], raw[i+1], raw[i+2], raw[i+3] = 0, 0, 0xc0, 0x7f
 		}
 	}
+}
+
+// basicOps runs the ops of the optimizer and of the gpt and vit models.
+func (p *probe) basicOps() {
+	p.products()
+	p.elementwise()
+	p.rows()
+	p.attention()
+	p.losses()
+	p.update()
 }
 
 func (p *probe) products() {
@@ -227,4 +236,50 @@ func (p *probe) update() {
 		Scale: 0x1p-4, LR: 1e-3, Decay: 5e-5, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 3.7, C2: 333.6,
 	})
 	p.take(random, params, m, v)
+}
+
+func (p *probe) activations() {
+	const n = 523
+	x, up, dy := p.floats(n), p.floats(n), p.floats(n)
+	y, dx, gated, dgate, dup := p.out(n), p.out(n), p.out(n), p.out(n), p.out(n)
+	p.d.GELUErf(y, x)
+	p.d.GELUErfBackward(dx, x, dy)
+	p.d.SwiGLU(gated, x, up)
+	p.d.SwiGLUBackward(dgate, dup, x, up, dy)
+	p.take(y, dx, gated, dgate, dup)
+}
+
+func (p *probe) norms() {
+	const rows = 9
+	for _, cols := range []int{37, 48} {
+		n := rows * cols
+		x, dy, gamma, beta := p.floats(n), p.floats(n), p.floats(cols), p.floats(cols)
+		y, rstd, dx, dgamma := p.out(n), p.out(rows), p.out(n), p.out(cols)
+		p.d.RMSNorm(y, rstd, x, gamma, rows, cols, 1e-3)
+		p.d.RMSNormBackward(dx, dgamma, dy, x, rstd, gamma, rows, cols)
+		centered := p.out(n)
+		p.d.LayerNormWithEps(centered, p.out(rows), p.out(rows), x, gamma, beta, rows, cols, 1e-3)
+		p.take(y, rstd, dx, dgamma, centered)
+	}
+}
+
+func (p *probe) groupedAttention() {
+	for _, s := range []GroupedShape{
+		{B: 1, T: 66, H: 2, KV: 1, D: 6, Causal: true}, {B: 2, T: 1, Past: 18, H: 4, KV: 2, D: 16, Causal: true},
+	} {
+		rows, positions := s.B*s.T, s.B*(s.Past+s.T)
+		n, kv := rows*s.H*s.D, positions*s.KV*s.D
+		q, k, v, table := p.floats(n), p.floats(kv), p.floats(kv), p.floats(s.T*s.D)
+		y, stats := p.out(n), p.out(rows*s.H*2)
+		p.d.RoPE(q, table, rows, s.H, s.D, s.T, false)
+		p.d.RoPE(k, table, positions, s.KV, s.D, s.T, true)
+		p.d.GroupedAttention(y, stats, q, k, v, s)
+		results := []Buffer{q, k, y, stats}
+		if s.Past == 0 {
+			dq, dk, dv := p.out(n), p.out(kv), p.out(kv)
+			p.d.GroupedAttentionBackward(dq, dk, dv, p.floats(n), y, q, k, v, stats, s)
+			results = append(results, dq, dk, dv)
+		}
+		p.take(results...)
+	}
 }

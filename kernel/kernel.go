@@ -74,7 +74,7 @@ const (
 
 func (t Trans) String() string { return [...]string{"NN", "NT", "TN"}[t] }
 
-// LayerNormEps is added to a row's variance before the square root.
+// LayerNormEps is what LayerNorm adds to a row's variance before the square root.
 const LayerNormEps = 1e-5
 
 // AttentionShape is the shape of an attention op: B sequences of T positions, H heads of D elements; C = H*D. If
@@ -82,6 +82,20 @@ const LayerNormEps = 1e-5
 type AttentionShape struct {
 	B, T, H, D int
 	Causal     bool
+}
+
+// Grouped returns the same shape for GroupedAttention.
+func (s AttentionShape) Grouped() GroupedShape {
+	return GroupedShape{B: s.B, T: s.T, H: s.H, KV: s.H, D: s.D, Causal: s.Causal}
+}
+
+// GroupedShape is the shape of grouped-query attention (Ainslie et al. 2023, arXiv 2305.13245). Each of B sequences has
+// T rows of H query heads, and Past+T positions of KV key and value heads. A head has D elements. KV divides H, and
+// query head h uses key and value head h/(H/KV). Past counts the positions before the first row, as a KV cache holds
+// them. If Causal, row t attends to positions 0..Past+t; otherwise it attends to all.
+type GroupedShape struct {
+	B, T, Past, H, KV, D int
+	Causal               bool
 }
 
 // AdamW holds the scalars of one update (Loshchilov and Hutter 2019, arXiv 1711.05101). They are the same on every
@@ -176,6 +190,14 @@ type Ops interface {
 	GELU(y, x Buffer)
 	// GELUBackward: dx = dy * gelu'(x). dx may be dy.
 	GELUBackward(dx, x, dy Buffer)
+	// GELUErf is GELU without the tanh approximation: y = x * (1 + erf(x/sqrt(2))) / 2. y may be x.
+	GELUErf(y, x Buffer)
+	// GELUErfBackward is GELUBackward for GELUErf. dx may be dy.
+	GELUErfBackward(dx, x, dy Buffer)
+	// SwiGLU: y = gate * sigmoid(gate) * up (Shazeer 2020, arXiv 2002.05202). y may be gate or up.
+	SwiGLU(y, gate, up Buffer)
+	// SwiGLUBackward writes dgate and dup. One of them may be dy.
+	SwiGLUBackward(dgate, dup, gate, up, dy Buffer)
 	// ReLU: y = max(x, 0), NaN stays NaN. y may be x.
 	ReLU(y, x Buffer)
 	// ReLUBackward: dx = dy where x > 0, else 0. dx may be dy.
@@ -183,14 +205,31 @@ type Ops interface {
 
 	// LayerNorm normalises each row of x (rows, cols); mean and rstd (rows) are kept for the backward pass.
 	LayerNorm(y, mean, rstd, x, gamma, beta Buffer, rows, cols int)
+	// LayerNormWithEps is LayerNorm with eps in place of LayerNormEps. eps must be finite and not negative.
+	LayerNormWithEps(y, mean, rstd, x, gamma, beta Buffer, rows, cols int, eps float32)
 	// LayerNormBackward writes dx (rows, cols), dgamma and dbeta (cols). dx may be dy.
 	LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma Buffer, rows, cols int)
+	// RMSNorm: y = x * rstd * gamma for each row of x (rows, cols); rstd (rows) = 1/sqrt(mean(x*x) + eps) is kept for
+	// the backward pass. eps must be finite and not negative.
+	RMSNorm(y, rstd, x, gamma Buffer, rows, cols int, eps float32)
+	// RMSNormBackward writes dx (rows, cols) and dgamma (cols). dx may be dy.
+	RMSNormBackward(dx, dgamma, dy, x, rstd, gamma Buffer, rows, cols int)
+
+	// RoPE rotates the pairs (i, i+d/2) of every head of x (rows, heads, d) in place; d is even. Row r takes its angles
+	// from row r mod period of table (period, d), which holds d/2 cosines and then d/2 sines. inverse rotates the other
+	// way, which is the backward pass.
+	RoPE(x, table Buffer, rows, heads, d, period int, inverse bool)
 
 	// Attention: y (B,T,C) = softmax(Q K^T / sqrt(D)) V from qkv (B,T,3C), whose rows hold q, k, v, each (H,D).
 	// stats (B,H,T,2) keeps each row's maximum and sum for the backward pass.
 	Attention(y, stats, qkv Buffer, s AttentionShape)
 	// AttentionBackward writes dqkv (B,T,3C) from dy, y (B,T,C), qkv and stats.
 	AttentionBackward(dqkv, dy, y, qkv, stats Buffer, s AttentionShape)
+	// GroupedAttention is Attention with separate inputs: q and y are (B,T,H*D), k and v (B,Past+T,KV*D), stats
+	// (B,H,T,2).
+	GroupedAttention(y, stats, q, k, v Buffer, s GroupedShape)
+	// GroupedAttentionBackward writes dq, dk and dv, which have the shapes of q, k and v. s.Past must be 0.
+	GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats Buffer, s GroupedShape)
 
 	// Embedding: y[r] = table[ids[r]]; ids (rows) I32, table (vocab, cols). An id outside the table gives zeros.
 	Embedding(y, table, ids Buffer, rows, cols int)

@@ -53,3 +53,10 @@ func (o *frozenOps) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamm
 	}
 	o.Ops.LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
 }
+
+func (o *frozenOps) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	if dgamma.None() {
+		dgamma = o.c.Temp(cols)
+	}
+	o.Ops.RMSNormBackward(dx, dgamma, dy, x, rstd, gamma, rows, cols)
+}

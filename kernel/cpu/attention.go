@@ -8,46 +8,72 @@ import (
 // attentionGroup is the number of rows in one product, as in ref.
 const attentionGroup = 64
 
-// attn is one attention op; its heads are independent.
+// operands are the queries, keys and values, or their gradients.
+type operands struct{ q, k, v []float32 }
+
+func joined(qkv kernel.Buffer, s kernel.AttentionShape) operands {
+	x, c := f32(qkv), s.H*s.D
+	return operands{x, x[c:], x[2*c:]}
+}
+
+// attn is what both passes of an attention op work with.
 type attn struct {
 	*ops
-	s          kernel.AttentionShape
-	c, ld      int // H*D, and the row stride of qkv (3C)
-	scale      float32
-	qkv, stats []float32
+	s             kernel.GroupedShape
+	ldy, ldq, ldk int // the row strides of y, of q, and of k and v
+	scale         float32
+	in            operands
+	y, stats      []float32
 }
 
-func (o *ops) attn(qkv, stats kernel.Buffer, s kernel.AttentionShape) attn {
+func (o *ops) joinedAttn(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) attn {
 	c := s.H * s.D
-	return attn{ops: o, s: s, c: c, ld: 3 * c, scale: ref.AttentionScale(s.D), qkv: f32(qkv), stats: f32(stats)}
+	return attn{o, s.Grouped(), c, 3 * c, 3 * c, ref.AttentionScale(s.D), joined(qkv, s), f32(y), f32(stats)}
 }
 
-// heads returns the arguments for splitting attention by heads.
-func heads(s kernel.AttentionShape) (total, grain int) {
-	return s.B * s.H, multiplyGrain / 8 / max(s.T*s.T*(s.D+32), 1)
+func (o *ops) groupedAttn(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) attn {
+	c := s.H * s.D
+	return attn{o, s, c, c, s.KV * s.D, ref.AttentionScale(s.D), operands{f32(q), f32(k), f32(v)}, f32(y), f32(stats)}
 }
 
-// head returns slices that start at a head's q, k, v and stats.
-func (a *attn) head(b, h int) (q, k, v, stats []float32) {
-	row := a.qkv[b*a.s.T*a.ld+h*a.s.D:]
-	return row, row[a.c:], row[2*a.c:], a.stats[(b*a.s.H+h)*a.s.T*2:]
+// grain returns how many query heads make a piece of work.
+func (a *attn) grain() int { return multiplyGrain / 8 / (a.s.T * (a.s.Past + a.s.T) * (a.s.D + 32)) }
+
+// scores is a part of one query head's matrix of scores: a group of rows, and a range of positions.
+type scores struct {
+	b, h, kv int // the sequence, the query head, and its key and value head
+	t0, rows int
+	j0, keys int
 }
 
-// group returns the number of rows in the group that starts at t0, and the number of keys its chains cover.
-func (a *attn) group(t0 int) (rows, keys int) {
-	rows = min(attentionGroup, a.s.T-t0)
-	if a.s.Causal {
-		return rows, t0 + rows
+// group returns the scores that the chains of the group of rows at t0 cover. head counts through all sequences.
+func (a *attn) group(head, t0 int) scores {
+	s := &a.s
+	g := scores{b: head / s.H, h: head % s.H, t0: t0, rows: min(attentionGroup, s.T-t0), keys: s.Past + s.T}
+	g.kv = g.h * s.KV / s.H
+	if s.Causal {
+		g.keys = s.Past + t0 + g.rows
 	}
-	return rows, a.s.T
+	return g
 }
 
-// rows returns the unmasked part of a group's (rows, keys) matrix.
-func (a *attn) rows(t0, rows, keys int) ragged {
-	if a.s.Causal {
-		return ragged{rows: rows, ld: rowStride(keys), n: t0 + 1, grow: 1}
+// operandsOf, rowsOf and statsOf return slices that start at the first row or position of g.
+func (a *attn) operandsOf(g *scores, x *operands) (q, k, v []float32) {
+	at := (g.b*(a.s.Past+a.s.T)+g.j0)*a.ldk + g.kv*a.s.D
+	return a.rowsOf(g, x.q, a.ldq), x.k[at:], x.v[at:]
+}
+
+func (a *attn) rowsOf(g *scores, x []float32, ld int) []float32 {
+	return x[(g.b*a.s.T+g.t0)*ld+g.h*a.s.D:]
+}
+func (a *attn) statsOf(g *scores) []float32 { return a.stats[((g.b*a.s.H+g.h)*a.s.T+g.t0)*2:] }
+
+// seen returns the unmasked part of g.
+func (a *attn) seen(g *scores) ragged {
+	if n := a.s.Past + g.t0 + 1 - g.j0; a.s.Causal && n < g.keys {
+		return ragged{rows: g.rows, ld: rowStride(g.keys), n: n, grow: 1}
 	}
-	return ragged{rows: rows, ld: rowStride(keys), n: keys}
+	return ragged{rows: g.rows, ld: rowStride(g.keys), n: g.keys}
 }
 
 // rowStride returns the stride for rows of n scores. The last vector of a row must not overlap the next row, because a
@@ -64,91 +90,35 @@ func (r ragged) clearMasked(m []float32, keys int) {
 	}
 }
 
-type attention struct {
-	attn
-	y []float32
+// attention computes ref.Attention with matrix products over groups of rows. Its items are the query heads.
+type attention struct{ attn }
+
+func (o *ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
+	a := o.joinedAttn(y, stats, qkv, s)
+	run(o, &o.args.attention, attention{a}, s.B*s.H, a.grain())
 }
 
-// Attention computes ref.Attention with matrix products over groups of rows.
-func (o *ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
-	total, grain := heads(s)
-	run(o, &o.args.attention, attention{o.attn(qkv, stats, s), f32(y)}, total, grain)
+func (o *ops) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	a := o.groupedAttn(y, stats, q, k, v, s)
+	run(o, &o.args.attention, attention{a}, s.B*s.H, a.grain())
 }
 
 func (a *attention) Do(w, lo, hi int) {
-	for i := lo; i < hi; i++ {
-		a.forward(&a.scratch[w], i/a.s.H, i%a.s.H)
+	for head := lo; head < hi; head++ {
+		for t0 := 0; t0 < a.s.T; t0 += attentionGroup {
+			g := a.group(head, t0)
+			a.forward(&a.scratch[w], &g)
+		}
 	}
 }
 
-// forward computes head h of sequence b.
-func (a *attention) forward(sc *scratch, b, h int) {
-	q, k, v, st := a.head(b, h)
-	s, yh := a.s, a.y[b*a.s.T*a.c+h*a.s.D:]
-	for t0 := 0; t0 < s.T; t0 += attentionGroup {
-		rows, keys := a.group(t0)
-		seen := a.rows(t0, rows, keys)
-		e := sc.floats(0, rows*seen.ld)
-		a.gemm.Gemm(kernel.NT, e, seen.ld, q[t0*a.ld:], a.ld, k, a.ld, rows, keys, s.D, false, &sc.gemm)
-		a.loops.softmax(e, seen, a.scale, st[2*t0:])
-		seen.clearMasked(e, keys)
-		a.gemm.Gemm(kernel.NN, yh[t0*a.c:], a.c, e, seen.ld, v, a.ld, rows, s.D, keys, false, &sc.gemm)
-		a.loops.divideRows(yh[t0*a.c:], rows, a.c, s.D, st[2*t0:])
-	}
-}
-
-type attentionBackward struct {
-	attn
-	dqkv, dy, y []float32
-}
-
-// AttentionBackward computes ref.AttentionBackward with matrix products over groups of rows.
-func (o *ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
-	total, grain := heads(s)
-	run(o, &o.args.attentionBackward, attentionBackward{o.attn(qkv, stats, s), f32(dqkv), f32(dy), f32(y)}, total, grain)
-}
-
-func (a *attentionBackward) Do(w, lo, hi int) {
-	for i := lo; i < hi; i++ {
-		a.backward(&a.scratch[w], i/a.s.H, i%a.s.H)
-	}
-}
-
-// backward computes head h of sequence b. The chains of dk and dv continue from one group of rows to the next. They
-// start at 0 in the first group that attends to a position.
-func (a *attentionBackward) backward(sc *scratch, b, h int) {
-	q, k, v, st := a.head(b, h)
-	s, at := a.s, b*a.s.T*a.c+h*a.s.D
-	yh, dyh := a.y[at:], a.dy[at:]
-	dq := a.dqkv[b*s.T*a.ld+h*s.D:]
-	dk, dv := dq[a.c:], dq[2*a.c:]
-	for t0 := 0; t0 < s.T; t0 += attentionGroup {
-		rows, keys := a.group(t0)
-		seen := a.rows(t0, rows, keys)
-		p, ds, delta := sc.floats(0, rows*seen.ld), sc.floats(1, rows*seen.ld), sc.floats(2, rows)
-		a.gemm.Gemm(kernel.NT, p, seen.ld, q[t0*a.ld:], a.ld, k, a.ld, rows, keys, s.D, false, &sc.gemm)
-		a.gemm.Gemm(kernel.NT, ds, seen.ld, dyh[t0*a.c:], a.c, v, a.ld, rows, keys, s.D, false, &sc.gemm)
-		a.loops.dotRows(delta, dyh[t0*a.c:], yh[t0*a.c:], a.c, s.D)
-		a.loops.softmaxBackward(p, ds, seen, a.scale, st[2*t0:], delta)
-		seen.clearMasked(p, keys)
-		seen.clearMasked(ds, keys)
-		a.gemm.Gemm(kernel.NN, dq[t0*a.ld:], a.ld, ds, seen.ld, k, a.ld, rows, s.D, keys, false, &sc.gemm)
-		a.columns(sc, dk, ds, q[t0*a.ld:], a.ld, t0, rows, keys)
-		a.columns(sc, dv, p, dyh[t0*a.c:], a.c, t0, rows, keys)
-	}
-}
-
-// columns continues the chains of d (keys, D) over the rows of one group: d += m^T x, m (rows, keys), x (rows, D).
-// Positions that no earlier group has reached start from 0.
-func (a *attn) columns(s *scratch, d, m, x []float32, ldx, t0, rows, keys int) {
-	old := t0
-	if t0 > 0 && !a.s.Causal {
-		old = keys
-	}
-	if old > 0 {
-		a.gemm.Gemm(kernel.TN, d, a.ld, m, rowStride(keys), x, ldx, old, a.s.D, rows, true, &s.gemm)
-	}
-	if old < keys {
-		a.gemm.Gemm(kernel.TN, d[old*a.ld:], a.ld, m[old:], rowStride(keys), x, ldx, keys-old, a.s.D, rows, false, &s.gemm)
-	}
+func (a *attention) forward(sc *scratch, g *scores) {
+	q, k, v := a.operandsOf(g, &a.in)
+	y, stats, seen := a.rowsOf(g, a.y, a.ldy), a.statsOf(g), a.seen(g)
+	e := sc.floats(0, g.rows*seen.ld)
+	a.gemm.Gemm(kernel.NT, e, seen.ld, q, a.ldq, k, a.ldk, g.rows, g.keys, a.s.D, false, &sc.gemm)
+	a.loops.softmax(e, seen, a.scale, stats)
+	seen.clearMasked(e, g.keys)
+	a.gemm.Gemm(kernel.NN, y, a.ldy, e, seen.ld, v, a.ldk, g.rows, a.s.D, g.keys, false, &sc.gemm)
+	a.loops.divideRows(y, g.rows, a.ldy, a.s.D, stats)
 }

@@ -89,8 +89,14 @@ type args struct {
 	layerNorm         layerNorm
 	normColumns       normColumns
 	normRows          normRows
+	rmsNorm           rmsNorm
+	rmsColumns        rmsColumns
+	rmsRows           rmsRows
+	rope              rope
+	swiGLUBackward    swiGLUBackward
 	attention         attention
 	attentionBackward attentionBackward
+	attentionApart    attentionApart
 	crossEntropy      crossEntropy
 	argmax            argmax
 	maxAbs            maxAbs

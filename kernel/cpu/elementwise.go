@@ -41,6 +41,32 @@ func (o *ops) GELUBackward(dx, x, dy kernel.Buffer) {
 	run(o, &o.args.binary, binary{o.loops.geluBackward, f32(dx), f32(x), f32(dy)}, dx.Len, grainHeavy)
 }
 
+func (o *ops) GELUErf(y, x kernel.Buffer) {
+	run(o, &o.args.f32Unary, unary[float32, float32]{o.loops.geluErf, f32(y), f32(x)}, y.Len, grainHeavy)
+}
+
+func (o *ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	run(o, &o.args.binary, binary{o.loops.geluErfBackward, f32(dx), f32(x), f32(dy)}, dx.Len, grainHeavy)
+}
+
+func (o *ops) SwiGLU(y, gate, up kernel.Buffer) {
+	run(o, &o.args.binary, binary{o.loops.swiGLU, f32(y), f32(gate), f32(up)}, y.Len, grainHeavy)
+}
+
+type swiGLUBackward struct {
+	*ops
+	dgate, dup, gate, up, dy []float32
+}
+
+func (o *ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	run(o, &o.args.swiGLUBackward, swiGLUBackward{o, f32(dgate), f32(dup), f32(gate), f32(up), f32(dy)},
+		dy.Len, grainHeavy)
+}
+
+func (a *swiGLUBackward) Do(_, lo, hi int) {
+	a.loops.swiGLUBackward(a.dgate[lo:hi], a.dup[lo:hi], a.gate[lo:hi], a.up[lo:hi], a.dy[lo:hi])
+}
+
 func (o *ops) ReLU(y, x kernel.Buffer) {
 	run(o, &o.args.f32Unary, unary[float32, float32]{o.loops.relu, f32(y), f32(x)}, y.Len, grainLight)
 }

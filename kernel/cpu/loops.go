@@ -11,6 +11,14 @@ type loops struct {
 	gelu         func(y, x []float32)                    // y may be x
 	geluBackward func(dx, x, dy []float32)               // dx may be dy
 
+	geluErf         func(y, x []float32)                     // y may be x
+	geluErfBackward func(dx, x, dy []float32)                // dx may be dy
+	swiGLU          func(y, gate, up []float32)              // y may be gate or up
+	swiGLUBackward  func(dgate, dup, gate, up, dy []float32) // dgate or dup may be dy
+
+	// rope rotates the heads of one row by one row of the table, whose sines it multiplies by sign. Neither is empty.
+	rope func(x, angles []float32, sign float32)
+
 	// softmax sets e = exp(scale*e - max) in each row, and stores the row's maximum and sum in stats (rows,2).
 	softmax func(e []float32, r ragged, scale float32, stats []float32)
 	// softmaxBackward: e becomes p = exp(scale*e - max) / sum, and ds becomes p * (ds - delta) * scale.
@@ -22,12 +30,18 @@ type loops struct {
 	dotRows func(dots, a, b []float32, ld, n int)
 
 	// layerNorm and layerNormBackward work on len(mean) rows of len(gamma) elements. dx may be dy.
-	layerNorm         func(y, mean, rstd, x, gamma, beta []float32)
+	layerNorm         func(y, mean, rstd, x, gamma, beta []float32, eps float32)
 	layerNormBackward func(dx, dy, x, mean, rstd, gamma []float32)
 	// layerNormBackwardColumns combines layerNormBackward and normColumns.
 	layerNormBackwardColumns func(dx, dgamma, dbeta, dy, x, mean, rstd, gamma []float32)
 	// normColumns computes len(dgamma) columns of dgamma and dbeta from len(mean) rows that are stride apart.
 	normColumns func(dgamma, dbeta, dy, x, mean, rstd []float32, stride int)
+
+	// rmsNorm and rmsNormBackward work on len(rstd) rows of len(gamma) elements. dx may be dy.
+	rmsNorm         func(y, rstd, x, gamma []float32, eps float32)
+	rmsNormBackward func(dx, dy, x, rstd, gamma []float32)
+	// rmsColumns continues the chains of dgamma over len(rstd) rows that are stride apart.
+	rmsColumns func(dgamma, dy, x, rstd []float32, stride int)
 
 	maxAbs   func(x []float32) uint32                     // the largest bit pattern of |x|; 0 if empty
 	quantize func(acc []int32, g []float32, a, b float32) // acc += quantum of g*a*b

@@ -39,6 +39,26 @@ func gelu512(y *float32, x *float32, n int)
 //go:noescape
 func geluBackward512(dx *float32, x *float32, dy *float32, n int)
 
+// geluErf512 is geluErfGeneric: y = x * cdf(x).
+//
+//go:noescape
+func geluErf512(y *float32, x *float32, n int)
+
+// geluErfBackward512 is geluErfBackwardGeneric: dx = dy * gelu'(x).
+//
+//go:noescape
+func geluErfBackward512(dx *float32, x *float32, dy *float32, n int)
+
+// swiGLU512 is swiGLUGeneric: y = silu(gate) * up.
+//
+//go:noescape
+func swiGLU512(y *float32, gate *float32, up *float32, n int)
+
+// swiGLUBackward512 is swiGLUBackwardGeneric: either output may be dy.
+//
+//go:noescape
+func swiGLUBackward512(dgate *float32, dup *float32, gate *float32, up *float32, dy *float32, n int)
+
 // softmax512 is softmaxGeneric: e = exp(scale*e - max) by rows, stats their maxima and sums; rows > 0.
 //
 //go:noescape
@@ -62,7 +82,7 @@ func dotRows512(dots *float32, a *float32, b *float32, ld int, rows int, n int)
 // layerNorm512 is layerNormGeneric: n is cols as a float; rows > 0.
 //
 //go:noescape
-func layerNorm512(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32)
+func layerNorm512(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32, eps float32)
 
 // layerNormBackward512 is layerNormBackwardGeneric: n is cols as a float; rows > 0.
 //
@@ -78,6 +98,26 @@ func layerNormBackwardColumns512(dx *float32, dgamma *float32, dbeta *float32, d
 //
 //go:noescape
 func normColumns512(dgamma *float32, dbeta *float32, dy *float32, x *float32, mean *float32, rstd *float32, cols int, stride int, rows int)
+
+// rmsNorm512 is rmsNormGeneric: n is cols as a float; rows > 0.
+//
+//go:noescape
+func rmsNorm512(y *float32, rstd *float32, x *float32, gamma *float32, rows int, cols int, n float32, eps float32)
+
+// rmsNormBackward512 is rmsNormBackwardGeneric: n is cols as a float; rows > 0.
+//
+//go:noescape
+func rmsNormBackward512(dx *float32, dy *float32, x *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
+
+// rmsColumns512 is rmsColumnsGeneric: it continues the chains of dgamma over rows > 0.
+//
+//go:noescape
+func rmsColumns512(dgamma *float32, dy *float32, x *float32, rstd *float32, cols int, stride int, rows int)
+
+// rope512 is ropeGeneric: heads > 0 of 2*half elements.
+//
+//go:noescape
+func rope512(x *float32, angles *float32, heads int, half int, sign float32)
 
 // maxAbs512 is maxAbsGeneric: the greatest pattern of |x|, 0 for none.
 //
@@ -149,6 +189,26 @@ func gelu256(y *float32, x *float32, n int)
 //go:noescape
 func geluBackward256(dx *float32, x *float32, dy *float32, n int)
 
+// geluErf256 is geluErfGeneric: y = x * cdf(x).
+//
+//go:noescape
+func geluErf256(y *float32, x *float32, n int)
+
+// geluErfBackward256 is geluErfBackwardGeneric: dx = dy * gelu'(x).
+//
+//go:noescape
+func geluErfBackward256(dx *float32, x *float32, dy *float32, n int)
+
+// swiGLU256 is swiGLUGeneric: y = silu(gate) * up.
+//
+//go:noescape
+func swiGLU256(y *float32, gate *float32, up *float32, n int)
+
+// swiGLUBackward256 is swiGLUBackwardGeneric: either output may be dy.
+//
+//go:noescape
+func swiGLUBackward256(dgate *float32, dup *float32, gate *float32, up *float32, dy *float32, n int)
+
 // softmax256 is softmaxGeneric: e = exp(scale*e - max) by rows, stats their maxima and sums; rows > 0.
 //
 //go:noescape
@@ -172,7 +232,7 @@ func dotRows256(dots *float32, a *float32, b *float32, ld int, rows int, n int)
 // layerNorm256 is layerNormGeneric: n is cols as a float; rows > 0.
 //
 //go:noescape
-func layerNorm256(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32)
+func layerNorm256(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32, eps float32)
 
 // layerNormBackward256 is layerNormBackwardGeneric: n is cols as a float; rows > 0.
 //
@@ -188,6 +248,26 @@ func layerNormBackwardColumns256(dx *float32, dgamma *float32, dbeta *float32, d
 //
 //go:noescape
 func normColumns256(dgamma *float32, dbeta *float32, dy *float32, x *float32, mean *float32, rstd *float32, cols int, stride int, rows int)
+
+// rmsNorm256 is rmsNormGeneric: n is cols as a float; rows > 0.
+//
+//go:noescape
+func rmsNorm256(y *float32, rstd *float32, x *float32, gamma *float32, rows int, cols int, n float32, eps float32)
+
+// rmsNormBackward256 is rmsNormBackwardGeneric: n is cols as a float; rows > 0.
+//
+//go:noescape
+func rmsNormBackward256(dx *float32, dy *float32, x *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
+
+// rmsColumns256 is rmsColumnsGeneric: it continues the chains of dgamma over rows > 0.
+//
+//go:noescape
+func rmsColumns256(dgamma *float32, dy *float32, x *float32, rstd *float32, cols int, stride int, rows int)
+
+// rope256 is ropeGeneric: heads > 0 of 2*half elements.
+//
+//go:noescape
+func rope256(x *float32, angles *float32, heads int, half int, sign float32)
 
 // maxAbs256 is maxAbsGeneric: the greatest pattern of |x|, 0 for none.
 //

@@ -861,6 +861,1648 @@ done1:
 	VZEROUPPER
 	RET
 
+// func geluErf512(y *float32, x *float32, n int)
+// Requires: AVX, AVX512F
+TEXT ·geluErf512(SB), NOSPLIT, $0-24
+	MOVQ y+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ n+16(FP), DX
+	XORQ BX, BX
+	SUBQ $0x40, DX
+	JLT  fewer4x1
+
+vectors4x1:
+	VMOVUPS      (CX)(BX*1), Z0
+	VMOVUPS      64(CX)(BX*1), Z1
+	VMOVUPS      128(CX)(BX*1), Z2
+	VMOVUPS      192(CX)(BX*1), Z3
+	VMULPS       Z0, Z0, Z0
+	VMULPS       Z1, Z1, Z1
+	VMULPS       Z2, Z2, Z2
+	VMULPS       Z3, Z3, Z3
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VMULPS       constants<>+1152(SB), Z1, Z1
+	VMULPS       constants<>+1152(SB), Z2, Z2
+	VMULPS       constants<>+1152(SB), Z3, Z3
+	VBROADCASTSS constants<>+64(SB), Z12
+	VMAXPS       Z0, Z12, Z0
+	VMAXPS       Z1, Z12, Z1
+	VMAXPS       Z2, Z12, Z2
+	VMAXPS       Z3, Z12, Z3
+	VMULPS       constants<>+384(SB), Z0, Z12
+	VMULPS       constants<>+384(SB), Z1, Z13
+	VMULPS       constants<>+384(SB), Z2, Z14
+	VMULPS       constants<>+384(SB), Z3, Z15
+	VRNDSCALEPS  $0x08, Z12, Z12
+	VRNDSCALEPS  $0x08, Z13, Z13
+	VRNDSCALEPS  $0x08, Z14, Z14
+	VRNDSCALEPS  $0x08, Z15, Z15
+	VFNMADD231PS constants<>+448(SB), Z12, Z0
+	VFNMADD231PS constants<>+448(SB), Z13, Z1
+	VFNMADD231PS constants<>+448(SB), Z14, Z2
+	VFNMADD231PS constants<>+448(SB), Z15, Z3
+	VMULPS       constants<>+512(SB), Z12, Z16
+	VMULPS       constants<>+512(SB), Z13, Z17
+	VMULPS       constants<>+512(SB), Z14, Z18
+	VMULPS       constants<>+512(SB), Z15, Z19
+	VSUBPS       Z16, Z0, Z0
+	VSUBPS       Z17, Z1, Z1
+	VSUBPS       Z18, Z2, Z2
+	VSUBPS       Z19, Z3, Z3
+	VMULPS       constants<>+576(SB), Z0, Z16
+	VMULPS       constants<>+576(SB), Z1, Z17
+	VMULPS       constants<>+576(SB), Z2, Z18
+	VMULPS       constants<>+576(SB), Z3, Z19
+	VADDPS       constants<>+640(SB), Z16, Z16
+	VADDPS       constants<>+640(SB), Z17, Z17
+	VADDPS       constants<>+640(SB), Z18, Z18
+	VADDPS       constants<>+640(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+704(SB), Z16, Z16
+	VADDPS       constants<>+704(SB), Z17, Z17
+	VADDPS       constants<>+704(SB), Z18, Z18
+	VADDPS       constants<>+704(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+768(SB), Z16, Z16
+	VADDPS       constants<>+768(SB), Z17, Z17
+	VADDPS       constants<>+768(SB), Z18, Z18
+	VADDPS       constants<>+768(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+832(SB), Z16, Z16
+	VADDPS       constants<>+832(SB), Z17, Z17
+	VADDPS       constants<>+832(SB), Z18, Z18
+	VADDPS       constants<>+832(SB), Z19, Z19
+	VMULPS       Z0, Z0, Z20
+	VMULPS       Z20, Z16, Z16
+	VMULPS       Z1, Z1, Z20
+	VMULPS       Z20, Z17, Z17
+	VMULPS       Z2, Z2, Z20
+	VMULPS       Z20, Z18, Z18
+	VMULPS       Z3, Z3, Z20
+	VMULPS       Z20, Z19, Z19
+	VADDPS       Z0, Z16, Z0
+	VADDPS       Z1, Z17, Z1
+	VADDPS       Z2, Z18, Z2
+	VADDPS       Z3, Z19, Z3
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VSCALEFPS    Z12, Z0, Z0
+	VSCALEFPS    Z13, Z1, Z1
+	VSCALEFPS    Z14, Z2, Z2
+	VSCALEFPS    Z15, Z3, Z3
+	VMOVUPS      (CX)(BX*1), Z12
+	VMOVUPS      64(CX)(BX*1), Z13
+	VMOVUPS      128(CX)(BX*1), Z14
+	VMOVUPS      192(CX)(BX*1), Z15
+	VPXORD       constants<>+320(SB), Z12, Z16
+	VPXORD       constants<>+320(SB), Z13, Z17
+	VPXORD       constants<>+320(SB), Z14, Z18
+	VPXORD       constants<>+320(SB), Z15, Z19
+	VMAXPS       Z12, Z16, Z12
+	VMAXPS       Z13, Z17, Z13
+	VMAXPS       Z14, Z18, Z14
+	VMAXPS       Z15, Z19, Z15
+	VMOVUPS      constants<>+896(SB), Z16
+	VMULPS       constants<>+1216(SB), Z12, Z12
+	VMULPS       constants<>+1216(SB), Z13, Z13
+	VMULPS       constants<>+1216(SB), Z14, Z14
+	VMULPS       constants<>+1216(SB), Z15, Z15
+	VADDPS       constants<>+896(SB), Z12, Z12
+	VADDPS       constants<>+896(SB), Z13, Z13
+	VADDPS       constants<>+896(SB), Z14, Z14
+	VADDPS       constants<>+896(SB), Z15, Z15
+	VDIVPS       Z12, Z16, Z12
+	VDIVPS       Z13, Z16, Z13
+	VDIVPS       Z14, Z16, Z14
+	VDIVPS       Z15, Z16, Z15
+	VMULPS       constants<>+1280(SB), Z12, Z16
+	VMULPS       constants<>+1280(SB), Z13, Z17
+	VMULPS       constants<>+1280(SB), Z14, Z18
+	VMULPS       constants<>+1280(SB), Z15, Z19
+	VADDPS       constants<>+1344(SB), Z16, Z16
+	VADDPS       constants<>+1344(SB), Z17, Z17
+	VADDPS       constants<>+1344(SB), Z18, Z18
+	VADDPS       constants<>+1344(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1408(SB), Z16, Z16
+	VADDPS       constants<>+1408(SB), Z17, Z17
+	VADDPS       constants<>+1408(SB), Z18, Z18
+	VADDPS       constants<>+1408(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1472(SB), Z16, Z16
+	VADDPS       constants<>+1472(SB), Z17, Z17
+	VADDPS       constants<>+1472(SB), Z18, Z18
+	VADDPS       constants<>+1472(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1536(SB), Z16, Z16
+	VADDPS       constants<>+1536(SB), Z17, Z17
+	VADDPS       constants<>+1536(SB), Z18, Z18
+	VADDPS       constants<>+1536(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1600(SB), Z16, Z16
+	VADDPS       constants<>+1600(SB), Z17, Z17
+	VADDPS       constants<>+1600(SB), Z18, Z18
+	VADDPS       constants<>+1600(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1664(SB), Z16, Z16
+	VADDPS       constants<>+1664(SB), Z17, Z17
+	VADDPS       constants<>+1664(SB), Z18, Z18
+	VADDPS       constants<>+1664(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1728(SB), Z16, Z16
+	VADDPS       constants<>+1728(SB), Z17, Z17
+	VADDPS       constants<>+1728(SB), Z18, Z18
+	VADDPS       constants<>+1728(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1792(SB), Z16, Z16
+	VADDPS       constants<>+1792(SB), Z17, Z17
+	VADDPS       constants<>+1792(SB), Z18, Z18
+	VADDPS       constants<>+1792(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z12
+	VMULPS       Z13, Z17, Z13
+	VMULPS       Z14, Z18, Z14
+	VMULPS       Z15, Z19, Z15
+	VMULPS       Z0, Z12, Z0
+	VMULPS       Z1, Z13, Z1
+	VMULPS       Z2, Z14, Z2
+	VMULPS       Z3, Z15, Z3
+	VMOVUPS      (CX)(BX*1), Z12
+	VMOVUPS      64(CX)(BX*1), Z13
+	VMOVUPS      128(CX)(BX*1), Z14
+	VMOVUPS      192(CX)(BX*1), Z15
+	VMOVUPS      constants<>+0(SB), Z16
+	VMOVUPS      constants<>+896(SB), Z17
+	VSUBPS       Z0, Z17, Z17
+	VCMPPS       $0x1e, Z16, Z12, K1
+	VBLENDMPS    Z17, Z0, K1, Z4
+	VMOVUPS      constants<>+0(SB), Z0
+	VMOVUPS      constants<>+896(SB), Z12
+	VSUBPS       Z1, Z12, Z12
+	VCMPPS       $0x1e, Z0, Z13, K1
+	VBLENDMPS    Z12, Z1, K1, Z5
+	VMOVUPS      constants<>+0(SB), Z0
+	VMOVUPS      constants<>+896(SB), Z1
+	VSUBPS       Z2, Z1, Z1
+	VCMPPS       $0x1e, Z0, Z14, K1
+	VBLENDMPS    Z1, Z2, K1, Z6
+	VMOVUPS      constants<>+0(SB), Z0
+	VMOVUPS      constants<>+896(SB), Z1
+	VSUBPS       Z3, Z1, Z1
+	VCMPPS       $0x1e, Z0, Z15, K1
+	VBLENDMPS    Z1, Z3, K1, Z7
+	VMOVUPS      (CX)(BX*1), Z0
+	VMOVUPS      64(CX)(BX*1), Z1
+	VMOVUPS      128(CX)(BX*1), Z2
+	VMOVUPS      192(CX)(BX*1), Z3
+	VMULPS       Z4, Z0, Z0
+	VMULPS       Z5, Z1, Z1
+	VMULPS       Z6, Z2, Z2
+	VMULPS       Z7, Z3, Z3
+	VMOVUPS      Z0, (AX)(BX*1)
+	VMOVUPS      Z1, 64(AX)(BX*1)
+	VMOVUPS      Z2, 128(AX)(BX*1)
+	VMOVUPS      Z3, 192(AX)(BX*1)
+	ADDQ         $0x00000100, BX
+	SUBQ         $0x40, DX
+	JGE          vectors4x1
+
+fewer4x1:
+	ADDQ $0x40, DX
+	SUBQ $0x20, DX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(BX*1), Z0
+	VMOVUPS      64(CX)(BX*1), Z1
+	VMULPS       Z0, Z0, Z0
+	VMULPS       Z1, Z1, Z1
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VMULPS       constants<>+1152(SB), Z1, Z1
+	VBROADCASTSS constants<>+64(SB), Z2
+	VMAXPS       Z0, Z2, Z0
+	VMAXPS       Z1, Z2, Z1
+	VMULPS       constants<>+384(SB), Z0, Z2
+	VMULPS       constants<>+384(SB), Z1, Z3
+	VRNDSCALEPS  $0x08, Z2, Z2
+	VRNDSCALEPS  $0x08, Z3, Z3
+	VFNMADD231PS constants<>+448(SB), Z2, Z0
+	VFNMADD231PS constants<>+448(SB), Z3, Z1
+	VMULPS       constants<>+512(SB), Z2, Z4
+	VMULPS       constants<>+512(SB), Z3, Z5
+	VSUBPS       Z4, Z0, Z0
+	VSUBPS       Z5, Z1, Z1
+	VMULPS       constants<>+576(SB), Z0, Z4
+	VMULPS       constants<>+576(SB), Z1, Z5
+	VADDPS       constants<>+640(SB), Z4, Z4
+	VADDPS       constants<>+640(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+704(SB), Z4, Z4
+	VADDPS       constants<>+704(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+768(SB), Z4, Z4
+	VADDPS       constants<>+768(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+832(SB), Z4, Z4
+	VADDPS       constants<>+832(SB), Z5, Z5
+	VMULPS       Z0, Z0, Z6
+	VMULPS       Z6, Z4, Z4
+	VMULPS       Z1, Z1, Z6
+	VMULPS       Z6, Z5, Z5
+	VADDPS       Z0, Z4, Z0
+	VADDPS       Z1, Z5, Z1
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VSCALEFPS    Z2, Z0, Z0
+	VSCALEFPS    Z3, Z1, Z1
+	VMOVUPS      (CX)(BX*1), Z2
+	VMOVUPS      64(CX)(BX*1), Z3
+	VPXORD       constants<>+320(SB), Z2, Z4
+	VPXORD       constants<>+320(SB), Z3, Z5
+	VMAXPS       Z2, Z4, Z2
+	VMAXPS       Z3, Z5, Z3
+	VMOVUPS      constants<>+896(SB), Z4
+	VMULPS       constants<>+1216(SB), Z2, Z2
+	VMULPS       constants<>+1216(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VDIVPS       Z2, Z4, Z2
+	VDIVPS       Z3, Z4, Z3
+	VMULPS       constants<>+1280(SB), Z2, Z4
+	VMULPS       constants<>+1280(SB), Z3, Z5
+	VADDPS       constants<>+1344(SB), Z4, Z4
+	VADDPS       constants<>+1344(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1408(SB), Z4, Z4
+	VADDPS       constants<>+1408(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1472(SB), Z4, Z4
+	VADDPS       constants<>+1472(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1536(SB), Z4, Z4
+	VADDPS       constants<>+1536(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1600(SB), Z4, Z4
+	VADDPS       constants<>+1600(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1664(SB), Z4, Z4
+	VADDPS       constants<>+1664(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1728(SB), Z4, Z4
+	VADDPS       constants<>+1728(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1792(SB), Z4, Z4
+	VADDPS       constants<>+1792(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z2
+	VMULPS       Z3, Z5, Z3
+	VMULPS       Z0, Z2, Z0
+	VMULPS       Z1, Z3, Z1
+	VMOVUPS      (CX)(BX*1), Z2
+	VMOVUPS      64(CX)(BX*1), Z3
+	VMOVUPS      constants<>+0(SB), Z4
+	VMOVUPS      constants<>+896(SB), Z5
+	VSUBPS       Z0, Z5, Z5
+	VCMPPS       $0x1e, Z4, Z2, K1
+	VBLENDMPS    Z5, Z0, K1, Z8
+	VMOVUPS      constants<>+0(SB), Z0
+	VMOVUPS      constants<>+896(SB), Z2
+	VSUBPS       Z1, Z2, Z2
+	VCMPPS       $0x1e, Z0, Z3, K1
+	VBLENDMPS    Z2, Z1, K1, Z9
+	VMOVUPS      (CX)(BX*1), Z0
+	VMOVUPS      64(CX)(BX*1), Z1
+	VMULPS       Z8, Z0, Z0
+	VMULPS       Z9, Z1, Z1
+	VMOVUPS      Z0, (AX)(BX*1)
+	VMOVUPS      Z1, 64(AX)(BX*1)
+	ADDQ         $0x00000080, BX
+	SUBQ         $0x20, DX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, DX
+	SUBQ $0x10, DX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(BX*1), Z0
+	VMULPS       Z0, Z0, Z0
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VBROADCASTSS constants<>+64(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z2
+	VSUBPS       Z2, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z2
+	VADDPS       constants<>+640(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+704(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+768(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+832(SB), Z2, Z2
+	VMULPS       Z0, Z0, Z3
+	VMULPS       Z3, Z2, Z2
+	VADDPS       Z0, Z2, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VMOVUPS      (CX)(BX*1), Z1
+	VPXORD       constants<>+320(SB), Z1, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS      constants<>+896(SB), Z2
+	VMULPS       constants<>+1216(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VDIVPS       Z1, Z2, Z1
+	VMULPS       constants<>+1280(SB), Z1, Z2
+	VADDPS       constants<>+1344(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1408(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1472(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1536(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1600(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1664(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1728(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1792(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z0
+	VMOVUPS      (CX)(BX*1), Z1
+	VMOVUPS      constants<>+0(SB), Z2
+	VMOVUPS      constants<>+896(SB), Z3
+	VSUBPS       Z0, Z3, Z3
+	VCMPPS       $0x1e, Z2, Z1, K1
+	VBLENDMPS    Z3, Z0, K1, Z10
+	VMOVUPS      (CX)(BX*1), Z0
+	VMULPS       Z10, Z0, Z0
+	VMOVUPS      Z0, (AX)(BX*1)
+	ADDQ         $0x00000040, BX
+	SUBQ         $0x10, DX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, DX
+	JZ           done1
+	LEAQ         masks<>+64(SB), SI
+	SHLQ         $0x02, DX
+	SUBQ         DX, SI
+	VMOVDQU32    (SI), Z0
+	VPTESTMD     Z0, Z0, K1
+	VMOVUPS.Z    (CX)(BX*1), K1, Z0
+	VMULPS       Z0, Z0, Z0
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VBROADCASTSS constants<>+64(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z2
+	VSUBPS       Z2, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z2
+	VADDPS       constants<>+640(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+704(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+768(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+832(SB), Z2, Z2
+	VMULPS       Z0, Z0, Z3
+	VMULPS       Z3, Z2, Z2
+	VADDPS       Z0, Z2, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VMOVUPS.Z    (CX)(BX*1), K1, Z1
+	VPXORD       constants<>+320(SB), Z1, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS      constants<>+896(SB), Z2
+	VMULPS       constants<>+1216(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VDIVPS       Z1, Z2, Z1
+	VMULPS       constants<>+1280(SB), Z1, Z2
+	VADDPS       constants<>+1344(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1408(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1472(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1536(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1600(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1664(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1728(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1792(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z0
+	VMOVUPS.Z    (CX)(BX*1), K1, Z1
+	VMOVUPS      constants<>+0(SB), Z2
+	VMOVUPS      constants<>+896(SB), Z3
+	VSUBPS       Z0, Z3, Z3
+	VCMPPS       $0x1e, Z2, Z1, K2
+	VBLENDMPS    Z3, Z0, K2, Z11
+	VMOVUPS.Z    (CX)(BX*1), K1, Z0
+	VMULPS       Z11, Z0, Z0
+	VMOVUPS      Z0, K1, (AX)(BX*1)
+
+done1:
+	VZEROUPPER
+	RET
+
+// func geluErfBackward512(dx *float32, x *float32, dy *float32, n int)
+// Requires: AVX, AVX512F
+TEXT ·geluErfBackward512(SB), NOSPLIT, $0-32
+	MOVQ dx+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ dy+16(FP), DX
+	MOVQ n+24(FP), BX
+	XORQ SI, SI
+	SUBQ $0x40, BX
+	JLT  fewer4x1
+
+vectors4x1:
+	VMOVUPS      (CX)(SI*1), Z0
+	VMOVUPS      64(CX)(SI*1), Z1
+	VMOVUPS      128(CX)(SI*1), Z2
+	VMOVUPS      192(CX)(SI*1), Z3
+	VMULPS       Z0, Z0, Z0
+	VMULPS       Z1, Z1, Z1
+	VMULPS       Z2, Z2, Z2
+	VMULPS       Z3, Z3, Z3
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VMULPS       constants<>+1152(SB), Z1, Z1
+	VMULPS       constants<>+1152(SB), Z2, Z2
+	VMULPS       constants<>+1152(SB), Z3, Z3
+	VBROADCASTSS constants<>+64(SB), Z12
+	VMAXPS       Z0, Z12, Z0
+	VMAXPS       Z1, Z12, Z1
+	VMAXPS       Z2, Z12, Z2
+	VMAXPS       Z3, Z12, Z3
+	VMULPS       constants<>+384(SB), Z0, Z12
+	VMULPS       constants<>+384(SB), Z1, Z13
+	VMULPS       constants<>+384(SB), Z2, Z14
+	VMULPS       constants<>+384(SB), Z3, Z15
+	VRNDSCALEPS  $0x08, Z12, Z12
+	VRNDSCALEPS  $0x08, Z13, Z13
+	VRNDSCALEPS  $0x08, Z14, Z14
+	VRNDSCALEPS  $0x08, Z15, Z15
+	VFNMADD231PS constants<>+448(SB), Z12, Z0
+	VFNMADD231PS constants<>+448(SB), Z13, Z1
+	VFNMADD231PS constants<>+448(SB), Z14, Z2
+	VFNMADD231PS constants<>+448(SB), Z15, Z3
+	VMULPS       constants<>+512(SB), Z12, Z16
+	VMULPS       constants<>+512(SB), Z13, Z17
+	VMULPS       constants<>+512(SB), Z14, Z18
+	VMULPS       constants<>+512(SB), Z15, Z19
+	VSUBPS       Z16, Z0, Z0
+	VSUBPS       Z17, Z1, Z1
+	VSUBPS       Z18, Z2, Z2
+	VSUBPS       Z19, Z3, Z3
+	VMULPS       constants<>+576(SB), Z0, Z16
+	VMULPS       constants<>+576(SB), Z1, Z17
+	VMULPS       constants<>+576(SB), Z2, Z18
+	VMULPS       constants<>+576(SB), Z3, Z19
+	VADDPS       constants<>+640(SB), Z16, Z16
+	VADDPS       constants<>+640(SB), Z17, Z17
+	VADDPS       constants<>+640(SB), Z18, Z18
+	VADDPS       constants<>+640(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+704(SB), Z16, Z16
+	VADDPS       constants<>+704(SB), Z17, Z17
+	VADDPS       constants<>+704(SB), Z18, Z18
+	VADDPS       constants<>+704(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+768(SB), Z16, Z16
+	VADDPS       constants<>+768(SB), Z17, Z17
+	VADDPS       constants<>+768(SB), Z18, Z18
+	VADDPS       constants<>+768(SB), Z19, Z19
+	VMULPS       Z0, Z16, Z16
+	VMULPS       Z1, Z17, Z17
+	VMULPS       Z2, Z18, Z18
+	VMULPS       Z3, Z19, Z19
+	VADDPS       constants<>+832(SB), Z16, Z16
+	VADDPS       constants<>+832(SB), Z17, Z17
+	VADDPS       constants<>+832(SB), Z18, Z18
+	VADDPS       constants<>+832(SB), Z19, Z19
+	VMULPS       Z0, Z0, Z20
+	VMULPS       Z20, Z16, Z16
+	VMULPS       Z1, Z1, Z20
+	VMULPS       Z20, Z17, Z17
+	VMULPS       Z2, Z2, Z20
+	VMULPS       Z20, Z18, Z18
+	VMULPS       Z3, Z3, Z20
+	VMULPS       Z20, Z19, Z19
+	VADDPS       Z0, Z16, Z0
+	VADDPS       Z1, Z17, Z1
+	VADDPS       Z2, Z18, Z2
+	VADDPS       Z3, Z19, Z3
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VSCALEFPS    Z12, Z0, Z0
+	VSCALEFPS    Z13, Z1, Z1
+	VSCALEFPS    Z14, Z2, Z2
+	VSCALEFPS    Z15, Z3, Z3
+	VMOVUPS      (CX)(SI*1), Z12
+	VMOVUPS      64(CX)(SI*1), Z13
+	VMOVUPS      128(CX)(SI*1), Z14
+	VMOVUPS      192(CX)(SI*1), Z15
+	VPXORD       constants<>+320(SB), Z12, Z16
+	VPXORD       constants<>+320(SB), Z13, Z17
+	VPXORD       constants<>+320(SB), Z14, Z18
+	VPXORD       constants<>+320(SB), Z15, Z19
+	VMAXPS       Z12, Z16, Z12
+	VMAXPS       Z13, Z17, Z13
+	VMAXPS       Z14, Z18, Z14
+	VMAXPS       Z15, Z19, Z15
+	VMOVUPS      constants<>+896(SB), Z16
+	VMULPS       constants<>+1216(SB), Z12, Z12
+	VMULPS       constants<>+1216(SB), Z13, Z13
+	VMULPS       constants<>+1216(SB), Z14, Z14
+	VMULPS       constants<>+1216(SB), Z15, Z15
+	VADDPS       constants<>+896(SB), Z12, Z12
+	VADDPS       constants<>+896(SB), Z13, Z13
+	VADDPS       constants<>+896(SB), Z14, Z14
+	VADDPS       constants<>+896(SB), Z15, Z15
+	VDIVPS       Z12, Z16, Z12
+	VDIVPS       Z13, Z16, Z13
+	VDIVPS       Z14, Z16, Z14
+	VDIVPS       Z15, Z16, Z15
+	VMULPS       constants<>+1280(SB), Z12, Z16
+	VMULPS       constants<>+1280(SB), Z13, Z17
+	VMULPS       constants<>+1280(SB), Z14, Z18
+	VMULPS       constants<>+1280(SB), Z15, Z19
+	VADDPS       constants<>+1344(SB), Z16, Z16
+	VADDPS       constants<>+1344(SB), Z17, Z17
+	VADDPS       constants<>+1344(SB), Z18, Z18
+	VADDPS       constants<>+1344(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1408(SB), Z16, Z16
+	VADDPS       constants<>+1408(SB), Z17, Z17
+	VADDPS       constants<>+1408(SB), Z18, Z18
+	VADDPS       constants<>+1408(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1472(SB), Z16, Z16
+	VADDPS       constants<>+1472(SB), Z17, Z17
+	VADDPS       constants<>+1472(SB), Z18, Z18
+	VADDPS       constants<>+1472(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1536(SB), Z16, Z16
+	VADDPS       constants<>+1536(SB), Z17, Z17
+	VADDPS       constants<>+1536(SB), Z18, Z18
+	VADDPS       constants<>+1536(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1600(SB), Z16, Z16
+	VADDPS       constants<>+1600(SB), Z17, Z17
+	VADDPS       constants<>+1600(SB), Z18, Z18
+	VADDPS       constants<>+1600(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1664(SB), Z16, Z16
+	VADDPS       constants<>+1664(SB), Z17, Z17
+	VADDPS       constants<>+1664(SB), Z18, Z18
+	VADDPS       constants<>+1664(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1728(SB), Z16, Z16
+	VADDPS       constants<>+1728(SB), Z17, Z17
+	VADDPS       constants<>+1728(SB), Z18, Z18
+	VADDPS       constants<>+1728(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z16
+	VMULPS       Z13, Z17, Z17
+	VMULPS       Z14, Z18, Z18
+	VMULPS       Z15, Z19, Z19
+	VADDPS       constants<>+1792(SB), Z16, Z16
+	VADDPS       constants<>+1792(SB), Z17, Z17
+	VADDPS       constants<>+1792(SB), Z18, Z18
+	VADDPS       constants<>+1792(SB), Z19, Z19
+	VMULPS       Z12, Z16, Z12
+	VMULPS       Z13, Z17, Z13
+	VMULPS       Z14, Z18, Z14
+	VMULPS       Z15, Z19, Z15
+	VMULPS       Z0, Z12, Z12
+	VMULPS       Z1, Z13, Z13
+	VMULPS       Z2, Z14, Z14
+	VMULPS       Z3, Z15, Z15
+	VMOVUPS      (CX)(SI*1), Z16
+	VMOVUPS      64(CX)(SI*1), Z17
+	VMOVUPS      128(CX)(SI*1), Z18
+	VMOVUPS      192(CX)(SI*1), Z19
+	VMOVUPS      constants<>+0(SB), Z20
+	VMOVUPS      constants<>+896(SB), Z21
+	VSUBPS       Z12, Z21, Z21
+	VCMPPS       $0x1e, Z20, Z16, K1
+	VBLENDMPS    Z21, Z12, K1, Z4
+	VMOVUPS      constants<>+0(SB), Z12
+	VMOVUPS      constants<>+896(SB), Z16
+	VSUBPS       Z13, Z16, Z16
+	VCMPPS       $0x1e, Z12, Z17, K1
+	VBLENDMPS    Z16, Z13, K1, Z5
+	VMOVUPS      constants<>+0(SB), Z12
+	VMOVUPS      constants<>+896(SB), Z13
+	VSUBPS       Z14, Z13, Z13
+	VCMPPS       $0x1e, Z12, Z18, K1
+	VBLENDMPS    Z13, Z14, K1, Z6
+	VMOVUPS      constants<>+0(SB), Z12
+	VMOVUPS      constants<>+896(SB), Z13
+	VSUBPS       Z15, Z13, Z13
+	VCMPPS       $0x1e, Z12, Z19, K1
+	VBLENDMPS    Z13, Z15, K1, Z7
+	VMOVUPS      (CX)(SI*1), Z12
+	VMOVUPS      64(CX)(SI*1), Z13
+	VMOVUPS      128(CX)(SI*1), Z14
+	VMOVUPS      192(CX)(SI*1), Z15
+	VMULPS       Z0, Z12, Z0
+	VMULPS       Z1, Z13, Z1
+	VMULPS       Z2, Z14, Z2
+	VMULPS       Z3, Z15, Z3
+	VMULPS       constants<>+1856(SB), Z0, Z0
+	VMULPS       constants<>+1856(SB), Z1, Z1
+	VMULPS       constants<>+1856(SB), Z2, Z2
+	VMULPS       constants<>+1856(SB), Z3, Z3
+	VADDPS       Z0, Z4, Z0
+	VADDPS       Z1, Z5, Z1
+	VADDPS       Z2, Z6, Z2
+	VADDPS       Z3, Z7, Z3
+	VMOVUPS      (DX)(SI*1), Z12
+	VMOVUPS      64(DX)(SI*1), Z13
+	VMOVUPS      128(DX)(SI*1), Z14
+	VMOVUPS      192(DX)(SI*1), Z15
+	VMULPS       Z0, Z12, Z0
+	VMULPS       Z1, Z13, Z1
+	VMULPS       Z2, Z14, Z2
+	VMULPS       Z3, Z15, Z3
+	VMOVUPS      Z0, (AX)(SI*1)
+	VMOVUPS      Z1, 64(AX)(SI*1)
+	VMOVUPS      Z2, 128(AX)(SI*1)
+	VMOVUPS      Z3, 192(AX)(SI*1)
+	ADDQ         $0x00000100, SI
+	SUBQ         $0x40, BX
+	JGE          vectors4x1
+
+fewer4x1:
+	ADDQ $0x40, BX
+	SUBQ $0x20, BX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(SI*1), Z0
+	VMOVUPS      64(CX)(SI*1), Z1
+	VMULPS       Z0, Z0, Z0
+	VMULPS       Z1, Z1, Z1
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VMULPS       constants<>+1152(SB), Z1, Z1
+	VBROADCASTSS constants<>+64(SB), Z2
+	VMAXPS       Z0, Z2, Z0
+	VMAXPS       Z1, Z2, Z1
+	VMULPS       constants<>+384(SB), Z0, Z2
+	VMULPS       constants<>+384(SB), Z1, Z3
+	VRNDSCALEPS  $0x08, Z2, Z2
+	VRNDSCALEPS  $0x08, Z3, Z3
+	VFNMADD231PS constants<>+448(SB), Z2, Z0
+	VFNMADD231PS constants<>+448(SB), Z3, Z1
+	VMULPS       constants<>+512(SB), Z2, Z4
+	VMULPS       constants<>+512(SB), Z3, Z5
+	VSUBPS       Z4, Z0, Z0
+	VSUBPS       Z5, Z1, Z1
+	VMULPS       constants<>+576(SB), Z0, Z4
+	VMULPS       constants<>+576(SB), Z1, Z5
+	VADDPS       constants<>+640(SB), Z4, Z4
+	VADDPS       constants<>+640(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+704(SB), Z4, Z4
+	VADDPS       constants<>+704(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+768(SB), Z4, Z4
+	VADDPS       constants<>+768(SB), Z5, Z5
+	VMULPS       Z0, Z4, Z4
+	VMULPS       Z1, Z5, Z5
+	VADDPS       constants<>+832(SB), Z4, Z4
+	VADDPS       constants<>+832(SB), Z5, Z5
+	VMULPS       Z0, Z0, Z6
+	VMULPS       Z6, Z4, Z4
+	VMULPS       Z1, Z1, Z6
+	VMULPS       Z6, Z5, Z5
+	VADDPS       Z0, Z4, Z0
+	VADDPS       Z1, Z5, Z1
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VSCALEFPS    Z2, Z0, Z0
+	VSCALEFPS    Z3, Z1, Z1
+	VMOVUPS      (CX)(SI*1), Z2
+	VMOVUPS      64(CX)(SI*1), Z3
+	VPXORD       constants<>+320(SB), Z2, Z4
+	VPXORD       constants<>+320(SB), Z3, Z5
+	VMAXPS       Z2, Z4, Z2
+	VMAXPS       Z3, Z5, Z3
+	VMOVUPS      constants<>+896(SB), Z4
+	VMULPS       constants<>+1216(SB), Z2, Z2
+	VMULPS       constants<>+1216(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VDIVPS       Z2, Z4, Z2
+	VDIVPS       Z3, Z4, Z3
+	VMULPS       constants<>+1280(SB), Z2, Z4
+	VMULPS       constants<>+1280(SB), Z3, Z5
+	VADDPS       constants<>+1344(SB), Z4, Z4
+	VADDPS       constants<>+1344(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1408(SB), Z4, Z4
+	VADDPS       constants<>+1408(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1472(SB), Z4, Z4
+	VADDPS       constants<>+1472(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1536(SB), Z4, Z4
+	VADDPS       constants<>+1536(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1600(SB), Z4, Z4
+	VADDPS       constants<>+1600(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1664(SB), Z4, Z4
+	VADDPS       constants<>+1664(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1728(SB), Z4, Z4
+	VADDPS       constants<>+1728(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z4
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+1792(SB), Z4, Z4
+	VADDPS       constants<>+1792(SB), Z5, Z5
+	VMULPS       Z2, Z4, Z2
+	VMULPS       Z3, Z5, Z3
+	VMULPS       Z0, Z2, Z2
+	VMULPS       Z1, Z3, Z3
+	VMOVUPS      (CX)(SI*1), Z4
+	VMOVUPS      64(CX)(SI*1), Z5
+	VMOVUPS      constants<>+0(SB), Z6
+	VMOVUPS      constants<>+896(SB), Z7
+	VSUBPS       Z2, Z7, Z7
+	VCMPPS       $0x1e, Z6, Z4, K1
+	VBLENDMPS    Z7, Z2, K1, Z8
+	VMOVUPS      constants<>+0(SB), Z2
+	VMOVUPS      constants<>+896(SB), Z4
+	VSUBPS       Z3, Z4, Z4
+	VCMPPS       $0x1e, Z2, Z5, K1
+	VBLENDMPS    Z4, Z3, K1, Z9
+	VMOVUPS      (CX)(SI*1), Z2
+	VMOVUPS      64(CX)(SI*1), Z3
+	VMULPS       Z0, Z2, Z0
+	VMULPS       Z1, Z3, Z1
+	VMULPS       constants<>+1856(SB), Z0, Z0
+	VMULPS       constants<>+1856(SB), Z1, Z1
+	VADDPS       Z0, Z8, Z0
+	VADDPS       Z1, Z9, Z1
+	VMOVUPS      (DX)(SI*1), Z2
+	VMOVUPS      64(DX)(SI*1), Z3
+	VMULPS       Z0, Z2, Z0
+	VMULPS       Z1, Z3, Z1
+	VMOVUPS      Z0, (AX)(SI*1)
+	VMOVUPS      Z1, 64(AX)(SI*1)
+	ADDQ         $0x00000080, SI
+	SUBQ         $0x20, BX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, BX
+	SUBQ $0x10, BX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(SI*1), Z0
+	VMULPS       Z0, Z0, Z0
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VBROADCASTSS constants<>+64(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z2
+	VSUBPS       Z2, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z2
+	VADDPS       constants<>+640(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+704(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+768(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+832(SB), Z2, Z2
+	VMULPS       Z0, Z0, Z3
+	VMULPS       Z3, Z2, Z2
+	VADDPS       Z0, Z2, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VMOVUPS      (CX)(SI*1), Z1
+	VPXORD       constants<>+320(SB), Z1, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS      constants<>+896(SB), Z2
+	VMULPS       constants<>+1216(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VDIVPS       Z1, Z2, Z1
+	VMULPS       constants<>+1280(SB), Z1, Z2
+	VADDPS       constants<>+1344(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1408(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1472(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1536(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1600(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1664(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1728(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1792(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z1
+	VMOVUPS      (CX)(SI*1), Z2
+	VMOVUPS      constants<>+0(SB), Z3
+	VMOVUPS      constants<>+896(SB), Z4
+	VSUBPS       Z1, Z4, Z4
+	VCMPPS       $0x1e, Z3, Z2, K1
+	VBLENDMPS    Z4, Z1, K1, Z10
+	VMOVUPS      (CX)(SI*1), Z1
+	VMULPS       Z0, Z1, Z0
+	VMULPS       constants<>+1856(SB), Z0, Z0
+	VADDPS       Z0, Z10, Z0
+	VMOVUPS      (DX)(SI*1), Z1
+	VMULPS       Z0, Z1, Z0
+	VMOVUPS      Z0, (AX)(SI*1)
+	ADDQ         $0x00000040, SI
+	SUBQ         $0x10, BX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, BX
+	JZ           done1
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVDQU32    (DI), Z0
+	VPTESTMD     Z0, Z0, K1
+	VMOVUPS.Z    (CX)(SI*1), K1, Z0
+	VMULPS       Z0, Z0, Z0
+	VMULPS       constants<>+1152(SB), Z0, Z0
+	VBROADCASTSS constants<>+64(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z2
+	VSUBPS       Z2, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z2
+	VADDPS       constants<>+640(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+704(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+768(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+832(SB), Z2, Z2
+	VMULPS       Z0, Z0, Z3
+	VMULPS       Z3, Z2, Z2
+	VADDPS       Z0, Z2, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VMOVUPS.Z    (CX)(SI*1), K1, Z1
+	VPXORD       constants<>+320(SB), Z1, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS      constants<>+896(SB), Z2
+	VMULPS       constants<>+1216(SB), Z1, Z1
+	VADDPS       constants<>+896(SB), Z1, Z1
+	VDIVPS       Z1, Z2, Z1
+	VMULPS       constants<>+1280(SB), Z1, Z2
+	VADDPS       constants<>+1344(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1408(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1472(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1536(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1600(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1664(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1728(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z2
+	VADDPS       constants<>+1792(SB), Z2, Z2
+	VMULPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z1
+	VMOVUPS.Z    (CX)(SI*1), K1, Z2
+	VMOVUPS      constants<>+0(SB), Z3
+	VMOVUPS      constants<>+896(SB), Z4
+	VSUBPS       Z1, Z4, Z4
+	VCMPPS       $0x1e, Z3, Z2, K2
+	VBLENDMPS    Z4, Z1, K2, Z11
+	VMOVUPS.Z    (CX)(SI*1), K1, Z1
+	VMULPS       Z0, Z1, Z0
+	VMULPS       constants<>+1856(SB), Z0, Z0
+	VADDPS       Z0, Z11, Z0
+	VMOVUPS.Z    (DX)(SI*1), K1, Z1
+	VMULPS       Z0, Z1, Z0
+	VMOVUPS      Z0, K1, (AX)(SI*1)
+
+done1:
+	VZEROUPPER
+	RET
+
+// func swiGLU512(y *float32, gate *float32, up *float32, n int)
+// Requires: AVX, AVX512F
+TEXT ·swiGLU512(SB), NOSPLIT, $0-32
+	MOVQ         y+0(FP), AX
+	MOVQ         gate+8(FP), CX
+	MOVQ         up+16(FP), DX
+	MOVQ         n+24(FP), BX
+	VBROADCASTSS constants<>+64(SB), Z0
+	VBROADCASTSS constants<>+128(SB), Z1
+	XORQ         SI, SI
+	SUBQ         $0x40, BX
+	JLT          fewer4x1
+
+vectors4x1:
+	VMOVUPS      (CX)(SI*1), Z2
+	VMOVUPS      64(CX)(SI*1), Z3
+	VMOVUPS      128(CX)(SI*1), Z4
+	VMOVUPS      192(CX)(SI*1), Z5
+	VPXORD       constants<>+320(SB), Z2, Z2
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VPXORD       constants<>+320(SB), Z4, Z4
+	VPXORD       constants<>+320(SB), Z5, Z5
+	VMINPS       Z2, Z1, Z2
+	VMINPS       Z3, Z1, Z3
+	VMINPS       Z4, Z1, Z4
+	VMINPS       Z5, Z1, Z5
+	VMAXPS       Z2, Z0, Z2
+	VMAXPS       Z3, Z0, Z3
+	VMAXPS       Z4, Z0, Z4
+	VMAXPS       Z5, Z0, Z5
+	VMULPS       constants<>+384(SB), Z2, Z6
+	VMULPS       constants<>+384(SB), Z3, Z7
+	VMULPS       constants<>+384(SB), Z4, Z8
+	VMULPS       constants<>+384(SB), Z5, Z9
+	VRNDSCALEPS  $0x08, Z6, Z6
+	VRNDSCALEPS  $0x08, Z7, Z7
+	VRNDSCALEPS  $0x08, Z8, Z8
+	VRNDSCALEPS  $0x08, Z9, Z9
+	VFNMADD231PS constants<>+448(SB), Z6, Z2
+	VFNMADD231PS constants<>+448(SB), Z7, Z3
+	VFNMADD231PS constants<>+448(SB), Z8, Z4
+	VFNMADD231PS constants<>+448(SB), Z9, Z5
+	VMULPS       constants<>+512(SB), Z6, Z10
+	VMULPS       constants<>+512(SB), Z7, Z11
+	VMULPS       constants<>+512(SB), Z8, Z12
+	VMULPS       constants<>+512(SB), Z9, Z13
+	VSUBPS       Z10, Z2, Z2
+	VSUBPS       Z11, Z3, Z3
+	VSUBPS       Z12, Z4, Z4
+	VSUBPS       Z13, Z5, Z5
+	VMULPS       constants<>+576(SB), Z2, Z10
+	VMULPS       constants<>+576(SB), Z3, Z11
+	VMULPS       constants<>+576(SB), Z4, Z12
+	VMULPS       constants<>+576(SB), Z5, Z13
+	VADDPS       constants<>+640(SB), Z10, Z10
+	VADDPS       constants<>+640(SB), Z11, Z11
+	VADDPS       constants<>+640(SB), Z12, Z12
+	VADDPS       constants<>+640(SB), Z13, Z13
+	VMULPS       Z2, Z10, Z10
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VADDPS       constants<>+704(SB), Z10, Z10
+	VADDPS       constants<>+704(SB), Z11, Z11
+	VADDPS       constants<>+704(SB), Z12, Z12
+	VADDPS       constants<>+704(SB), Z13, Z13
+	VMULPS       Z2, Z10, Z10
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VADDPS       constants<>+768(SB), Z10, Z10
+	VADDPS       constants<>+768(SB), Z11, Z11
+	VADDPS       constants<>+768(SB), Z12, Z12
+	VADDPS       constants<>+768(SB), Z13, Z13
+	VMULPS       Z2, Z10, Z10
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VADDPS       constants<>+832(SB), Z10, Z10
+	VADDPS       constants<>+832(SB), Z11, Z11
+	VADDPS       constants<>+832(SB), Z12, Z12
+	VADDPS       constants<>+832(SB), Z13, Z13
+	VMULPS       Z2, Z2, Z14
+	VMULPS       Z14, Z10, Z10
+	VMULPS       Z3, Z3, Z14
+	VMULPS       Z14, Z11, Z11
+	VMULPS       Z4, Z4, Z14
+	VMULPS       Z14, Z12, Z12
+	VMULPS       Z5, Z5, Z14
+	VMULPS       Z14, Z13, Z13
+	VADDPS       Z2, Z10, Z2
+	VADDPS       Z3, Z11, Z3
+	VADDPS       Z4, Z12, Z4
+	VADDPS       Z5, Z13, Z5
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VADDPS       constants<>+896(SB), Z5, Z5
+	VSCALEFPS    Z6, Z2, Z2
+	VSCALEFPS    Z7, Z3, Z3
+	VSCALEFPS    Z8, Z4, Z4
+	VSCALEFPS    Z9, Z5, Z5
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VADDPS       constants<>+896(SB), Z5, Z5
+	VMOVUPS      (CX)(SI*1), Z6
+	VMOVUPS      64(CX)(SI*1), Z7
+	VMOVUPS      128(CX)(SI*1), Z8
+	VMOVUPS      192(CX)(SI*1), Z9
+	VDIVPS       Z2, Z6, Z2
+	VDIVPS       Z3, Z7, Z3
+	VDIVPS       Z4, Z8, Z4
+	VDIVPS       Z5, Z9, Z5
+	VMOVUPS      (DX)(SI*1), Z6
+	VMOVUPS      64(DX)(SI*1), Z7
+	VMOVUPS      128(DX)(SI*1), Z8
+	VMOVUPS      192(DX)(SI*1), Z9
+	VMULPS       Z6, Z2, Z2
+	VMULPS       Z7, Z3, Z3
+	VMULPS       Z8, Z4, Z4
+	VMULPS       Z9, Z5, Z5
+	VMOVUPS      Z2, (AX)(SI*1)
+	VMOVUPS      Z3, 64(AX)(SI*1)
+	VMOVUPS      Z4, 128(AX)(SI*1)
+	VMOVUPS      Z5, 192(AX)(SI*1)
+	ADDQ         $0x00000100, SI
+	SUBQ         $0x40, BX
+	JGE          vectors4x1
+
+fewer4x1:
+	ADDQ $0x40, BX
+	SUBQ $0x20, BX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(SI*1), Z2
+	VMOVUPS      64(CX)(SI*1), Z3
+	VPXORD       constants<>+320(SB), Z2, Z2
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VMINPS       Z2, Z1, Z2
+	VMINPS       Z3, Z1, Z3
+	VMAXPS       Z2, Z0, Z2
+	VMAXPS       Z3, Z0, Z3
+	VMULPS       constants<>+384(SB), Z2, Z4
+	VMULPS       constants<>+384(SB), Z3, Z5
+	VRNDSCALEPS  $0x08, Z4, Z4
+	VRNDSCALEPS  $0x08, Z5, Z5
+	VFNMADD231PS constants<>+448(SB), Z4, Z2
+	VFNMADD231PS constants<>+448(SB), Z5, Z3
+	VMULPS       constants<>+512(SB), Z4, Z6
+	VMULPS       constants<>+512(SB), Z5, Z7
+	VSUBPS       Z6, Z2, Z2
+	VSUBPS       Z7, Z3, Z3
+	VMULPS       constants<>+576(SB), Z2, Z6
+	VMULPS       constants<>+576(SB), Z3, Z7
+	VADDPS       constants<>+640(SB), Z6, Z6
+	VADDPS       constants<>+640(SB), Z7, Z7
+	VMULPS       Z2, Z6, Z6
+	VMULPS       Z3, Z7, Z7
+	VADDPS       constants<>+704(SB), Z6, Z6
+	VADDPS       constants<>+704(SB), Z7, Z7
+	VMULPS       Z2, Z6, Z6
+	VMULPS       Z3, Z7, Z7
+	VADDPS       constants<>+768(SB), Z6, Z6
+	VADDPS       constants<>+768(SB), Z7, Z7
+	VMULPS       Z2, Z6, Z6
+	VMULPS       Z3, Z7, Z7
+	VADDPS       constants<>+832(SB), Z6, Z6
+	VADDPS       constants<>+832(SB), Z7, Z7
+	VMULPS       Z2, Z2, Z8
+	VMULPS       Z8, Z6, Z6
+	VMULPS       Z3, Z3, Z8
+	VMULPS       Z8, Z7, Z7
+	VADDPS       Z2, Z6, Z2
+	VADDPS       Z3, Z7, Z3
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VSCALEFPS    Z4, Z2, Z2
+	VSCALEFPS    Z5, Z3, Z3
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VMOVUPS      (CX)(SI*1), Z4
+	VMOVUPS      64(CX)(SI*1), Z5
+	VDIVPS       Z2, Z4, Z2
+	VDIVPS       Z3, Z5, Z3
+	VMOVUPS      (DX)(SI*1), Z4
+	VMOVUPS      64(DX)(SI*1), Z5
+	VMULPS       Z4, Z2, Z2
+	VMULPS       Z5, Z3, Z3
+	VMOVUPS      Z2, (AX)(SI*1)
+	VMOVUPS      Z3, 64(AX)(SI*1)
+	ADDQ         $0x00000080, SI
+	SUBQ         $0x20, BX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, BX
+	SUBQ $0x10, BX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(SI*1), Z2
+	VPXORD       constants<>+320(SB), Z2, Z2
+	VMINPS       Z2, Z1, Z2
+	VMAXPS       Z2, Z0, Z2
+	VMULPS       constants<>+384(SB), Z2, Z3
+	VRNDSCALEPS  $0x08, Z3, Z3
+	VFNMADD231PS constants<>+448(SB), Z3, Z2
+	VMULPS       constants<>+512(SB), Z3, Z4
+	VSUBPS       Z4, Z2, Z2
+	VMULPS       constants<>+576(SB), Z2, Z4
+	VADDPS       constants<>+640(SB), Z4, Z4
+	VMULPS       Z2, Z4, Z4
+	VADDPS       constants<>+704(SB), Z4, Z4
+	VMULPS       Z2, Z4, Z4
+	VADDPS       constants<>+768(SB), Z4, Z4
+	VMULPS       Z2, Z4, Z4
+	VADDPS       constants<>+832(SB), Z4, Z4
+	VMULPS       Z2, Z2, Z5
+	VMULPS       Z5, Z4, Z4
+	VADDPS       Z2, Z4, Z2
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VSCALEFPS    Z3, Z2, Z2
+	VADDPS       constants<>+896(SB), Z2, Z2
+	VMOVUPS      (CX)(SI*1), Z3
+	VDIVPS       Z2, Z3, Z2
+	VMOVUPS      (DX)(SI*1), Z3
+	VMULPS       Z3, Z2, Z2
+	VMOVUPS      Z2, (AX)(SI*1)
+	ADDQ         $0x00000040, SI
+	SUBQ         $0x10, BX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, BX
+	JZ           done1
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVDQU32    (DI), Z2
+	VPTESTMD     Z2, Z2, K1
+	VMOVUPS.Z    (CX)(SI*1), K1, Z2
+	VPXORD       constants<>+320(SB), Z2, Z2
+	VMINPS       Z2, Z1, Z1
+	VMAXPS       Z1, Z0, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z2
+	VSUBPS       Z2, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z2
+	VADDPS       constants<>+640(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+704(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+768(SB), Z2, Z2
+	VMULPS       Z0, Z2, Z2
+	VADDPS       constants<>+832(SB), Z2, Z2
+	VMULPS       Z0, Z0, Z3
+	VMULPS       Z3, Z2, Z2
+	VADDPS       Z0, Z2, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VMOVUPS.Z    (CX)(SI*1), K1, Z1
+	VDIVPS       Z0, Z1, Z0
+	VMOVUPS.Z    (DX)(SI*1), K1, Z1
+	VMULPS       Z1, Z0, Z0
+	VMOVUPS      Z0, K1, (AX)(SI*1)
+
+done1:
+	VZEROUPPER
+	RET
+
+// func swiGLUBackward512(dgate *float32, dup *float32, gate *float32, up *float32, dy *float32, n int)
+// Requires: AVX, AVX512F
+TEXT ·swiGLUBackward512(SB), NOSPLIT, $0-48
+	MOVQ         dgate+0(FP), AX
+	MOVQ         dup+8(FP), CX
+	MOVQ         gate+16(FP), DX
+	MOVQ         up+24(FP), BX
+	MOVQ         dy+32(FP), SI
+	MOVQ         n+40(FP), DI
+	VBROADCASTSS constants<>+64(SB), Z0
+	VBROADCASTSS constants<>+128(SB), Z1
+	VBROADCASTSS constants<>+896(SB), Z2
+	XORQ         R8, R8
+	SUBQ         $0x40, DI
+	JLT          fewer4x1
+
+vectors4x1:
+	VMOVUPS      (DX)(R8*1), Z3
+	VMOVUPS      64(DX)(R8*1), Z4
+	VMOVUPS      128(DX)(R8*1), Z5
+	VMOVUPS      192(DX)(R8*1), Z6
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VPXORD       constants<>+320(SB), Z4, Z4
+	VPXORD       constants<>+320(SB), Z5, Z5
+	VPXORD       constants<>+320(SB), Z6, Z6
+	VMINPS       Z3, Z1, Z3
+	VMINPS       Z4, Z1, Z4
+	VMINPS       Z5, Z1, Z5
+	VMINPS       Z6, Z1, Z6
+	VMAXPS       Z3, Z0, Z3
+	VMAXPS       Z4, Z0, Z4
+	VMAXPS       Z5, Z0, Z5
+	VMAXPS       Z6, Z0, Z6
+	VMULPS       constants<>+384(SB), Z3, Z7
+	VMULPS       constants<>+384(SB), Z4, Z8
+	VMULPS       constants<>+384(SB), Z5, Z9
+	VMULPS       constants<>+384(SB), Z6, Z10
+	VRNDSCALEPS  $0x08, Z7, Z7
+	VRNDSCALEPS  $0x08, Z8, Z8
+	VRNDSCALEPS  $0x08, Z9, Z9
+	VRNDSCALEPS  $0x08, Z10, Z10
+	VFNMADD231PS constants<>+448(SB), Z7, Z3
+	VFNMADD231PS constants<>+448(SB), Z8, Z4
+	VFNMADD231PS constants<>+448(SB), Z9, Z5
+	VFNMADD231PS constants<>+448(SB), Z10, Z6
+	VMULPS       constants<>+512(SB), Z7, Z11
+	VMULPS       constants<>+512(SB), Z8, Z12
+	VMULPS       constants<>+512(SB), Z9, Z13
+	VMULPS       constants<>+512(SB), Z10, Z14
+	VSUBPS       Z11, Z3, Z3
+	VSUBPS       Z12, Z4, Z4
+	VSUBPS       Z13, Z5, Z5
+	VSUBPS       Z14, Z6, Z6
+	VMULPS       constants<>+576(SB), Z3, Z11
+	VMULPS       constants<>+576(SB), Z4, Z12
+	VMULPS       constants<>+576(SB), Z5, Z13
+	VMULPS       constants<>+576(SB), Z6, Z14
+	VADDPS       constants<>+640(SB), Z11, Z11
+	VADDPS       constants<>+640(SB), Z12, Z12
+	VADDPS       constants<>+640(SB), Z13, Z13
+	VADDPS       constants<>+640(SB), Z14, Z14
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VMULPS       Z6, Z14, Z14
+	VADDPS       constants<>+704(SB), Z11, Z11
+	VADDPS       constants<>+704(SB), Z12, Z12
+	VADDPS       constants<>+704(SB), Z13, Z13
+	VADDPS       constants<>+704(SB), Z14, Z14
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VMULPS       Z6, Z14, Z14
+	VADDPS       constants<>+768(SB), Z11, Z11
+	VADDPS       constants<>+768(SB), Z12, Z12
+	VADDPS       constants<>+768(SB), Z13, Z13
+	VADDPS       constants<>+768(SB), Z14, Z14
+	VMULPS       Z3, Z11, Z11
+	VMULPS       Z4, Z12, Z12
+	VMULPS       Z5, Z13, Z13
+	VMULPS       Z6, Z14, Z14
+	VADDPS       constants<>+832(SB), Z11, Z11
+	VADDPS       constants<>+832(SB), Z12, Z12
+	VADDPS       constants<>+832(SB), Z13, Z13
+	VADDPS       constants<>+832(SB), Z14, Z14
+	VMULPS       Z3, Z3, Z15
+	VMULPS       Z15, Z11, Z11
+	VMULPS       Z4, Z4, Z15
+	VMULPS       Z15, Z12, Z12
+	VMULPS       Z5, Z5, Z15
+	VMULPS       Z15, Z13, Z13
+	VMULPS       Z6, Z6, Z15
+	VMULPS       Z15, Z14, Z14
+	VADDPS       Z3, Z11, Z3
+	VADDPS       Z4, Z12, Z4
+	VADDPS       Z5, Z13, Z5
+	VADDPS       Z6, Z14, Z6
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VADDPS       constants<>+896(SB), Z5, Z5
+	VADDPS       constants<>+896(SB), Z6, Z6
+	VSCALEFPS    Z7, Z3, Z3
+	VSCALEFPS    Z8, Z4, Z4
+	VSCALEFPS    Z9, Z5, Z5
+	VSCALEFPS    Z10, Z6, Z6
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VADDPS       constants<>+896(SB), Z5, Z5
+	VADDPS       constants<>+896(SB), Z6, Z6
+	VDIVPS       Z3, Z2, Z3
+	VDIVPS       Z4, Z2, Z4
+	VDIVPS       Z5, Z2, Z5
+	VDIVPS       Z6, Z2, Z6
+	VMOVUPS      (SI)(R8*1), Z7
+	VMOVUPS      (DX)(R8*1), Z8
+	VMULPS       Z3, Z8, Z8
+	VSUBPS       Z3, Z2, Z9
+	VMULPS       Z9, Z8, Z9
+	VADDPS       Z9, Z3, Z3
+	VMOVUPS      (BX)(R8*1), Z9
+	VMULPS       Z9, Z7, Z9
+	VMULPS       Z3, Z9, Z3
+	VMOVUPS      Z3, (AX)(R8*1)
+	VMULPS       Z8, Z7, Z3
+	VMOVUPS      Z3, (CX)(R8*1)
+	VMOVUPS      64(SI)(R8*1), Z3
+	VMOVUPS      64(DX)(R8*1), Z7
+	VMULPS       Z4, Z7, Z7
+	VSUBPS       Z4, Z2, Z8
+	VMULPS       Z8, Z7, Z8
+	VADDPS       Z8, Z4, Z4
+	VMOVUPS      64(BX)(R8*1), Z8
+	VMULPS       Z8, Z3, Z8
+	VMULPS       Z4, Z8, Z4
+	VMOVUPS      Z4, 64(AX)(R8*1)
+	VMULPS       Z7, Z3, Z3
+	VMOVUPS      Z3, 64(CX)(R8*1)
+	VMOVUPS      128(SI)(R8*1), Z3
+	VMOVUPS      128(DX)(R8*1), Z4
+	VMULPS       Z5, Z4, Z4
+	VSUBPS       Z5, Z2, Z7
+	VMULPS       Z7, Z4, Z7
+	VADDPS       Z7, Z5, Z5
+	VMOVUPS      128(BX)(R8*1), Z7
+	VMULPS       Z7, Z3, Z7
+	VMULPS       Z5, Z7, Z5
+	VMOVUPS      Z5, 128(AX)(R8*1)
+	VMULPS       Z4, Z3, Z3
+	VMOVUPS      Z3, 128(CX)(R8*1)
+	VMOVUPS      192(SI)(R8*1), Z3
+	VMOVUPS      192(DX)(R8*1), Z4
+	VMULPS       Z6, Z4, Z4
+	VSUBPS       Z6, Z2, Z5
+	VMULPS       Z5, Z4, Z5
+	VADDPS       Z5, Z6, Z5
+	VMOVUPS      192(BX)(R8*1), Z6
+	VMULPS       Z6, Z3, Z6
+	VMULPS       Z5, Z6, Z5
+	VMOVUPS      Z5, 192(AX)(R8*1)
+	VMULPS       Z4, Z3, Z3
+	VMOVUPS      Z3, 192(CX)(R8*1)
+	ADDQ         $0x00000100, R8
+	SUBQ         $0x40, DI
+	JGE          vectors4x1
+
+fewer4x1:
+	ADDQ $0x40, DI
+	SUBQ $0x20, DI
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (DX)(R8*1), Z3
+	VMOVUPS      64(DX)(R8*1), Z4
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VPXORD       constants<>+320(SB), Z4, Z4
+	VMINPS       Z3, Z1, Z3
+	VMINPS       Z4, Z1, Z4
+	VMAXPS       Z3, Z0, Z3
+	VMAXPS       Z4, Z0, Z4
+	VMULPS       constants<>+384(SB), Z3, Z5
+	VMULPS       constants<>+384(SB), Z4, Z6
+	VRNDSCALEPS  $0x08, Z5, Z5
+	VRNDSCALEPS  $0x08, Z6, Z6
+	VFNMADD231PS constants<>+448(SB), Z5, Z3
+	VFNMADD231PS constants<>+448(SB), Z6, Z4
+	VMULPS       constants<>+512(SB), Z5, Z7
+	VMULPS       constants<>+512(SB), Z6, Z8
+	VSUBPS       Z7, Z3, Z3
+	VSUBPS       Z8, Z4, Z4
+	VMULPS       constants<>+576(SB), Z3, Z7
+	VMULPS       constants<>+576(SB), Z4, Z8
+	VADDPS       constants<>+640(SB), Z7, Z7
+	VADDPS       constants<>+640(SB), Z8, Z8
+	VMULPS       Z3, Z7, Z7
+	VMULPS       Z4, Z8, Z8
+	VADDPS       constants<>+704(SB), Z7, Z7
+	VADDPS       constants<>+704(SB), Z8, Z8
+	VMULPS       Z3, Z7, Z7
+	VMULPS       Z4, Z8, Z8
+	VADDPS       constants<>+768(SB), Z7, Z7
+	VADDPS       constants<>+768(SB), Z8, Z8
+	VMULPS       Z3, Z7, Z7
+	VMULPS       Z4, Z8, Z8
+	VADDPS       constants<>+832(SB), Z7, Z7
+	VADDPS       constants<>+832(SB), Z8, Z8
+	VMULPS       Z3, Z3, Z9
+	VMULPS       Z9, Z7, Z7
+	VMULPS       Z4, Z4, Z9
+	VMULPS       Z9, Z8, Z8
+	VADDPS       Z3, Z7, Z3
+	VADDPS       Z4, Z8, Z4
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VSCALEFPS    Z5, Z3, Z3
+	VSCALEFPS    Z6, Z4, Z4
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VADDPS       constants<>+896(SB), Z4, Z4
+	VDIVPS       Z3, Z2, Z3
+	VDIVPS       Z4, Z2, Z4
+	VMOVUPS      (SI)(R8*1), Z5
+	VMOVUPS      (DX)(R8*1), Z6
+	VMULPS       Z3, Z6, Z6
+	VSUBPS       Z3, Z2, Z7
+	VMULPS       Z7, Z6, Z7
+	VADDPS       Z7, Z3, Z3
+	VMOVUPS      (BX)(R8*1), Z7
+	VMULPS       Z7, Z5, Z7
+	VMULPS       Z3, Z7, Z3
+	VMOVUPS      Z3, (AX)(R8*1)
+	VMULPS       Z6, Z5, Z3
+	VMOVUPS      Z3, (CX)(R8*1)
+	VMOVUPS      64(SI)(R8*1), Z3
+	VMOVUPS      64(DX)(R8*1), Z5
+	VMULPS       Z4, Z5, Z5
+	VSUBPS       Z4, Z2, Z6
+	VMULPS       Z6, Z5, Z6
+	VADDPS       Z6, Z4, Z4
+	VMOVUPS      64(BX)(R8*1), Z6
+	VMULPS       Z6, Z3, Z6
+	VMULPS       Z4, Z6, Z4
+	VMOVUPS      Z4, 64(AX)(R8*1)
+	VMULPS       Z5, Z3, Z3
+	VMOVUPS      Z3, 64(CX)(R8*1)
+	ADDQ         $0x00000080, R8
+	SUBQ         $0x20, DI
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, DI
+	SUBQ $0x10, DI
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (DX)(R8*1), Z3
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VMINPS       Z3, Z1, Z3
+	VMAXPS       Z3, Z0, Z3
+	VMULPS       constants<>+384(SB), Z3, Z4
+	VRNDSCALEPS  $0x08, Z4, Z4
+	VFNMADD231PS constants<>+448(SB), Z4, Z3
+	VMULPS       constants<>+512(SB), Z4, Z5
+	VSUBPS       Z5, Z3, Z3
+	VMULPS       constants<>+576(SB), Z3, Z5
+	VADDPS       constants<>+640(SB), Z5, Z5
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+704(SB), Z5, Z5
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+768(SB), Z5, Z5
+	VMULPS       Z3, Z5, Z5
+	VADDPS       constants<>+832(SB), Z5, Z5
+	VMULPS       Z3, Z3, Z6
+	VMULPS       Z6, Z5, Z5
+	VADDPS       Z3, Z5, Z3
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VSCALEFPS    Z4, Z3, Z3
+	VADDPS       constants<>+896(SB), Z3, Z3
+	VDIVPS       Z3, Z2, Z3
+	VMOVUPS      (SI)(R8*1), Z4
+	VMOVUPS      (DX)(R8*1), Z5
+	VMULPS       Z3, Z5, Z5
+	VSUBPS       Z3, Z2, Z6
+	VMULPS       Z6, Z5, Z6
+	VADDPS       Z6, Z3, Z3
+	VMOVUPS      (BX)(R8*1), Z6
+	VMULPS       Z6, Z4, Z6
+	VMULPS       Z3, Z6, Z3
+	VMOVUPS      Z3, (AX)(R8*1)
+	VMULPS       Z5, Z4, Z3
+	VMOVUPS      Z3, (CX)(R8*1)
+	ADDQ         $0x00000040, R8
+	SUBQ         $0x10, DI
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, DI
+	JZ           done1
+	LEAQ         masks<>+64(SB), R9
+	SHLQ         $0x02, DI
+	SUBQ         DI, R9
+	VMOVDQU32    (R9), Z3
+	VPTESTMD     Z3, Z3, K1
+	VMOVUPS.Z    (DX)(R8*1), K1, Z3
+	VPXORD       constants<>+320(SB), Z3, Z3
+	VMINPS       Z3, Z1, Z1
+	VMAXPS       Z1, Z0, Z0
+	VMULPS       constants<>+384(SB), Z0, Z1
+	VRNDSCALEPS  $0x08, Z1, Z1
+	VFNMADD231PS constants<>+448(SB), Z1, Z0
+	VMULPS       constants<>+512(SB), Z1, Z3
+	VSUBPS       Z3, Z0, Z0
+	VMULPS       constants<>+576(SB), Z0, Z3
+	VADDPS       constants<>+640(SB), Z3, Z3
+	VMULPS       Z0, Z3, Z3
+	VADDPS       constants<>+704(SB), Z3, Z3
+	VMULPS       Z0, Z3, Z3
+	VADDPS       constants<>+768(SB), Z3, Z3
+	VMULPS       Z0, Z3, Z3
+	VADDPS       constants<>+832(SB), Z3, Z3
+	VMULPS       Z0, Z0, Z4
+	VMULPS       Z4, Z3, Z3
+	VADDPS       Z0, Z3, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VSCALEFPS    Z1, Z0, Z0
+	VADDPS       constants<>+896(SB), Z0, Z0
+	VDIVPS       Z0, Z2, Z0
+	VMOVUPS.Z    (SI)(R8*1), K1, Z1
+	VMOVUPS.Z    (DX)(R8*1), K1, Z3
+	VMULPS       Z0, Z3, Z3
+	VSUBPS       Z0, Z2, Z2
+	VMULPS       Z2, Z3, Z2
+	VADDPS       Z2, Z0, Z0
+	VMOVUPS.Z    (BX)(R8*1), K1, Z2
+	VMULPS       Z2, Z1, Z2
+	VMULPS       Z0, Z2, Z0
+	VMOVUPS      Z0, K1, (AX)(R8*1)
+	VMULPS       Z3, Z1, Z0
+	VMOVUPS      Z0, K1, (CX)(R8*1)
+
+done1:
+	VZEROUPPER
+	RET
+
 // func softmax512(e *float32, ld int, rows int, n int, grow int, scale float32, stats *float32)
 // Requires: AVX, AVX512F, CMOV
 TEXT ·softmax512(SB), NOSPLIT, $0-56
@@ -871,7 +2513,7 @@ TEXT ·softmax512(SB), NOSPLIT, $0-56
 	MOVQ         grow+32(FP), DI
 	MOVQ         stats+48(FP), R8
 	VBROADCASTSS scale+40(FP), Z0
-	VMOVUPS      constants<>+1152(SB), Z1
+	VMOVUPS      constants<>+1920(SB), Z1
 	VBROADCASTSS constants<>+64(SB), Z2
 	VBROADCASTSS constants<>+128(SB), Z3
 	SHLQ         $0x02, DX
@@ -1608,7 +3250,7 @@ tail5:
 
 done5:
 	VMOVUPS  constants<>+0(SB), Z2
-	VMOVUPS  constants<>+1216(SB), Z7
+	VMOVUPS  constants<>+1984(SB), Z7
 	VCMPPS   $0x05, Z7, Z3, K1
 	KORTESTW K1, K1
 	JZ       finite
@@ -2557,9 +4199,9 @@ done2:
 	VZEROUPPER
 	RET
 
-// func layerNorm512(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32)
+// func layerNorm512(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32, eps float32)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·layerNorm512(SB), NOSPLIT, $0-68
+TEXT ·layerNorm512(SB), NOSPLIT, $0-72
 	MOVQ y+0(FP), AX
 	MOVQ mean+8(FP), CX
 	MOVQ rstd+16(FP), DX
@@ -2739,7 +4381,7 @@ done3:
 	VPERMILPS     $0x01, X4, X8
 	VADDPS        X8, X4, X4
 	VDIVSS        n+64(FP), X4, X4
-	VADDSS        constants<>+1280(SB), X4, X4
+	VADDSS        eps+68(FP), X4, X4
 	VSQRTSS       X4, X4, X4
 	VMOVSS        constants<>+896(SB), X8
 	VDIVSS        X4, X8, X8
@@ -2754,7 +4396,7 @@ done3:
 	VPERMILPS     $0x01, X5, X8
 	VADDPS        X8, X5, X5
 	VDIVSS        n+64(FP), X5, X5
-	VADDSS        constants<>+1280(SB), X5, X5
+	VADDSS        eps+68(FP), X5, X5
 	VSQRTSS       X5, X5, X5
 	VMOVSS        constants<>+896(SB), X8
 	VDIVSS        X5, X8, X8
@@ -2769,7 +4411,7 @@ done3:
 	VPERMILPS     $0x01, X6, X8
 	VADDPS        X8, X6, X6
 	VDIVSS        n+64(FP), X6, X6
-	VADDSS        constants<>+1280(SB), X6, X6
+	VADDSS        eps+68(FP), X6, X6
 	VSQRTSS       X6, X6, X6
 	VMOVSS        constants<>+896(SB), X8
 	VDIVSS        X6, X8, X8
@@ -2784,7 +4426,7 @@ done3:
 	VPERMILPS     $0x01, X7, X8
 	VADDPS        X8, X7, X7
 	VDIVSS        n+64(FP), X7, X7
-	VADDSS        constants<>+1280(SB), X7, X7
+	VADDSS        eps+68(FP), X7, X7
 	VSQRTSS       X7, X7, X7
 	VMOVSS        constants<>+896(SB), X8
 	VDIVSS        X7, X8, X8
@@ -2966,7 +4608,7 @@ done6:
 	VPERMILPS     $0x01, X1, X2
 	VADDPS        X2, X1, X1
 	VDIVSS        n+64(FP), X1, X1
-	VADDSS        constants<>+1280(SB), X1, X1
+	VADDSS        eps+68(FP), X1, X1
 	VSQRTSS       X1, X1, X1
 	VMOVSS        constants<>+896(SB), X2
 	VDIVSS        X1, X2, X2
@@ -4142,6 +5784,322 @@ done1:
 	VZEROUPPER
 	RET
 
+// func rmsNorm512(y *float32, rstd *float32, x *float32, gamma *float32, rows int, cols int, n float32, eps float32)
+// Requires: AVX, AVX512F
+TEXT ·rmsNorm512(SB), NOSPLIT, $0-56
+	MOVQ y+0(FP), AX
+	MOVQ rstd+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ gamma+24(FP), BX
+	MOVQ rows+32(FP), SI
+	MOVQ cols+40(FP), DI
+
+rows1:
+	VMOVUPS constants<>+0(SB), Z0
+	XORQ    R8, R8
+	MOVQ    DI, R9
+	SUBQ    $0x10, R9
+	JLT     tail2
+
+vectors1x2:
+	VMOVUPS (DX)(R8*1), Z1
+	VMULPS  Z1, Z1, Z1
+	VADDPS  Z1, Z0, Z0
+	ADDQ    $0x00000040, R8
+	SUBQ    $0x10, R9
+	JGE     vectors1x2
+
+tail2:
+	ADDQ      $0x10, R9
+	JZ        done2
+	LEAQ      masks<>+64(SB), R10
+	SHLQ      $0x02, R9
+	SUBQ      R9, R10
+	VMOVDQU32 (R10), Z1
+	VPTESTMD  Z1, Z1, K1
+	VMOVUPS.Z (DX)(R8*1), K1, Z1
+	VMULPS    Z1, Z1, Z1
+	VADDPS    Z1, Z0, Z0
+
+done2:
+	VEXTRACTF64X4 $0x01, Z0, Y1
+	VADDPS        Y1, Y0, Y1
+	VEXTRACTF128  $0x01, Y1, X0
+	VADDPS        X0, X1, X0
+	VPERMILPS     $0x0e, X0, X1
+	VADDPS        X1, X0, X0
+	VPERMILPS     $0x01, X0, X1
+	VADDPS        X1, X0, X0
+	VDIVSS        n+48(FP), X0, X0
+	VADDSS        eps+52(FP), X0, X0
+	VSQRTSS       X0, X0, X0
+	VMOVSS        constants<>+896(SB), X1
+	VDIVSS        X0, X1, X1
+	VMOVSS        X1, (CX)
+	VBROADCASTSS  X1, Z0
+	XORQ          R8, R8
+	MOVQ          DI, R9
+	SUBQ          $0x10, R9
+	JLT           tail3
+
+vectors1x3:
+	VMOVUPS (DX)(R8*1), Z1
+	VMULPS  Z0, Z1, Z1
+	VMOVUPS (BX)(R8*1), Z2
+	VMULPS  Z2, Z1, Z1
+	VMOVUPS Z1, (AX)(R8*1)
+	ADDQ    $0x00000040, R8
+	SUBQ    $0x10, R9
+	JGE     vectors1x3
+
+tail3:
+	ADDQ      $0x10, R9
+	JZ        done3
+	LEAQ      masks<>+64(SB), R10
+	SHLQ      $0x02, R9
+	SUBQ      R9, R10
+	VMOVDQU32 (R10), Z1
+	VPTESTMD  Z1, Z1, K1
+	VMOVUPS.Z (DX)(R8*1), K1, Z1
+	VMULPS    Z0, Z1, Z0
+	VMOVUPS.Z (BX)(R8*1), K1, Z1
+	VMULPS    Z1, Z0, Z0
+	VMOVUPS   Z0, K1, (AX)(R8*1)
+
+done3:
+	ADDQ $0x04, CX
+	LEAQ (DX)(DI*4), DX
+	LEAQ (AX)(DI*4), AX
+	DECQ SI
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rmsNormBackward512(dx *float32, dy *float32, x *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
+// Requires: AVX, AVX512F
+TEXT ·rmsNormBackward512(SB), NOSPLIT, $0-60
+	MOVQ dx+0(FP), AX
+	MOVQ dy+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ rstd+24(FP), BX
+	MOVQ gamma+32(FP), SI
+	MOVQ rows+40(FP), DI
+	MOVQ cols+48(FP), R8
+
+rows1:
+	VBROADCASTSS (BX), Z0
+	VMOVUPS      constants<>+0(SB), Z1
+	XORQ         R9, R9
+	MOVQ         R8, R10
+	SUBQ         $0x10, R10
+	JLT          tail2
+
+vectors1x2:
+	VMOVUPS (CX)(R9*1), Z2
+	VMOVUPS (SI)(R9*1), Z3
+	VMULPS  Z3, Z2, Z2
+	VMOVUPS (DX)(R9*1), Z3
+	VMULPS  Z0, Z3, Z3
+	VMULPS  Z3, Z2, Z2
+	VADDPS  Z2, Z1, Z1
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x2
+
+tail2:
+	ADDQ      $0x10, R10
+	JZ        done2
+	LEAQ      masks<>+64(SB), R11
+	SHLQ      $0x02, R10
+	SUBQ      R10, R11
+	VMOVDQU32 (R11), Z2
+	VPTESTMD  Z2, Z2, K1
+	VMOVUPS.Z (CX)(R9*1), K1, Z2
+	VMOVUPS.Z (SI)(R9*1), K1, Z3
+	VMULPS    Z3, Z2, Z2
+	VMOVUPS.Z (DX)(R9*1), K1, Z3
+	VMULPS    Z0, Z3, Z3
+	VMULPS    Z3, Z2, Z2
+	VMOVUPS.Z Z2, K1, Z2
+	VADDPS    Z2, Z1, Z1
+
+done2:
+	VEXTRACTF64X4 $0x01, Z1, Y2
+	VADDPS        Y2, Y1, Y2
+	VEXTRACTF128  $0x01, Y2, X1
+	VADDPS        X1, X2, X1
+	VPERMILPS     $0x0e, X1, X2
+	VADDPS        X2, X1, X1
+	VPERMILPS     $0x01, X1, X2
+	VADDPS        X2, X1, X1
+	VDIVSS        n+56(FP), X1, X1
+	VBROADCASTSS  X1, Z1
+	XORQ          R9, R9
+	MOVQ          R8, R10
+	SUBQ          $0x10, R10
+	JLT           tail3
+
+vectors1x3:
+	VMOVUPS (CX)(R9*1), Z2
+	VMOVUPS (SI)(R9*1), Z3
+	VMULPS  Z3, Z2, Z2
+	VMOVUPS (DX)(R9*1), Z3
+	VMULPS  Z0, Z3, Z3
+	VMULPS  Z1, Z3, Z3
+	VSUBPS  Z3, Z2, Z2
+	VMULPS  Z0, Z2, Z2
+	VMOVUPS Z2, (AX)(R9*1)
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x3
+
+tail3:
+	ADDQ      $0x10, R10
+	JZ        done3
+	LEAQ      masks<>+64(SB), R11
+	SHLQ      $0x02, R10
+	SUBQ      R10, R11
+	VMOVDQU32 (R11), Z2
+	VPTESTMD  Z2, Z2, K1
+	VMOVUPS.Z (CX)(R9*1), K1, Z2
+	VMOVUPS.Z (SI)(R9*1), K1, Z3
+	VMULPS    Z3, Z2, Z2
+	VMOVUPS.Z (DX)(R9*1), K1, Z3
+	VMULPS    Z0, Z3, Z3
+	VMULPS    Z1, Z3, Z1
+	VSUBPS    Z1, Z2, Z1
+	VMULPS    Z0, Z1, Z0
+	VMOVUPS   Z0, K1, (AX)(R9*1)
+
+done3:
+	ADDQ $0x04, BX
+	LEAQ (AX)(R8*4), AX
+	LEAQ (CX)(R8*4), CX
+	LEAQ (DX)(R8*4), DX
+	DECQ DI
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rmsColumns512(dgamma *float32, dy *float32, x *float32, rstd *float32, cols int, stride int, rows int)
+// Requires: AVX, AVX512F
+TEXT ·rmsColumns512(SB), NOSPLIT, $0-56
+	MOVQ dgamma+0(FP), AX
+	MOVQ dy+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ rstd+24(FP), BX
+	MOVQ cols+32(FP), SI
+	MOVQ stride+40(FP), DI
+	MOVQ rows+48(FP), R8
+
+rows1:
+	VBROADCASTSS (BX), Z0
+	XORQ         R9, R9
+	MOVQ         SI, R10
+	SUBQ         $0x10, R10
+	JLT          tail2
+
+vectors1x2:
+	VMOVUPS (DX)(R9*1), Z1
+	VMULPS  Z0, Z1, Z1
+	VMOVUPS (CX)(R9*1), Z2
+	VMULPS  Z2, Z1, Z1
+	VMOVUPS (AX)(R9*1), Z2
+	VADDPS  Z1, Z2, Z1
+	VMOVUPS Z1, (AX)(R9*1)
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x2
+
+tail2:
+	ADDQ      $0x10, R10
+	JZ        done2
+	LEAQ      masks<>+64(SB), R11
+	SHLQ      $0x02, R10
+	SUBQ      R10, R11
+	VMOVDQU32 (R11), Z1
+	VPTESTMD  Z1, Z1, K1
+	VMOVUPS.Z (DX)(R9*1), K1, Z1
+	VMULPS    Z0, Z1, Z0
+	VMOVUPS.Z (CX)(R9*1), K1, Z1
+	VMULPS    Z1, Z0, Z0
+	VMOVUPS.Z (AX)(R9*1), K1, Z1
+	VADDPS    Z0, Z1, Z0
+	VMOVUPS   Z0, K1, (AX)(R9*1)
+
+done2:
+	ADDQ $0x04, BX
+	LEAQ (CX)(DI*4), CX
+	LEAQ (DX)(DI*4), DX
+	DECQ R8
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rope512(x *float32, angles *float32, heads int, half int, sign float32)
+// Requires: AVX, AVX512F
+TEXT ·rope512(SB), NOSPLIT, $0-36
+	MOVQ         x+0(FP), AX
+	MOVQ         angles+8(FP), CX
+	MOVQ         heads+16(FP), DX
+	MOVQ         half+24(FP), BX
+	VBROADCASTSS sign+32(FP), Z0
+	LEAQ         (CX)(BX*4), R9
+
+rows1:
+	LEAQ (AX)(BX*4), R8
+	XORQ SI, SI
+	MOVQ BX, DI
+	SUBQ $0x10, DI
+	JLT  tail2
+
+vectors1x2:
+	VMOVUPS (AX)(SI*1), Z1
+	VMOVUPS (R8)(SI*1), Z2
+	VMOVUPS (CX)(SI*1), Z3
+	VMOVUPS (R9)(SI*1), Z4
+	VMULPS  Z0, Z4, Z4
+	VMULPS  Z3, Z1, Z5
+	VMULPS  Z4, Z2, Z6
+	VSUBPS  Z6, Z5, Z5
+	VMOVUPS Z5, (AX)(SI*1)
+	VMULPS  Z3, Z2, Z2
+	VMULPS  Z4, Z1, Z1
+	VADDPS  Z1, Z2, Z1
+	VMOVUPS Z1, (R8)(SI*1)
+	ADDQ    $0x00000040, SI
+	SUBQ    $0x10, DI
+	JGE     vectors1x2
+
+tail2:
+	ADDQ      $0x10, DI
+	JZ        done2
+	LEAQ      masks<>+64(SB), R10
+	SHLQ      $0x02, DI
+	SUBQ      DI, R10
+	VMOVDQU32 (R10), Z1
+	VPTESTMD  Z1, Z1, K1
+	VMOVUPS.Z (AX)(SI*1), K1, Z1
+	VMOVUPS.Z (R8)(SI*1), K1, Z2
+	VMOVUPS.Z (CX)(SI*1), K1, Z3
+	VMOVUPS.Z (R9)(SI*1), K1, Z4
+	VMULPS    Z0, Z4, Z4
+	VMULPS    Z3, Z1, Z5
+	VMULPS    Z4, Z2, Z6
+	VSUBPS    Z6, Z5, Z5
+	VMOVUPS   Z5, K1, (AX)(SI*1)
+	VMULPS    Z3, Z2, Z2
+	VMULPS    Z4, Z1, Z1
+	VADDPS    Z1, Z2, Z1
+	VMOVUPS   Z1, K1, (R8)(SI*1)
+
+done2:
+	LEAQ (R8)(BX*4), AX
+	DECQ DX
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
 // func maxAbs512(x *float32, n int) uint32
 // Requires: AVX, AVX2, AVX512F
 TEXT ·maxAbs512(SB), NOSPLIT, $0-20
@@ -4154,7 +6112,7 @@ TEXT ·maxAbs512(SB), NOSPLIT, $0-20
 
 vectors1x1:
 	VMOVUPS (AX)(DX*1), Z1
-	VPANDD  constants<>+1344(SB), Z1, Z1
+	VPANDD  constants<>+2048(SB), Z1, Z1
 	VPMAXUD Z1, Z0, Z0
 	ADDQ    $0x00000040, DX
 	SUBQ    $0x10, CX
@@ -4169,7 +6127,7 @@ tail1:
 	VMOVDQU32 (BX), Z1
 	VPTESTMD  Z1, Z1, K1
 	VMOVUPS.Z (AX)(DX*1), K1, Z1
-	VPANDD    constants<>+1344(SB), Z1, Z1
+	VPANDD    constants<>+2048(SB), Z1, Z1
 	VPMAXUD   Z1, Z0, Z0
 
 done1:
@@ -4194,8 +6152,8 @@ TEXT ·quantize512(SB), NOSPLIT, $0-32
 	MOVQ         n+16(FP), DX
 	VBROADCASTSS a+24(FP), Z0
 	VBROADCASTSS b+28(FP), Z1
-	VMOVUPS      constants<>+1408(SB), Z2
-	VMOVUPS      constants<>+1472(SB), Z3
+	VMOVUPS      constants<>+2112(SB), Z2
+	VMOVUPS      constants<>+2176(SB), Z3
 	VMOVUPS      constants<>+0(SB), Z4
 	XORQ         BX, BX
 	SUBQ         $0x10, DX
@@ -4432,14 +6390,14 @@ TEXT ·toBF16512(SB), NOSPLIT, $0-24
 	MOVQ    y+0(FP), AX
 	MOVQ    x+8(FP), CX
 	MOVQ    n+16(FP), DX
-	VMOVUPS constants<>+1536(SB), Z0
+	VMOVUPS constants<>+2240(SB), Z0
 	XORQ    BX, BX
 
 wholes1:
 	VMOVUPS   (CX)(BX*1), Z1
 	VPSRLD    $0x10, Z1, Z2
-	VPANDD    constants<>+1600(SB), Z2, Z2
-	VPADDD    constants<>+1664(SB), Z1, Z4
+	VPANDD    constants<>+2304(SB), Z2, Z2
+	VPADDD    constants<>+2368(SB), Z1, Z4
 	VPADDD    Z2, Z4, Z2
 	VCMPPS    $0x03, Z1, Z1, K1
 	VBLENDMPS Z0, Z2, K1, Z3
@@ -5060,14 +7018,14 @@ vectors2x1:
 	VMULPS       constants<>+384(SB), Y1, Y5
 	VMULPS       constants<>+384(SB), Y2, Y6
 	VMULPS       constants<>+384(SB), Y3, Y7
-	VADDPS       constants<>+1728(SB), Y4, Y4
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VADDPS       constants<>+1728(SB), Y6, Y6
-	VADDPS       constants<>+1728(SB), Y7, Y7
-	VSUBPS       constants<>+1728(SB), Y4, Y8
-	VSUBPS       constants<>+1728(SB), Y5, Y9
-	VSUBPS       constants<>+1728(SB), Y6, Y10
-	VSUBPS       constants<>+1728(SB), Y7, Y11
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
 	VFNMADD231PS constants<>+448(SB), Y8, Y0
 	VFNMADD231PS constants<>+448(SB), Y9, Y1
 	VFNMADD231PS constants<>+448(SB), Y10, Y2
@@ -5206,10 +7164,10 @@ vectors1x1:
 	VMAXPS       Y1, Y2, Y1
 	VMULPS       constants<>+384(SB), Y0, Y2
 	VMULPS       constants<>+384(SB), Y1, Y3
-	VADDPS       constants<>+1728(SB), Y2, Y2
-	VADDPS       constants<>+1728(SB), Y3, Y3
-	VSUBPS       constants<>+1728(SB), Y2, Y4
-	VSUBPS       constants<>+1728(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
 	VFNMADD231PS constants<>+448(SB), Y4, Y0
 	VFNMADD231PS constants<>+448(SB), Y5, Y1
 	VMULPS       constants<>+512(SB), Y4, Y4
@@ -5298,10 +7256,10 @@ tail1:
 	VMAXPS       Y3, Y4, Y3
 	VMULPS       constants<>+384(SB), Y2, Y4
 	VMULPS       constants<>+384(SB), Y3, Y5
-	VADDPS       constants<>+1728(SB), Y4, Y4
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VSUBPS       constants<>+1728(SB), Y4, Y6
-	VSUBPS       constants<>+1728(SB), Y5, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
 	VFNMADD231PS constants<>+448(SB), Y6, Y2
 	VFNMADD231PS constants<>+448(SB), Y7, Y3
 	VMULPS       constants<>+512(SB), Y6, Y6
@@ -5394,8 +7352,8 @@ short1:
 	VBROADCASTSS constants<>+64(SB), Y2
 	VMAXPS       Y1, Y2, Y1
 	VMULPS       constants<>+384(SB), Y1, Y2
-	VADDPS       constants<>+1728(SB), Y2, Y2
-	VSUBPS       constants<>+1728(SB), Y2, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
 	VFNMADD231PS constants<>+448(SB), Y3, Y1
 	VMULPS       constants<>+512(SB), Y3, Y3
 	VSUBPS       Y3, Y1, Y1
@@ -5513,14 +7471,14 @@ vectors2x1:
 	VMULPS       constants<>+384(SB), Y1, Y5
 	VMULPS       constants<>+384(SB), Y2, Y6
 	VMULPS       constants<>+384(SB), Y3, Y7
-	VADDPS       constants<>+1728(SB), Y4, Y4
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VADDPS       constants<>+1728(SB), Y6, Y6
-	VADDPS       constants<>+1728(SB), Y7, Y7
-	VSUBPS       constants<>+1728(SB), Y4, Y8
-	VSUBPS       constants<>+1728(SB), Y5, Y9
-	VSUBPS       constants<>+1728(SB), Y6, Y10
-	VSUBPS       constants<>+1728(SB), Y7, Y11
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
 	VFNMADD231PS constants<>+448(SB), Y8, Y0
 	VFNMADD231PS constants<>+448(SB), Y9, Y1
 	VFNMADD231PS constants<>+448(SB), Y10, Y2
@@ -5718,10 +7676,10 @@ vectors1x1:
 	VMAXPS       Y1, Y2, Y1
 	VMULPS       constants<>+384(SB), Y0, Y2
 	VMULPS       constants<>+384(SB), Y1, Y3
-	VADDPS       constants<>+1728(SB), Y2, Y2
-	VADDPS       constants<>+1728(SB), Y3, Y3
-	VSUBPS       constants<>+1728(SB), Y2, Y4
-	VSUBPS       constants<>+1728(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
 	VFNMADD231PS constants<>+448(SB), Y4, Y0
 	VFNMADD231PS constants<>+448(SB), Y5, Y1
 	VMULPS       constants<>+512(SB), Y4, Y4
@@ -5845,10 +7803,10 @@ tail1:
 	VMAXPS       Y3, Y4, Y3
 	VMULPS       constants<>+384(SB), Y2, Y4
 	VMULPS       constants<>+384(SB), Y3, Y5
-	VADDPS       constants<>+1728(SB), Y4, Y4
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VSUBPS       constants<>+1728(SB), Y4, Y6
-	VSUBPS       constants<>+1728(SB), Y5, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
 	VFNMADD231PS constants<>+448(SB), Y6, Y2
 	VFNMADD231PS constants<>+448(SB), Y7, Y3
 	VMULPS       constants<>+512(SB), Y6, Y6
@@ -5974,8 +7932,8 @@ short1:
 	VBROADCASTSS constants<>+64(SB), Y2
 	VMAXPS       Y1, Y2, Y1
 	VMULPS       constants<>+384(SB), Y1, Y2
-	VADDPS       constants<>+1728(SB), Y2, Y2
-	VSUBPS       constants<>+1728(SB), Y2, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
 	VFNMADD231PS constants<>+448(SB), Y3, Y1
 	VMULPS       constants<>+512(SB), Y3, Y3
 	VSUBPS       Y3, Y1, Y1
@@ -6050,6 +8008,2288 @@ done1:
 	VZEROUPPER
 	RET
 
+// func geluErf256(y *float32, x *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·geluErf256(SB), NOSPLIT, $0-24
+	MOVQ y+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ n+16(FP), DX
+	XORQ BX, BX
+	SUBQ $0x20, DX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(BX*1), Y0
+	VMOVUPS      32(CX)(BX*1), Y1
+	VMOVUPS      64(CX)(BX*1), Y2
+	VMOVUPS      96(CX)(BX*1), Y3
+	VMULPS       Y0, Y0, Y0
+	VMULPS       Y1, Y1, Y1
+	VMULPS       Y2, Y2, Y2
+	VMULPS       Y3, Y3, Y3
+	VMULPS       constants<>+1152(SB), Y0, Y0
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VMULPS       constants<>+1152(SB), Y2, Y2
+	VMULPS       constants<>+1152(SB), Y3, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y0, Y4, Y0
+	VMAXPS       Y1, Y4, Y1
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y0, Y4
+	VMULPS       constants<>+384(SB), Y1, Y5
+	VMULPS       constants<>+384(SB), Y2, Y6
+	VMULPS       constants<>+384(SB), Y3, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VFNMADD231PS constants<>+448(SB), Y8, Y0
+	VFNMADD231PS constants<>+448(SB), Y9, Y1
+	VFNMADD231PS constants<>+448(SB), Y10, Y2
+	VFNMADD231PS constants<>+448(SB), Y11, Y3
+	VMULPS       constants<>+512(SB), Y8, Y8
+	VMULPS       constants<>+512(SB), Y9, Y9
+	VMULPS       constants<>+512(SB), Y10, Y10
+	VMULPS       constants<>+512(SB), Y11, Y11
+	VSUBPS       Y8, Y0, Y0
+	VSUBPS       Y9, Y1, Y1
+	VSUBPS       Y10, Y2, Y2
+	VSUBPS       Y11, Y3, Y3
+	VMULPS       constants<>+576(SB), Y0, Y8
+	VMULPS       constants<>+576(SB), Y1, Y9
+	VMULPS       constants<>+576(SB), Y2, Y10
+	VMULPS       constants<>+576(SB), Y3, Y11
+	VADDPS       constants<>+640(SB), Y8, Y8
+	VADDPS       constants<>+640(SB), Y9, Y9
+	VADDPS       constants<>+640(SB), Y10, Y10
+	VADDPS       constants<>+640(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+704(SB), Y8, Y8
+	VADDPS       constants<>+704(SB), Y9, Y9
+	VADDPS       constants<>+704(SB), Y10, Y10
+	VADDPS       constants<>+704(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+768(SB), Y8, Y8
+	VADDPS       constants<>+768(SB), Y9, Y9
+	VADDPS       constants<>+768(SB), Y10, Y10
+	VADDPS       constants<>+768(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+832(SB), Y8, Y8
+	VADDPS       constants<>+832(SB), Y9, Y9
+	VADDPS       constants<>+832(SB), Y10, Y10
+	VADDPS       constants<>+832(SB), Y11, Y11
+	VMULPS       Y0, Y0, Y12
+	VMULPS       Y12, Y8, Y8
+	VMULPS       Y1, Y1, Y12
+	VMULPS       Y12, Y9, Y9
+	VMULPS       Y2, Y2, Y12
+	VMULPS       Y12, Y10, Y10
+	VMULPS       Y3, Y3, Y12
+	VMULPS       Y12, Y11, Y11
+	VADDPS       Y0, Y8, Y0
+	VADDPS       Y1, Y9, Y1
+	VADDPS       Y2, Y10, Y2
+	VADDPS       Y3, Y11, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VPSLLD       $0x17, Y5, Y5
+	VPSLLD       $0x17, Y6, Y6
+	VPSLLD       $0x17, Y7, Y7
+	VPADDD       constants<>+2496(SB), Y4, Y4
+	VPADDD       constants<>+2496(SB), Y5, Y5
+	VPADDD       constants<>+2496(SB), Y6, Y6
+	VPADDD       constants<>+2496(SB), Y7, Y7
+	VMULPS       Y4, Y0, Y0
+	VMULPS       Y5, Y1, Y1
+	VMULPS       Y6, Y2, Y2
+	VMULPS       Y7, Y3, Y3
+	VMULPS       constants<>+2560(SB), Y0, Y0
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMULPS       constants<>+2560(SB), Y2, Y2
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMOVUPS      (CX)(BX*1), Y4
+	VMOVUPS      32(CX)(BX*1), Y5
+	VMOVUPS      64(CX)(BX*1), Y6
+	VMOVUPS      96(CX)(BX*1), Y7
+	VPXOR        constants<>+320(SB), Y4, Y8
+	VPXOR        constants<>+320(SB), Y5, Y9
+	VPXOR        constants<>+320(SB), Y6, Y10
+	VPXOR        constants<>+320(SB), Y7, Y11
+	VMAXPS       Y4, Y8, Y4
+	VMAXPS       Y5, Y9, Y5
+	VMAXPS       Y6, Y10, Y6
+	VMAXPS       Y7, Y11, Y7
+	VMOVUPS      constants<>+896(SB), Y8
+	VMULPS       constants<>+1216(SB), Y4, Y4
+	VMULPS       constants<>+1216(SB), Y5, Y5
+	VMULPS       constants<>+1216(SB), Y6, Y6
+	VMULPS       constants<>+1216(SB), Y7, Y7
+	VADDPS       constants<>+896(SB), Y4, Y4
+	VADDPS       constants<>+896(SB), Y5, Y5
+	VADDPS       constants<>+896(SB), Y6, Y6
+	VADDPS       constants<>+896(SB), Y7, Y7
+	VDIVPS       Y4, Y8, Y4
+	VDIVPS       Y5, Y8, Y5
+	VDIVPS       Y6, Y8, Y6
+	VDIVPS       Y7, Y8, Y7
+	VMULPS       constants<>+1280(SB), Y4, Y8
+	VMULPS       constants<>+1280(SB), Y5, Y9
+	VMULPS       constants<>+1280(SB), Y6, Y10
+	VMULPS       constants<>+1280(SB), Y7, Y11
+	VADDPS       constants<>+1344(SB), Y8, Y8
+	VADDPS       constants<>+1344(SB), Y9, Y9
+	VADDPS       constants<>+1344(SB), Y10, Y10
+	VADDPS       constants<>+1344(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1408(SB), Y8, Y8
+	VADDPS       constants<>+1408(SB), Y9, Y9
+	VADDPS       constants<>+1408(SB), Y10, Y10
+	VADDPS       constants<>+1408(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1472(SB), Y8, Y8
+	VADDPS       constants<>+1472(SB), Y9, Y9
+	VADDPS       constants<>+1472(SB), Y10, Y10
+	VADDPS       constants<>+1472(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1536(SB), Y8, Y8
+	VADDPS       constants<>+1536(SB), Y9, Y9
+	VADDPS       constants<>+1536(SB), Y10, Y10
+	VADDPS       constants<>+1536(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1600(SB), Y8, Y8
+	VADDPS       constants<>+1600(SB), Y9, Y9
+	VADDPS       constants<>+1600(SB), Y10, Y10
+	VADDPS       constants<>+1600(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1664(SB), Y8, Y8
+	VADDPS       constants<>+1664(SB), Y9, Y9
+	VADDPS       constants<>+1664(SB), Y10, Y10
+	VADDPS       constants<>+1664(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1728(SB), Y8, Y8
+	VADDPS       constants<>+1728(SB), Y9, Y9
+	VADDPS       constants<>+1728(SB), Y10, Y10
+	VADDPS       constants<>+1728(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1792(SB), Y8, Y8
+	VADDPS       constants<>+1792(SB), Y9, Y9
+	VADDPS       constants<>+1792(SB), Y10, Y10
+	VADDPS       constants<>+1792(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y4
+	VMULPS       Y5, Y9, Y5
+	VMULPS       Y6, Y10, Y6
+	VMULPS       Y7, Y11, Y7
+	VMULPS       Y0, Y4, Y0
+	VMULPS       Y1, Y5, Y1
+	VMULPS       Y2, Y6, Y2
+	VMULPS       Y3, Y7, Y3
+	VMOVUPS      (CX)(BX*1), Y4
+	VMOVUPS      32(CX)(BX*1), Y5
+	VMOVUPS      64(CX)(BX*1), Y6
+	VMOVUPS      96(CX)(BX*1), Y7
+	VMOVUPS      constants<>+0(SB), Y8
+	VMOVUPS      constants<>+896(SB), Y9
+	VSUBPS       Y0, Y9, Y9
+	VCMPPS       $0x1e, Y8, Y4, Y4
+	VBLENDVPS    Y4, Y9, Y0, Y0
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y8
+	VSUBPS       Y1, Y8, Y8
+	VCMPPS       $0x1e, Y4, Y5, Y4
+	VBLENDVPS    Y4, Y8, Y1, Y1
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y5
+	VSUBPS       Y2, Y5, Y5
+	VCMPPS       $0x1e, Y4, Y6, Y4
+	VBLENDVPS    Y4, Y5, Y2, Y2
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y5
+	VSUBPS       Y3, Y5, Y5
+	VCMPPS       $0x1e, Y4, Y7, Y4
+	VBLENDVPS    Y4, Y5, Y3, Y3
+	VMOVUPS      (CX)(BX*1), Y4
+	VMOVUPS      32(CX)(BX*1), Y5
+	VMOVUPS      64(CX)(BX*1), Y6
+	VMOVUPS      96(CX)(BX*1), Y7
+	VMULPS       Y0, Y4, Y0
+	VMULPS       Y1, Y5, Y1
+	VMULPS       Y2, Y6, Y2
+	VMULPS       Y3, Y7, Y3
+	VMOVUPS      Y0, (AX)(BX*1)
+	VMOVUPS      Y1, 32(AX)(BX*1)
+	VMOVUPS      Y2, 64(AX)(BX*1)
+	VMOVUPS      Y3, 96(AX)(BX*1)
+	ADDQ         $0x00000080, BX
+	SUBQ         $0x20, DX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, DX
+	SUBQ $0x10, DX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(BX*1), Y0
+	VMOVUPS      32(CX)(BX*1), Y1
+	VMULPS       Y0, Y0, Y0
+	VMULPS       Y1, Y1, Y1
+	VMULPS       constants<>+1152(SB), Y0, Y0
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y0, Y2, Y0
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y0, Y2
+	VMULPS       constants<>+384(SB), Y1, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
+	VFNMADD231PS constants<>+448(SB), Y4, Y0
+	VFNMADD231PS constants<>+448(SB), Y5, Y1
+	VMULPS       constants<>+512(SB), Y4, Y4
+	VMULPS       constants<>+512(SB), Y5, Y5
+	VSUBPS       Y4, Y0, Y0
+	VSUBPS       Y5, Y1, Y1
+	VMULPS       constants<>+576(SB), Y0, Y4
+	VMULPS       constants<>+576(SB), Y1, Y5
+	VADDPS       constants<>+640(SB), Y4, Y4
+	VADDPS       constants<>+640(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+704(SB), Y4, Y4
+	VADDPS       constants<>+704(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+768(SB), Y4, Y4
+	VADDPS       constants<>+768(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+832(SB), Y4, Y4
+	VADDPS       constants<>+832(SB), Y5, Y5
+	VMULPS       Y0, Y0, Y6
+	VMULPS       Y6, Y4, Y4
+	VMULPS       Y1, Y1, Y6
+	VMULPS       Y6, Y5, Y5
+	VADDPS       Y0, Y4, Y0
+	VADDPS       Y1, Y5, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSLLD       $0x17, Y2, Y2
+	VPSLLD       $0x17, Y3, Y3
+	VPADDD       constants<>+2496(SB), Y2, Y2
+	VPADDD       constants<>+2496(SB), Y3, Y3
+	VMULPS       Y2, Y0, Y0
+	VMULPS       Y3, Y1, Y1
+	VMULPS       constants<>+2560(SB), Y0, Y0
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMOVUPS      (CX)(BX*1), Y2
+	VMOVUPS      32(CX)(BX*1), Y3
+	VPXOR        constants<>+320(SB), Y2, Y4
+	VPXOR        constants<>+320(SB), Y3, Y5
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y5, Y3
+	VMOVUPS      constants<>+896(SB), Y4
+	VMULPS       constants<>+1216(SB), Y2, Y2
+	VMULPS       constants<>+1216(SB), Y3, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VDIVPS       Y2, Y4, Y2
+	VDIVPS       Y3, Y4, Y3
+	VMULPS       constants<>+1280(SB), Y2, Y4
+	VMULPS       constants<>+1280(SB), Y3, Y5
+	VADDPS       constants<>+1344(SB), Y4, Y4
+	VADDPS       constants<>+1344(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1408(SB), Y4, Y4
+	VADDPS       constants<>+1408(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1472(SB), Y4, Y4
+	VADDPS       constants<>+1472(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1536(SB), Y4, Y4
+	VADDPS       constants<>+1536(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1600(SB), Y4, Y4
+	VADDPS       constants<>+1600(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1664(SB), Y4, Y4
+	VADDPS       constants<>+1664(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1728(SB), Y4, Y4
+	VADDPS       constants<>+1728(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1792(SB), Y4, Y4
+	VADDPS       constants<>+1792(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y2
+	VMULPS       Y3, Y5, Y3
+	VMULPS       Y0, Y2, Y0
+	VMULPS       Y1, Y3, Y1
+	VMOVUPS      (CX)(BX*1), Y2
+	VMOVUPS      32(CX)(BX*1), Y3
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y5
+	VSUBPS       Y0, Y5, Y5
+	VCMPPS       $0x1e, Y4, Y2, Y2
+	VBLENDVPS    Y2, Y5, Y0, Y0
+	VMOVUPS      constants<>+0(SB), Y2
+	VMOVUPS      constants<>+896(SB), Y4
+	VSUBPS       Y1, Y4, Y4
+	VCMPPS       $0x1e, Y2, Y3, Y2
+	VBLENDVPS    Y2, Y4, Y1, Y1
+	VMOVUPS      (CX)(BX*1), Y2
+	VMOVUPS      32(CX)(BX*1), Y3
+	VMULPS       Y0, Y2, Y0
+	VMULPS       Y1, Y3, Y1
+	VMOVUPS      Y0, (AX)(BX*1)
+	VMOVUPS      Y1, 32(AX)(BX*1)
+	ADDQ         $0x00000040, BX
+	SUBQ         $0x10, DX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, DX
+	JZ           done1
+	CMPQ         DX, $0x08
+	JLE          short1
+	LEAQ         masks<>+64(SB), SI
+	SHLQ         $0x02, DX
+	SUBQ         DX, SI
+	VMOVUPS      (SI), Y0
+	VMOVUPS      32(SI), Y1
+	VMASKMOVPS   (CX)(BX*1), Y0, Y2
+	VMASKMOVPS   32(CX)(BX*1), Y1, Y3
+	VMULPS       Y2, Y2, Y2
+	VMULPS       Y3, Y3, Y3
+	VMULPS       constants<>+1152(SB), Y2, Y2
+	VMULPS       constants<>+1152(SB), Y3, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y2, Y4
+	VMULPS       constants<>+384(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VFNMADD231PS constants<>+448(SB), Y6, Y2
+	VFNMADD231PS constants<>+448(SB), Y7, Y3
+	VMULPS       constants<>+512(SB), Y6, Y6
+	VMULPS       constants<>+512(SB), Y7, Y7
+	VSUBPS       Y6, Y2, Y2
+	VSUBPS       Y7, Y3, Y3
+	VMULPS       constants<>+576(SB), Y2, Y6
+	VMULPS       constants<>+576(SB), Y3, Y7
+	VADDPS       constants<>+640(SB), Y6, Y6
+	VADDPS       constants<>+640(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+704(SB), Y6, Y6
+	VADDPS       constants<>+704(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+768(SB), Y6, Y6
+	VADDPS       constants<>+768(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+832(SB), Y6, Y6
+	VADDPS       constants<>+832(SB), Y7, Y7
+	VMULPS       Y2, Y2, Y8
+	VMULPS       Y8, Y6, Y6
+	VMULPS       Y3, Y3, Y8
+	VMULPS       Y8, Y7, Y7
+	VADDPS       Y2, Y6, Y2
+	VADDPS       Y3, Y7, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VPSLLD       $0x17, Y5, Y5
+	VPADDD       constants<>+2496(SB), Y4, Y4
+	VPADDD       constants<>+2496(SB), Y5, Y5
+	VMULPS       Y4, Y2, Y2
+	VMULPS       Y5, Y3, Y3
+	VMULPS       constants<>+2560(SB), Y2, Y2
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMASKMOVPS   (CX)(BX*1), Y0, Y4
+	VMASKMOVPS   32(CX)(BX*1), Y1, Y5
+	VPXOR        constants<>+320(SB), Y4, Y6
+	VPXOR        constants<>+320(SB), Y5, Y7
+	VMAXPS       Y4, Y6, Y4
+	VMAXPS       Y5, Y7, Y5
+	VMOVUPS      constants<>+896(SB), Y6
+	VMULPS       constants<>+1216(SB), Y4, Y4
+	VMULPS       constants<>+1216(SB), Y5, Y5
+	VADDPS       constants<>+896(SB), Y4, Y4
+	VADDPS       constants<>+896(SB), Y5, Y5
+	VDIVPS       Y4, Y6, Y4
+	VDIVPS       Y5, Y6, Y5
+	VMULPS       constants<>+1280(SB), Y4, Y6
+	VMULPS       constants<>+1280(SB), Y5, Y7
+	VADDPS       constants<>+1344(SB), Y6, Y6
+	VADDPS       constants<>+1344(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1408(SB), Y6, Y6
+	VADDPS       constants<>+1408(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1472(SB), Y6, Y6
+	VADDPS       constants<>+1472(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1536(SB), Y6, Y6
+	VADDPS       constants<>+1536(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1600(SB), Y6, Y6
+	VADDPS       constants<>+1600(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1664(SB), Y6, Y6
+	VADDPS       constants<>+1664(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1728(SB), Y6, Y6
+	VADDPS       constants<>+1728(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1792(SB), Y6, Y6
+	VADDPS       constants<>+1792(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y4
+	VMULPS       Y5, Y7, Y5
+	VMULPS       Y2, Y4, Y2
+	VMULPS       Y3, Y5, Y3
+	VMASKMOVPS   (CX)(BX*1), Y0, Y4
+	VMASKMOVPS   32(CX)(BX*1), Y1, Y5
+	VMOVUPS      constants<>+0(SB), Y6
+	VMOVUPS      constants<>+896(SB), Y7
+	VSUBPS       Y2, Y7, Y7
+	VCMPPS       $0x1e, Y6, Y4, Y4
+	VBLENDVPS    Y4, Y7, Y2, Y2
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y6
+	VSUBPS       Y3, Y6, Y6
+	VCMPPS       $0x1e, Y4, Y5, Y4
+	VBLENDVPS    Y4, Y6, Y3, Y3
+	VMASKMOVPS   (CX)(BX*1), Y0, Y0
+	VMASKMOVPS   32(CX)(BX*1), Y1, Y1
+	VMULPS       Y2, Y0, Y0
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y0, (AX)(BX*1)
+	LEAQ         32(AX)(BX*1), AX
+	VMOVUPS      X1, X0
+	TESTQ        $0x00000010, DX
+	JZ           quarter2
+	VMOVUPS      X0, (AX)
+	VEXTRACTF128 $0x01, Y1, X0
+	ADDQ         $0x10, AX
+
+quarter2:
+	TESTQ     $0x00000008, DX
+	JZ        single2
+	VMOVLPS   X0, (AX)
+	VPERMILPS $0x0e, X0, X0
+	ADDQ      $0x08, AX
+
+single2:
+	TESTQ  $0x00000004, DX
+	JZ     stored2
+	VMOVSS X0, (AX)
+
+stored2:
+	JMP done1
+
+short1:
+	LEAQ         masks<>+64(SB), SI
+	SHLQ         $0x02, DX
+	SUBQ         DX, SI
+	VMOVUPS      (SI), Y0
+	VMASKMOVPS   (CX)(BX*1), Y0, Y1
+	VMULPS       Y1, Y1, Y1
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y1, Y2
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
+	VFNMADD231PS constants<>+448(SB), Y3, Y1
+	VMULPS       constants<>+512(SB), Y3, Y3
+	VSUBPS       Y3, Y1, Y1
+	VMULPS       constants<>+576(SB), Y1, Y3
+	VADDPS       constants<>+640(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+704(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+768(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+832(SB), Y3, Y3
+	VMULPS       Y1, Y1, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       Y1, Y3, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+2496(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMASKMOVPS   (CX)(BX*1), Y0, Y2
+	VPXOR        constants<>+320(SB), Y2, Y3
+	VMAXPS       Y2, Y3, Y2
+	VMOVUPS      constants<>+896(SB), Y3
+	VMULPS       constants<>+1216(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VDIVPS       Y2, Y3, Y2
+	VMULPS       constants<>+1280(SB), Y2, Y3
+	VADDPS       constants<>+1344(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1408(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1472(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1536(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1600(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1664(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1728(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1792(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y2
+	VMULPS       Y1, Y2, Y1
+	VMASKMOVPS   (CX)(BX*1), Y0, Y2
+	VMOVUPS      constants<>+0(SB), Y3
+	VMOVUPS      constants<>+896(SB), Y4
+	VSUBPS       Y1, Y4, Y4
+	VCMPPS       $0x1e, Y3, Y2, Y2
+	VBLENDVPS    Y2, Y4, Y1, Y1
+	VMASKMOVPS   (CX)(BX*1), Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	TESTQ        $0x00000020, DX
+	JZ           part3
+	VMOVUPS      Y0, (AX)(BX*1)
+	JMP          stored3
+
+part3:
+	LEAQ         (AX)(BX*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, DX
+	JZ           quarter3
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter3:
+	TESTQ     $0x00000008, DX
+	JZ        single3
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single3:
+	TESTQ  $0x00000004, DX
+	JZ     stored3
+	VMOVSS X1, (AX)
+
+stored3:
+done1:
+	VZEROUPPER
+	RET
+
+// func geluErfBackward256(dx *float32, x *float32, dy *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·geluErfBackward256(SB), NOSPLIT, $0-32
+	MOVQ dx+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ dy+16(FP), DX
+	MOVQ n+24(FP), BX
+	XORQ SI, SI
+	SUBQ $0x20, BX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(SI*1), Y0
+	VMOVUPS      32(CX)(SI*1), Y1
+	VMOVUPS      64(CX)(SI*1), Y2
+	VMOVUPS      96(CX)(SI*1), Y3
+	VMULPS       Y0, Y0, Y0
+	VMULPS       Y1, Y1, Y1
+	VMULPS       Y2, Y2, Y2
+	VMULPS       Y3, Y3, Y3
+	VMULPS       constants<>+1152(SB), Y0, Y0
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VMULPS       constants<>+1152(SB), Y2, Y2
+	VMULPS       constants<>+1152(SB), Y3, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y0, Y4, Y0
+	VMAXPS       Y1, Y4, Y1
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y0, Y4
+	VMULPS       constants<>+384(SB), Y1, Y5
+	VMULPS       constants<>+384(SB), Y2, Y6
+	VMULPS       constants<>+384(SB), Y3, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VFNMADD231PS constants<>+448(SB), Y8, Y0
+	VFNMADD231PS constants<>+448(SB), Y9, Y1
+	VFNMADD231PS constants<>+448(SB), Y10, Y2
+	VFNMADD231PS constants<>+448(SB), Y11, Y3
+	VMULPS       constants<>+512(SB), Y8, Y8
+	VMULPS       constants<>+512(SB), Y9, Y9
+	VMULPS       constants<>+512(SB), Y10, Y10
+	VMULPS       constants<>+512(SB), Y11, Y11
+	VSUBPS       Y8, Y0, Y0
+	VSUBPS       Y9, Y1, Y1
+	VSUBPS       Y10, Y2, Y2
+	VSUBPS       Y11, Y3, Y3
+	VMULPS       constants<>+576(SB), Y0, Y8
+	VMULPS       constants<>+576(SB), Y1, Y9
+	VMULPS       constants<>+576(SB), Y2, Y10
+	VMULPS       constants<>+576(SB), Y3, Y11
+	VADDPS       constants<>+640(SB), Y8, Y8
+	VADDPS       constants<>+640(SB), Y9, Y9
+	VADDPS       constants<>+640(SB), Y10, Y10
+	VADDPS       constants<>+640(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+704(SB), Y8, Y8
+	VADDPS       constants<>+704(SB), Y9, Y9
+	VADDPS       constants<>+704(SB), Y10, Y10
+	VADDPS       constants<>+704(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+768(SB), Y8, Y8
+	VADDPS       constants<>+768(SB), Y9, Y9
+	VADDPS       constants<>+768(SB), Y10, Y10
+	VADDPS       constants<>+768(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+832(SB), Y8, Y8
+	VADDPS       constants<>+832(SB), Y9, Y9
+	VADDPS       constants<>+832(SB), Y10, Y10
+	VADDPS       constants<>+832(SB), Y11, Y11
+	VMULPS       Y0, Y0, Y12
+	VMULPS       Y12, Y8, Y8
+	VMULPS       Y1, Y1, Y12
+	VMULPS       Y12, Y9, Y9
+	VMULPS       Y2, Y2, Y12
+	VMULPS       Y12, Y10, Y10
+	VMULPS       Y3, Y3, Y12
+	VMULPS       Y12, Y11, Y11
+	VADDPS       Y0, Y8, Y0
+	VADDPS       Y1, Y9, Y1
+	VADDPS       Y2, Y10, Y2
+	VADDPS       Y3, Y11, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VPSLLD       $0x17, Y5, Y5
+	VPSLLD       $0x17, Y6, Y6
+	VPSLLD       $0x17, Y7, Y7
+	VPADDD       constants<>+2496(SB), Y4, Y4
+	VPADDD       constants<>+2496(SB), Y5, Y5
+	VPADDD       constants<>+2496(SB), Y6, Y6
+	VPADDD       constants<>+2496(SB), Y7, Y7
+	VMULPS       Y4, Y0, Y0
+	VMULPS       Y5, Y1, Y1
+	VMULPS       Y6, Y2, Y2
+	VMULPS       Y7, Y3, Y3
+	VMULPS       constants<>+2560(SB), Y0, Y0
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMULPS       constants<>+2560(SB), Y2, Y2
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMOVUPS      (CX)(SI*1), Y4
+	VMOVUPS      32(CX)(SI*1), Y5
+	VMOVUPS      64(CX)(SI*1), Y6
+	VMOVUPS      96(CX)(SI*1), Y7
+	VPXOR        constants<>+320(SB), Y4, Y8
+	VPXOR        constants<>+320(SB), Y5, Y9
+	VPXOR        constants<>+320(SB), Y6, Y10
+	VPXOR        constants<>+320(SB), Y7, Y11
+	VMAXPS       Y4, Y8, Y4
+	VMAXPS       Y5, Y9, Y5
+	VMAXPS       Y6, Y10, Y6
+	VMAXPS       Y7, Y11, Y7
+	VMOVUPS      constants<>+896(SB), Y8
+	VMULPS       constants<>+1216(SB), Y4, Y4
+	VMULPS       constants<>+1216(SB), Y5, Y5
+	VMULPS       constants<>+1216(SB), Y6, Y6
+	VMULPS       constants<>+1216(SB), Y7, Y7
+	VADDPS       constants<>+896(SB), Y4, Y4
+	VADDPS       constants<>+896(SB), Y5, Y5
+	VADDPS       constants<>+896(SB), Y6, Y6
+	VADDPS       constants<>+896(SB), Y7, Y7
+	VDIVPS       Y4, Y8, Y4
+	VDIVPS       Y5, Y8, Y5
+	VDIVPS       Y6, Y8, Y6
+	VDIVPS       Y7, Y8, Y7
+	VMULPS       constants<>+1280(SB), Y4, Y8
+	VMULPS       constants<>+1280(SB), Y5, Y9
+	VMULPS       constants<>+1280(SB), Y6, Y10
+	VMULPS       constants<>+1280(SB), Y7, Y11
+	VADDPS       constants<>+1344(SB), Y8, Y8
+	VADDPS       constants<>+1344(SB), Y9, Y9
+	VADDPS       constants<>+1344(SB), Y10, Y10
+	VADDPS       constants<>+1344(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1408(SB), Y8, Y8
+	VADDPS       constants<>+1408(SB), Y9, Y9
+	VADDPS       constants<>+1408(SB), Y10, Y10
+	VADDPS       constants<>+1408(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1472(SB), Y8, Y8
+	VADDPS       constants<>+1472(SB), Y9, Y9
+	VADDPS       constants<>+1472(SB), Y10, Y10
+	VADDPS       constants<>+1472(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1536(SB), Y8, Y8
+	VADDPS       constants<>+1536(SB), Y9, Y9
+	VADDPS       constants<>+1536(SB), Y10, Y10
+	VADDPS       constants<>+1536(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1600(SB), Y8, Y8
+	VADDPS       constants<>+1600(SB), Y9, Y9
+	VADDPS       constants<>+1600(SB), Y10, Y10
+	VADDPS       constants<>+1600(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1664(SB), Y8, Y8
+	VADDPS       constants<>+1664(SB), Y9, Y9
+	VADDPS       constants<>+1664(SB), Y10, Y10
+	VADDPS       constants<>+1664(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1728(SB), Y8, Y8
+	VADDPS       constants<>+1728(SB), Y9, Y9
+	VADDPS       constants<>+1728(SB), Y10, Y10
+	VADDPS       constants<>+1728(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y8
+	VMULPS       Y5, Y9, Y9
+	VMULPS       Y6, Y10, Y10
+	VMULPS       Y7, Y11, Y11
+	VADDPS       constants<>+1792(SB), Y8, Y8
+	VADDPS       constants<>+1792(SB), Y9, Y9
+	VADDPS       constants<>+1792(SB), Y10, Y10
+	VADDPS       constants<>+1792(SB), Y11, Y11
+	VMULPS       Y4, Y8, Y4
+	VMULPS       Y5, Y9, Y5
+	VMULPS       Y6, Y10, Y6
+	VMULPS       Y7, Y11, Y7
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VMOVUPS      (CX)(SI*1), Y8
+	VMOVUPS      32(CX)(SI*1), Y9
+	VMOVUPS      64(CX)(SI*1), Y10
+	VMOVUPS      96(CX)(SI*1), Y11
+	VMOVUPS      constants<>+0(SB), Y12
+	VMOVUPS      constants<>+896(SB), Y13
+	VSUBPS       Y4, Y13, Y13
+	VCMPPS       $0x1e, Y12, Y8, Y8
+	VBLENDVPS    Y8, Y13, Y4, Y4
+	VMOVUPS      constants<>+0(SB), Y8
+	VMOVUPS      constants<>+896(SB), Y12
+	VSUBPS       Y5, Y12, Y12
+	VCMPPS       $0x1e, Y8, Y9, Y8
+	VBLENDVPS    Y8, Y12, Y5, Y5
+	VMOVUPS      constants<>+0(SB), Y8
+	VMOVUPS      constants<>+896(SB), Y9
+	VSUBPS       Y6, Y9, Y9
+	VCMPPS       $0x1e, Y8, Y10, Y8
+	VBLENDVPS    Y8, Y9, Y6, Y6
+	VMOVUPS      constants<>+0(SB), Y8
+	VMOVUPS      constants<>+896(SB), Y9
+	VSUBPS       Y7, Y9, Y9
+	VCMPPS       $0x1e, Y8, Y11, Y8
+	VBLENDVPS    Y8, Y9, Y7, Y7
+	VMOVUPS      (CX)(SI*1), Y8
+	VMOVUPS      32(CX)(SI*1), Y9
+	VMOVUPS      64(CX)(SI*1), Y10
+	VMOVUPS      96(CX)(SI*1), Y11
+	VMULPS       Y0, Y8, Y0
+	VMULPS       Y1, Y9, Y1
+	VMULPS       Y2, Y10, Y2
+	VMULPS       Y3, Y11, Y3
+	VMULPS       constants<>+1856(SB), Y0, Y0
+	VMULPS       constants<>+1856(SB), Y1, Y1
+	VMULPS       constants<>+1856(SB), Y2, Y2
+	VMULPS       constants<>+1856(SB), Y3, Y3
+	VADDPS       Y0, Y4, Y0
+	VADDPS       Y1, Y5, Y1
+	VADDPS       Y2, Y6, Y2
+	VADDPS       Y3, Y7, Y3
+	VMOVUPS      (DX)(SI*1), Y4
+	VMOVUPS      32(DX)(SI*1), Y5
+	VMOVUPS      64(DX)(SI*1), Y6
+	VMOVUPS      96(DX)(SI*1), Y7
+	VMULPS       Y0, Y4, Y0
+	VMULPS       Y1, Y5, Y1
+	VMULPS       Y2, Y6, Y2
+	VMULPS       Y3, Y7, Y3
+	VMOVUPS      Y0, (AX)(SI*1)
+	VMOVUPS      Y1, 32(AX)(SI*1)
+	VMOVUPS      Y2, 64(AX)(SI*1)
+	VMOVUPS      Y3, 96(AX)(SI*1)
+	ADDQ         $0x00000080, SI
+	SUBQ         $0x20, BX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, BX
+	SUBQ $0x10, BX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(SI*1), Y0
+	VMOVUPS      32(CX)(SI*1), Y1
+	VMULPS       Y0, Y0, Y0
+	VMULPS       Y1, Y1, Y1
+	VMULPS       constants<>+1152(SB), Y0, Y0
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y0, Y2, Y0
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y0, Y2
+	VMULPS       constants<>+384(SB), Y1, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
+	VFNMADD231PS constants<>+448(SB), Y4, Y0
+	VFNMADD231PS constants<>+448(SB), Y5, Y1
+	VMULPS       constants<>+512(SB), Y4, Y4
+	VMULPS       constants<>+512(SB), Y5, Y5
+	VSUBPS       Y4, Y0, Y0
+	VSUBPS       Y5, Y1, Y1
+	VMULPS       constants<>+576(SB), Y0, Y4
+	VMULPS       constants<>+576(SB), Y1, Y5
+	VADDPS       constants<>+640(SB), Y4, Y4
+	VADDPS       constants<>+640(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+704(SB), Y4, Y4
+	VADDPS       constants<>+704(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+768(SB), Y4, Y4
+	VADDPS       constants<>+768(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+832(SB), Y4, Y4
+	VADDPS       constants<>+832(SB), Y5, Y5
+	VMULPS       Y0, Y0, Y6
+	VMULPS       Y6, Y4, Y4
+	VMULPS       Y1, Y1, Y6
+	VMULPS       Y6, Y5, Y5
+	VADDPS       Y0, Y4, Y0
+	VADDPS       Y1, Y5, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSLLD       $0x17, Y2, Y2
+	VPSLLD       $0x17, Y3, Y3
+	VPADDD       constants<>+2496(SB), Y2, Y2
+	VPADDD       constants<>+2496(SB), Y3, Y3
+	VMULPS       Y2, Y0, Y0
+	VMULPS       Y3, Y1, Y1
+	VMULPS       constants<>+2560(SB), Y0, Y0
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMOVUPS      (CX)(SI*1), Y2
+	VMOVUPS      32(CX)(SI*1), Y3
+	VPXOR        constants<>+320(SB), Y2, Y4
+	VPXOR        constants<>+320(SB), Y3, Y5
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y5, Y3
+	VMOVUPS      constants<>+896(SB), Y4
+	VMULPS       constants<>+1216(SB), Y2, Y2
+	VMULPS       constants<>+1216(SB), Y3, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VDIVPS       Y2, Y4, Y2
+	VDIVPS       Y3, Y4, Y3
+	VMULPS       constants<>+1280(SB), Y2, Y4
+	VMULPS       constants<>+1280(SB), Y3, Y5
+	VADDPS       constants<>+1344(SB), Y4, Y4
+	VADDPS       constants<>+1344(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1408(SB), Y4, Y4
+	VADDPS       constants<>+1408(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1472(SB), Y4, Y4
+	VADDPS       constants<>+1472(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1536(SB), Y4, Y4
+	VADDPS       constants<>+1536(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1600(SB), Y4, Y4
+	VADDPS       constants<>+1600(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1664(SB), Y4, Y4
+	VADDPS       constants<>+1664(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1728(SB), Y4, Y4
+	VADDPS       constants<>+1728(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VADDPS       constants<>+1792(SB), Y4, Y4
+	VADDPS       constants<>+1792(SB), Y5, Y5
+	VMULPS       Y2, Y4, Y2
+	VMULPS       Y3, Y5, Y3
+	VMULPS       Y0, Y2, Y2
+	VMULPS       Y1, Y3, Y3
+	VMOVUPS      (CX)(SI*1), Y4
+	VMOVUPS      32(CX)(SI*1), Y5
+	VMOVUPS      constants<>+0(SB), Y6
+	VMOVUPS      constants<>+896(SB), Y7
+	VSUBPS       Y2, Y7, Y7
+	VCMPPS       $0x1e, Y6, Y4, Y4
+	VBLENDVPS    Y4, Y7, Y2, Y2
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y6
+	VSUBPS       Y3, Y6, Y6
+	VCMPPS       $0x1e, Y4, Y5, Y4
+	VBLENDVPS    Y4, Y6, Y3, Y3
+	VMOVUPS      (CX)(SI*1), Y4
+	VMOVUPS      32(CX)(SI*1), Y5
+	VMULPS       Y0, Y4, Y0
+	VMULPS       Y1, Y5, Y1
+	VMULPS       constants<>+1856(SB), Y0, Y0
+	VMULPS       constants<>+1856(SB), Y1, Y1
+	VADDPS       Y0, Y2, Y0
+	VADDPS       Y1, Y3, Y1
+	VMOVUPS      (DX)(SI*1), Y2
+	VMOVUPS      32(DX)(SI*1), Y3
+	VMULPS       Y0, Y2, Y0
+	VMULPS       Y1, Y3, Y1
+	VMOVUPS      Y0, (AX)(SI*1)
+	VMOVUPS      Y1, 32(AX)(SI*1)
+	ADDQ         $0x00000040, SI
+	SUBQ         $0x10, BX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, BX
+	JZ           done1
+	CMPQ         BX, $0x08
+	JLE          short1
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVUPS      (DI), Y0
+	VMOVUPS      32(DI), Y1
+	VMASKMOVPS   (CX)(SI*1), Y0, Y2
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y3
+	VMULPS       Y2, Y2, Y2
+	VMULPS       Y3, Y3, Y3
+	VMULPS       constants<>+1152(SB), Y2, Y2
+	VMULPS       constants<>+1152(SB), Y3, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y2, Y4
+	VMULPS       constants<>+384(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VFNMADD231PS constants<>+448(SB), Y6, Y2
+	VFNMADD231PS constants<>+448(SB), Y7, Y3
+	VMULPS       constants<>+512(SB), Y6, Y6
+	VMULPS       constants<>+512(SB), Y7, Y7
+	VSUBPS       Y6, Y2, Y2
+	VSUBPS       Y7, Y3, Y3
+	VMULPS       constants<>+576(SB), Y2, Y6
+	VMULPS       constants<>+576(SB), Y3, Y7
+	VADDPS       constants<>+640(SB), Y6, Y6
+	VADDPS       constants<>+640(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+704(SB), Y6, Y6
+	VADDPS       constants<>+704(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+768(SB), Y6, Y6
+	VADDPS       constants<>+768(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+832(SB), Y6, Y6
+	VADDPS       constants<>+832(SB), Y7, Y7
+	VMULPS       Y2, Y2, Y8
+	VMULPS       Y8, Y6, Y6
+	VMULPS       Y3, Y3, Y8
+	VMULPS       Y8, Y7, Y7
+	VADDPS       Y2, Y6, Y2
+	VADDPS       Y3, Y7, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VPSLLD       $0x17, Y5, Y5
+	VPADDD       constants<>+2496(SB), Y4, Y4
+	VPADDD       constants<>+2496(SB), Y5, Y5
+	VMULPS       Y4, Y2, Y2
+	VMULPS       Y5, Y3, Y3
+	VMULPS       constants<>+2560(SB), Y2, Y2
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMASKMOVPS   (CX)(SI*1), Y0, Y4
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y5
+	VPXOR        constants<>+320(SB), Y4, Y6
+	VPXOR        constants<>+320(SB), Y5, Y7
+	VMAXPS       Y4, Y6, Y4
+	VMAXPS       Y5, Y7, Y5
+	VMOVUPS      constants<>+896(SB), Y6
+	VMULPS       constants<>+1216(SB), Y4, Y4
+	VMULPS       constants<>+1216(SB), Y5, Y5
+	VADDPS       constants<>+896(SB), Y4, Y4
+	VADDPS       constants<>+896(SB), Y5, Y5
+	VDIVPS       Y4, Y6, Y4
+	VDIVPS       Y5, Y6, Y5
+	VMULPS       constants<>+1280(SB), Y4, Y6
+	VMULPS       constants<>+1280(SB), Y5, Y7
+	VADDPS       constants<>+1344(SB), Y6, Y6
+	VADDPS       constants<>+1344(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1408(SB), Y6, Y6
+	VADDPS       constants<>+1408(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1472(SB), Y6, Y6
+	VADDPS       constants<>+1472(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1536(SB), Y6, Y6
+	VADDPS       constants<>+1536(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1600(SB), Y6, Y6
+	VADDPS       constants<>+1600(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1664(SB), Y6, Y6
+	VADDPS       constants<>+1664(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1728(SB), Y6, Y6
+	VADDPS       constants<>+1728(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y6
+	VMULPS       Y5, Y7, Y7
+	VADDPS       constants<>+1792(SB), Y6, Y6
+	VADDPS       constants<>+1792(SB), Y7, Y7
+	VMULPS       Y4, Y6, Y4
+	VMULPS       Y5, Y7, Y5
+	VMULPS       Y2, Y4, Y4
+	VMULPS       Y3, Y5, Y5
+	VMASKMOVPS   (CX)(SI*1), Y0, Y6
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y7
+	VMOVUPS      constants<>+0(SB), Y8
+	VMOVUPS      constants<>+896(SB), Y9
+	VSUBPS       Y4, Y9, Y9
+	VCMPPS       $0x1e, Y8, Y6, Y6
+	VBLENDVPS    Y6, Y9, Y4, Y4
+	VMOVUPS      constants<>+0(SB), Y6
+	VMOVUPS      constants<>+896(SB), Y8
+	VSUBPS       Y5, Y8, Y8
+	VCMPPS       $0x1e, Y6, Y7, Y6
+	VBLENDVPS    Y6, Y8, Y5, Y5
+	VMASKMOVPS   (CX)(SI*1), Y0, Y6
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y7
+	VMULPS       Y2, Y6, Y2
+	VMULPS       Y3, Y7, Y3
+	VMULPS       constants<>+1856(SB), Y2, Y2
+	VMULPS       constants<>+1856(SB), Y3, Y3
+	VADDPS       Y2, Y4, Y2
+	VADDPS       Y3, Y5, Y3
+	VMASKMOVPS   (DX)(SI*1), Y0, Y0
+	VMASKMOVPS   32(DX)(SI*1), Y1, Y1
+	VMULPS       Y2, Y0, Y0
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y0, (AX)(SI*1)
+	LEAQ         32(AX)(SI*1), AX
+	VMOVUPS      X1, X0
+	TESTQ        $0x00000010, BX
+	JZ           quarter2
+	VMOVUPS      X0, (AX)
+	VEXTRACTF128 $0x01, Y1, X0
+	ADDQ         $0x10, AX
+
+quarter2:
+	TESTQ     $0x00000008, BX
+	JZ        single2
+	VMOVLPS   X0, (AX)
+	VPERMILPS $0x0e, X0, X0
+	ADDQ      $0x08, AX
+
+single2:
+	TESTQ  $0x00000004, BX
+	JZ     stored2
+	VMOVSS X0, (AX)
+
+stored2:
+	JMP done1
+
+short1:
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVUPS      (DI), Y0
+	VMASKMOVPS   (CX)(SI*1), Y0, Y1
+	VMULPS       Y1, Y1, Y1
+	VMULPS       constants<>+1152(SB), Y1, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y1, Y2
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
+	VFNMADD231PS constants<>+448(SB), Y3, Y1
+	VMULPS       constants<>+512(SB), Y3, Y3
+	VSUBPS       Y3, Y1, Y1
+	VMULPS       constants<>+576(SB), Y1, Y3
+	VADDPS       constants<>+640(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+704(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+768(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+832(SB), Y3, Y3
+	VMULPS       Y1, Y1, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       Y1, Y3, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+2496(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VMULPS       constants<>+2560(SB), Y1, Y1
+	VMASKMOVPS   (CX)(SI*1), Y0, Y2
+	VPXOR        constants<>+320(SB), Y2, Y3
+	VMAXPS       Y2, Y3, Y2
+	VMOVUPS      constants<>+896(SB), Y3
+	VMULPS       constants<>+1216(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VDIVPS       Y2, Y3, Y2
+	VMULPS       constants<>+1280(SB), Y2, Y3
+	VADDPS       constants<>+1344(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1408(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1472(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1536(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1600(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1664(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1728(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y3
+	VADDPS       constants<>+1792(SB), Y3, Y3
+	VMULPS       Y2, Y3, Y2
+	VMULPS       Y1, Y2, Y2
+	VMASKMOVPS   (CX)(SI*1), Y0, Y3
+	VMOVUPS      constants<>+0(SB), Y4
+	VMOVUPS      constants<>+896(SB), Y5
+	VSUBPS       Y2, Y5, Y5
+	VCMPPS       $0x1e, Y4, Y3, Y3
+	VBLENDVPS    Y3, Y5, Y2, Y2
+	VMASKMOVPS   (CX)(SI*1), Y0, Y3
+	VMULPS       Y1, Y3, Y1
+	VMULPS       constants<>+1856(SB), Y1, Y1
+	VADDPS       Y1, Y2, Y1
+	VMASKMOVPS   (DX)(SI*1), Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	TESTQ        $0x00000020, BX
+	JZ           part3
+	VMOVUPS      Y0, (AX)(SI*1)
+	JMP          stored3
+
+part3:
+	LEAQ         (AX)(SI*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, BX
+	JZ           quarter3
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter3:
+	TESTQ     $0x00000008, BX
+	JZ        single3
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single3:
+	TESTQ  $0x00000004, BX
+	JZ     stored3
+	VMOVSS X1, (AX)
+
+stored3:
+done1:
+	VZEROUPPER
+	RET
+
+// func swiGLU256(y *float32, gate *float32, up *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·swiGLU256(SB), NOSPLIT, $0-32
+	MOVQ y+0(FP), AX
+	MOVQ gate+8(FP), CX
+	MOVQ up+16(FP), DX
+	MOVQ n+24(FP), BX
+	XORQ SI, SI
+	SUBQ $0x20, BX
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (CX)(SI*1), Y0
+	VMOVUPS      32(CX)(SI*1), Y1
+	VMOVUPS      64(CX)(SI*1), Y2
+	VMOVUPS      96(CX)(SI*1), Y3
+	VPXOR        constants<>+320(SB), Y0, Y0
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VPXOR        constants<>+320(SB), Y2, Y2
+	VPXOR        constants<>+320(SB), Y3, Y3
+	VBROADCASTSS constants<>+128(SB), Y4
+	VMINPS       Y0, Y4, Y0
+	VMINPS       Y1, Y4, Y1
+	VMINPS       Y2, Y4, Y2
+	VMINPS       Y3, Y4, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y0, Y4, Y0
+	VMAXPS       Y1, Y4, Y1
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y0, Y4
+	VMULPS       constants<>+384(SB), Y1, Y5
+	VMULPS       constants<>+384(SB), Y2, Y6
+	VMULPS       constants<>+384(SB), Y3, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VFNMADD231PS constants<>+448(SB), Y8, Y0
+	VFNMADD231PS constants<>+448(SB), Y9, Y1
+	VFNMADD231PS constants<>+448(SB), Y10, Y2
+	VFNMADD231PS constants<>+448(SB), Y11, Y3
+	VMULPS       constants<>+512(SB), Y8, Y8
+	VMULPS       constants<>+512(SB), Y9, Y9
+	VMULPS       constants<>+512(SB), Y10, Y10
+	VMULPS       constants<>+512(SB), Y11, Y11
+	VSUBPS       Y8, Y0, Y0
+	VSUBPS       Y9, Y1, Y1
+	VSUBPS       Y10, Y2, Y2
+	VSUBPS       Y11, Y3, Y3
+	VMULPS       constants<>+576(SB), Y0, Y8
+	VMULPS       constants<>+576(SB), Y1, Y9
+	VMULPS       constants<>+576(SB), Y2, Y10
+	VMULPS       constants<>+576(SB), Y3, Y11
+	VADDPS       constants<>+640(SB), Y8, Y8
+	VADDPS       constants<>+640(SB), Y9, Y9
+	VADDPS       constants<>+640(SB), Y10, Y10
+	VADDPS       constants<>+640(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+704(SB), Y8, Y8
+	VADDPS       constants<>+704(SB), Y9, Y9
+	VADDPS       constants<>+704(SB), Y10, Y10
+	VADDPS       constants<>+704(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+768(SB), Y8, Y8
+	VADDPS       constants<>+768(SB), Y9, Y9
+	VADDPS       constants<>+768(SB), Y10, Y10
+	VADDPS       constants<>+768(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+832(SB), Y8, Y8
+	VADDPS       constants<>+832(SB), Y9, Y9
+	VADDPS       constants<>+832(SB), Y10, Y10
+	VADDPS       constants<>+832(SB), Y11, Y11
+	VMULPS       Y0, Y0, Y12
+	VMULPS       Y12, Y8, Y8
+	VMULPS       Y1, Y1, Y12
+	VMULPS       Y12, Y9, Y9
+	VMULPS       Y2, Y2, Y12
+	VMULPS       Y12, Y10, Y10
+	VMULPS       Y3, Y3, Y12
+	VMULPS       Y12, Y11, Y11
+	VADDPS       Y0, Y8, Y0
+	VADDPS       Y1, Y9, Y1
+	VADDPS       Y2, Y10, Y2
+	VADDPS       Y3, Y11, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSRAD       $0x01, Y4, Y8
+	VPSLLD       $0x17, Y8, Y9
+	VPADDD       constants<>+896(SB), Y9, Y9
+	VMULPS       Y9, Y0, Y0
+	VPSUBD       Y8, Y4, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y0, Y0
+	VPSRAD       $0x01, Y5, Y4
+	VPSLLD       $0x17, Y4, Y8
+	VPADDD       constants<>+896(SB), Y8, Y8
+	VMULPS       Y8, Y1, Y1
+	VPSUBD       Y4, Y5, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSRAD       $0x01, Y6, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y2, Y2
+	VPSUBD       Y4, Y6, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y2, Y2
+	VPSRAD       $0x01, Y7, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y3, Y3
+	VPSUBD       Y4, Y7, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VMOVUPS      (CX)(SI*1), Y4
+	VMOVUPS      32(CX)(SI*1), Y5
+	VMOVUPS      64(CX)(SI*1), Y6
+	VMOVUPS      96(CX)(SI*1), Y7
+	VDIVPS       Y0, Y4, Y0
+	VDIVPS       Y1, Y5, Y1
+	VDIVPS       Y2, Y6, Y2
+	VDIVPS       Y3, Y7, Y3
+	VMOVUPS      (DX)(SI*1), Y4
+	VMOVUPS      32(DX)(SI*1), Y5
+	VMOVUPS      64(DX)(SI*1), Y6
+	VMOVUPS      96(DX)(SI*1), Y7
+	VMULPS       Y4, Y0, Y0
+	VMULPS       Y5, Y1, Y1
+	VMULPS       Y6, Y2, Y2
+	VMULPS       Y7, Y3, Y3
+	VMOVUPS      Y0, (AX)(SI*1)
+	VMOVUPS      Y1, 32(AX)(SI*1)
+	VMOVUPS      Y2, 64(AX)(SI*1)
+	VMOVUPS      Y3, 96(AX)(SI*1)
+	ADDQ         $0x00000080, SI
+	SUBQ         $0x20, BX
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, BX
+	SUBQ $0x10, BX
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (CX)(SI*1), Y0
+	VMOVUPS      32(CX)(SI*1), Y1
+	VPXOR        constants<>+320(SB), Y0, Y0
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VBROADCASTSS constants<>+128(SB), Y2
+	VMINPS       Y0, Y2, Y0
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y0, Y2, Y0
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y0, Y2
+	VMULPS       constants<>+384(SB), Y1, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
+	VFNMADD231PS constants<>+448(SB), Y4, Y0
+	VFNMADD231PS constants<>+448(SB), Y5, Y1
+	VMULPS       constants<>+512(SB), Y4, Y4
+	VMULPS       constants<>+512(SB), Y5, Y5
+	VSUBPS       Y4, Y0, Y0
+	VSUBPS       Y5, Y1, Y1
+	VMULPS       constants<>+576(SB), Y0, Y4
+	VMULPS       constants<>+576(SB), Y1, Y5
+	VADDPS       constants<>+640(SB), Y4, Y4
+	VADDPS       constants<>+640(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+704(SB), Y4, Y4
+	VADDPS       constants<>+704(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+768(SB), Y4, Y4
+	VADDPS       constants<>+768(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+832(SB), Y4, Y4
+	VADDPS       constants<>+832(SB), Y5, Y5
+	VMULPS       Y0, Y0, Y6
+	VMULPS       Y6, Y4, Y4
+	VMULPS       Y1, Y1, Y6
+	VMULPS       Y6, Y5, Y5
+	VADDPS       Y0, Y4, Y0
+	VADDPS       Y1, Y5, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSRAD       $0x01, Y2, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y0, Y0
+	VPSUBD       Y4, Y2, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y0, Y0
+	VPSRAD       $0x01, Y3, Y2
+	VPSLLD       $0x17, Y2, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSUBD       Y2, Y3, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VMOVUPS      (CX)(SI*1), Y2
+	VMOVUPS      32(CX)(SI*1), Y3
+	VDIVPS       Y0, Y2, Y0
+	VDIVPS       Y1, Y3, Y1
+	VMOVUPS      (DX)(SI*1), Y2
+	VMOVUPS      32(DX)(SI*1), Y3
+	VMULPS       Y2, Y0, Y0
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y0, (AX)(SI*1)
+	VMOVUPS      Y1, 32(AX)(SI*1)
+	ADDQ         $0x00000040, SI
+	SUBQ         $0x10, BX
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, BX
+	JZ           done1
+	CMPQ         BX, $0x08
+	JLE          short1
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVUPS      (DI), Y0
+	VMOVUPS      32(DI), Y1
+	VMASKMOVPS   (CX)(SI*1), Y0, Y2
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y3
+	VPXOR        constants<>+320(SB), Y2, Y2
+	VPXOR        constants<>+320(SB), Y3, Y3
+	VBROADCASTSS constants<>+128(SB), Y4
+	VMINPS       Y2, Y4, Y2
+	VMINPS       Y3, Y4, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y2, Y4
+	VMULPS       constants<>+384(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VFNMADD231PS constants<>+448(SB), Y6, Y2
+	VFNMADD231PS constants<>+448(SB), Y7, Y3
+	VMULPS       constants<>+512(SB), Y6, Y6
+	VMULPS       constants<>+512(SB), Y7, Y7
+	VSUBPS       Y6, Y2, Y2
+	VSUBPS       Y7, Y3, Y3
+	VMULPS       constants<>+576(SB), Y2, Y6
+	VMULPS       constants<>+576(SB), Y3, Y7
+	VADDPS       constants<>+640(SB), Y6, Y6
+	VADDPS       constants<>+640(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+704(SB), Y6, Y6
+	VADDPS       constants<>+704(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+768(SB), Y6, Y6
+	VADDPS       constants<>+768(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+832(SB), Y6, Y6
+	VADDPS       constants<>+832(SB), Y7, Y7
+	VMULPS       Y2, Y2, Y8
+	VMULPS       Y8, Y6, Y6
+	VMULPS       Y3, Y3, Y8
+	VMULPS       Y8, Y7, Y7
+	VADDPS       Y2, Y6, Y2
+	VADDPS       Y3, Y7, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSRAD       $0x01, Y4, Y6
+	VPSLLD       $0x17, Y6, Y7
+	VPADDD       constants<>+896(SB), Y7, Y7
+	VMULPS       Y7, Y2, Y2
+	VPSUBD       Y6, Y4, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y2, Y2
+	VPSRAD       $0x01, Y5, Y4
+	VPSLLD       $0x17, Y4, Y6
+	VPADDD       constants<>+896(SB), Y6, Y6
+	VMULPS       Y6, Y3, Y3
+	VPSUBD       Y4, Y5, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VMASKMOVPS   (CX)(SI*1), Y0, Y4
+	VMASKMOVPS   32(CX)(SI*1), Y1, Y5
+	VDIVPS       Y2, Y4, Y2
+	VDIVPS       Y3, Y5, Y3
+	VMASKMOVPS   (DX)(SI*1), Y0, Y0
+	VMASKMOVPS   32(DX)(SI*1), Y1, Y1
+	VMULPS       Y0, Y2, Y0
+	VMULPS       Y1, Y3, Y1
+	VMOVUPS      Y0, (AX)(SI*1)
+	LEAQ         32(AX)(SI*1), AX
+	VMOVUPS      X1, X0
+	TESTQ        $0x00000010, BX
+	JZ           quarter2
+	VMOVUPS      X0, (AX)
+	VEXTRACTF128 $0x01, Y1, X0
+	ADDQ         $0x10, AX
+
+quarter2:
+	TESTQ     $0x00000008, BX
+	JZ        single2
+	VMOVLPS   X0, (AX)
+	VPERMILPS $0x0e, X0, X0
+	ADDQ      $0x08, AX
+
+single2:
+	TESTQ  $0x00000004, BX
+	JZ     stored2
+	VMOVSS X0, (AX)
+
+stored2:
+	JMP done1
+
+short1:
+	LEAQ         masks<>+64(SB), DI
+	SHLQ         $0x02, BX
+	SUBQ         BX, DI
+	VMOVUPS      (DI), Y0
+	VMASKMOVPS   (CX)(SI*1), Y0, Y1
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VBROADCASTSS constants<>+128(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y1, Y2
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
+	VFNMADD231PS constants<>+448(SB), Y3, Y1
+	VMULPS       constants<>+512(SB), Y3, Y3
+	VSUBPS       Y3, Y1, Y1
+	VMULPS       constants<>+576(SB), Y1, Y3
+	VADDPS       constants<>+640(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+704(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+768(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+832(SB), Y3, Y3
+	VMULPS       Y1, Y1, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       Y1, Y3, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSRAD       $0x01, Y2, Y3
+	VPSLLD       $0x17, Y3, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSUBD       Y3, Y2, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VMASKMOVPS   (CX)(SI*1), Y0, Y2
+	VDIVPS       Y1, Y2, Y1
+	VMASKMOVPS   (DX)(SI*1), Y0, Y0
+	VMULPS       Y0, Y1, Y0
+	TESTQ        $0x00000020, BX
+	JZ           part3
+	VMOVUPS      Y0, (AX)(SI*1)
+	JMP          stored3
+
+part3:
+	LEAQ         (AX)(SI*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, BX
+	JZ           quarter3
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter3:
+	TESTQ     $0x00000008, BX
+	JZ        single3
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single3:
+	TESTQ  $0x00000004, BX
+	JZ     stored3
+	VMOVSS X1, (AX)
+
+stored3:
+done1:
+	VZEROUPPER
+	RET
+
+// func swiGLUBackward256(dgate *float32, dup *float32, gate *float32, up *float32, dy *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·swiGLUBackward256(SB), NOSPLIT, $0-48
+	MOVQ dgate+0(FP), AX
+	MOVQ dup+8(FP), CX
+	MOVQ gate+16(FP), DX
+	MOVQ up+24(FP), BX
+	MOVQ dy+32(FP), SI
+	MOVQ n+40(FP), DI
+	XORQ R8, R8
+	SUBQ $0x20, DI
+	JLT  fewer2x1
+
+vectors2x1:
+	VMOVUPS      (DX)(R8*1), Y0
+	VMOVUPS      32(DX)(R8*1), Y1
+	VMOVUPS      64(DX)(R8*1), Y2
+	VMOVUPS      96(DX)(R8*1), Y3
+	VPXOR        constants<>+320(SB), Y0, Y0
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VPXOR        constants<>+320(SB), Y2, Y2
+	VPXOR        constants<>+320(SB), Y3, Y3
+	VBROADCASTSS constants<>+128(SB), Y4
+	VMINPS       Y0, Y4, Y0
+	VMINPS       Y1, Y4, Y1
+	VMINPS       Y2, Y4, Y2
+	VMINPS       Y3, Y4, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y0, Y4, Y0
+	VMAXPS       Y1, Y4, Y1
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y0, Y4
+	VMULPS       constants<>+384(SB), Y1, Y5
+	VMULPS       constants<>+384(SB), Y2, Y6
+	VMULPS       constants<>+384(SB), Y3, Y7
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VSUBPS       constants<>+2432(SB), Y4, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VFNMADD231PS constants<>+448(SB), Y8, Y0
+	VFNMADD231PS constants<>+448(SB), Y9, Y1
+	VFNMADD231PS constants<>+448(SB), Y10, Y2
+	VFNMADD231PS constants<>+448(SB), Y11, Y3
+	VMULPS       constants<>+512(SB), Y8, Y8
+	VMULPS       constants<>+512(SB), Y9, Y9
+	VMULPS       constants<>+512(SB), Y10, Y10
+	VMULPS       constants<>+512(SB), Y11, Y11
+	VSUBPS       Y8, Y0, Y0
+	VSUBPS       Y9, Y1, Y1
+	VSUBPS       Y10, Y2, Y2
+	VSUBPS       Y11, Y3, Y3
+	VMULPS       constants<>+576(SB), Y0, Y8
+	VMULPS       constants<>+576(SB), Y1, Y9
+	VMULPS       constants<>+576(SB), Y2, Y10
+	VMULPS       constants<>+576(SB), Y3, Y11
+	VADDPS       constants<>+640(SB), Y8, Y8
+	VADDPS       constants<>+640(SB), Y9, Y9
+	VADDPS       constants<>+640(SB), Y10, Y10
+	VADDPS       constants<>+640(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+704(SB), Y8, Y8
+	VADDPS       constants<>+704(SB), Y9, Y9
+	VADDPS       constants<>+704(SB), Y10, Y10
+	VADDPS       constants<>+704(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+768(SB), Y8, Y8
+	VADDPS       constants<>+768(SB), Y9, Y9
+	VADDPS       constants<>+768(SB), Y10, Y10
+	VADDPS       constants<>+768(SB), Y11, Y11
+	VMULPS       Y0, Y8, Y8
+	VMULPS       Y1, Y9, Y9
+	VMULPS       Y2, Y10, Y10
+	VMULPS       Y3, Y11, Y11
+	VADDPS       constants<>+832(SB), Y8, Y8
+	VADDPS       constants<>+832(SB), Y9, Y9
+	VADDPS       constants<>+832(SB), Y10, Y10
+	VADDPS       constants<>+832(SB), Y11, Y11
+	VMULPS       Y0, Y0, Y12
+	VMULPS       Y12, Y8, Y8
+	VMULPS       Y1, Y1, Y12
+	VMULPS       Y12, Y9, Y9
+	VMULPS       Y2, Y2, Y12
+	VMULPS       Y12, Y10, Y10
+	VMULPS       Y3, Y3, Y12
+	VMULPS       Y12, Y11, Y11
+	VADDPS       Y0, Y8, Y0
+	VADDPS       Y1, Y9, Y1
+	VADDPS       Y2, Y10, Y2
+	VADDPS       Y3, Y11, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSRAD       $0x01, Y4, Y8
+	VPSLLD       $0x17, Y8, Y9
+	VPADDD       constants<>+896(SB), Y9, Y9
+	VMULPS       Y9, Y0, Y0
+	VPSUBD       Y8, Y4, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y0, Y0
+	VPSRAD       $0x01, Y5, Y4
+	VPSLLD       $0x17, Y4, Y8
+	VPADDD       constants<>+896(SB), Y8, Y8
+	VMULPS       Y8, Y1, Y1
+	VPSUBD       Y4, Y5, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSRAD       $0x01, Y6, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y2, Y2
+	VPSUBD       Y4, Y6, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y2, Y2
+	VPSRAD       $0x01, Y7, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y3, Y3
+	VPSUBD       Y4, Y7, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VBROADCASTSS constants<>+896(SB), Y4
+	VDIVPS       Y0, Y4, Y0
+	VDIVPS       Y1, Y4, Y1
+	VDIVPS       Y2, Y4, Y2
+	VDIVPS       Y3, Y4, Y3
+	VMOVUPS      (SI)(R8*1), Y4
+	VMOVUPS      (DX)(R8*1), Y5
+	VMULPS       Y0, Y5, Y5
+	VBROADCASTSS constants<>+896(SB), Y6
+	VSUBPS       Y0, Y6, Y6
+	VMULPS       Y6, Y5, Y6
+	VADDPS       Y6, Y0, Y0
+	VMOVUPS      (BX)(R8*1), Y6
+	VMULPS       Y6, Y4, Y6
+	VMULPS       Y0, Y6, Y0
+	VMOVUPS      Y0, (AX)(R8*1)
+	VMULPS       Y5, Y4, Y0
+	VMOVUPS      Y0, (CX)(R8*1)
+	VMOVUPS      32(SI)(R8*1), Y0
+	VMOVUPS      32(DX)(R8*1), Y4
+	VMULPS       Y1, Y4, Y4
+	VBROADCASTSS constants<>+896(SB), Y5
+	VSUBPS       Y1, Y5, Y5
+	VMULPS       Y5, Y4, Y5
+	VADDPS       Y5, Y1, Y1
+	VMOVUPS      32(BX)(R8*1), Y5
+	VMULPS       Y5, Y0, Y5
+	VMULPS       Y1, Y5, Y1
+	VMOVUPS      Y1, 32(AX)(R8*1)
+	VMULPS       Y4, Y0, Y0
+	VMOVUPS      Y0, 32(CX)(R8*1)
+	VMOVUPS      64(SI)(R8*1), Y0
+	VMOVUPS      64(DX)(R8*1), Y1
+	VMULPS       Y2, Y1, Y1
+	VBROADCASTSS constants<>+896(SB), Y4
+	VSUBPS       Y2, Y4, Y4
+	VMULPS       Y4, Y1, Y4
+	VADDPS       Y4, Y2, Y2
+	VMOVUPS      64(BX)(R8*1), Y4
+	VMULPS       Y4, Y0, Y4
+	VMULPS       Y2, Y4, Y2
+	VMOVUPS      Y2, 64(AX)(R8*1)
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, 64(CX)(R8*1)
+	VMOVUPS      96(SI)(R8*1), Y0
+	VMOVUPS      96(DX)(R8*1), Y1
+	VMULPS       Y3, Y1, Y1
+	VBROADCASTSS constants<>+896(SB), Y2
+	VSUBPS       Y3, Y2, Y2
+	VMULPS       Y2, Y1, Y2
+	VADDPS       Y2, Y3, Y2
+	VMOVUPS      96(BX)(R8*1), Y3
+	VMULPS       Y3, Y0, Y3
+	VMULPS       Y2, Y3, Y2
+	VMOVUPS      Y2, 96(AX)(R8*1)
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, 96(CX)(R8*1)
+	ADDQ         $0x00000080, R8
+	SUBQ         $0x20, DI
+	JGE          vectors2x1
+
+fewer2x1:
+	ADDQ $0x20, DI
+	SUBQ $0x10, DI
+	JLT  tail1
+
+vectors1x1:
+	VMOVUPS      (DX)(R8*1), Y0
+	VMOVUPS      32(DX)(R8*1), Y1
+	VPXOR        constants<>+320(SB), Y0, Y0
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VBROADCASTSS constants<>+128(SB), Y2
+	VMINPS       Y0, Y2, Y0
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y0, Y2, Y0
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y0, Y2
+	VMULPS       constants<>+384(SB), Y1, Y3
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y2, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
+	VFNMADD231PS constants<>+448(SB), Y4, Y0
+	VFNMADD231PS constants<>+448(SB), Y5, Y1
+	VMULPS       constants<>+512(SB), Y4, Y4
+	VMULPS       constants<>+512(SB), Y5, Y5
+	VSUBPS       Y4, Y0, Y0
+	VSUBPS       Y5, Y1, Y1
+	VMULPS       constants<>+576(SB), Y0, Y4
+	VMULPS       constants<>+576(SB), Y1, Y5
+	VADDPS       constants<>+640(SB), Y4, Y4
+	VADDPS       constants<>+640(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+704(SB), Y4, Y4
+	VADDPS       constants<>+704(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+768(SB), Y4, Y4
+	VADDPS       constants<>+768(SB), Y5, Y5
+	VMULPS       Y0, Y4, Y4
+	VMULPS       Y1, Y5, Y5
+	VADDPS       constants<>+832(SB), Y4, Y4
+	VADDPS       constants<>+832(SB), Y5, Y5
+	VMULPS       Y0, Y0, Y6
+	VMULPS       Y6, Y4, Y4
+	VMULPS       Y1, Y1, Y6
+	VMULPS       Y6, Y5, Y5
+	VADDPS       Y0, Y4, Y0
+	VADDPS       Y1, Y5, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSRAD       $0x01, Y2, Y4
+	VPSLLD       $0x17, Y4, Y5
+	VPADDD       constants<>+896(SB), Y5, Y5
+	VMULPS       Y5, Y0, Y0
+	VPSUBD       Y4, Y2, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y0, Y0
+	VPSRAD       $0x01, Y3, Y2
+	VPSLLD       $0x17, Y2, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSUBD       Y2, Y3, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VADDPS       constants<>+896(SB), Y0, Y0
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VBROADCASTSS constants<>+896(SB), Y2
+	VDIVPS       Y0, Y2, Y0
+	VDIVPS       Y1, Y2, Y1
+	VMOVUPS      (SI)(R8*1), Y2
+	VMOVUPS      (DX)(R8*1), Y3
+	VMULPS       Y0, Y3, Y3
+	VBROADCASTSS constants<>+896(SB), Y4
+	VSUBPS       Y0, Y4, Y4
+	VMULPS       Y4, Y3, Y4
+	VADDPS       Y4, Y0, Y0
+	VMOVUPS      (BX)(R8*1), Y4
+	VMULPS       Y4, Y2, Y4
+	VMULPS       Y0, Y4, Y0
+	VMOVUPS      Y0, (AX)(R8*1)
+	VMULPS       Y3, Y2, Y0
+	VMOVUPS      Y0, (CX)(R8*1)
+	VMOVUPS      32(SI)(R8*1), Y0
+	VMOVUPS      32(DX)(R8*1), Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS constants<>+896(SB), Y3
+	VSUBPS       Y1, Y3, Y3
+	VMULPS       Y3, Y2, Y3
+	VADDPS       Y3, Y1, Y1
+	VMOVUPS      32(BX)(R8*1), Y3
+	VMULPS       Y3, Y0, Y3
+	VMULPS       Y1, Y3, Y1
+	VMOVUPS      Y1, 32(AX)(R8*1)
+	VMULPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(CX)(R8*1)
+	ADDQ         $0x00000040, R8
+	SUBQ         $0x10, DI
+	JGE          vectors1x1
+
+tail1:
+	ADDQ         $0x10, DI
+	JZ           done1
+	CMPQ         DI, $0x08
+	JLE          short1
+	LEAQ         masks<>+64(SB), R9
+	SHLQ         $0x02, DI
+	SUBQ         DI, R9
+	VMOVUPS      (R9), Y0
+	VMOVUPS      32(R9), Y1
+	VMASKMOVPS   (DX)(R8*1), Y0, Y2
+	VMASKMOVPS   32(DX)(R8*1), Y1, Y3
+	VPXOR        constants<>+320(SB), Y2, Y2
+	VPXOR        constants<>+320(SB), Y3, Y3
+	VBROADCASTSS constants<>+128(SB), Y4
+	VMINPS       Y2, Y4, Y2
+	VMINPS       Y3, Y4, Y3
+	VBROADCASTSS constants<>+64(SB), Y4
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       constants<>+384(SB), Y2, Y4
+	VMULPS       constants<>+384(SB), Y3, Y5
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VFNMADD231PS constants<>+448(SB), Y6, Y2
+	VFNMADD231PS constants<>+448(SB), Y7, Y3
+	VMULPS       constants<>+512(SB), Y6, Y6
+	VMULPS       constants<>+512(SB), Y7, Y7
+	VSUBPS       Y6, Y2, Y2
+	VSUBPS       Y7, Y3, Y3
+	VMULPS       constants<>+576(SB), Y2, Y6
+	VMULPS       constants<>+576(SB), Y3, Y7
+	VADDPS       constants<>+640(SB), Y6, Y6
+	VADDPS       constants<>+640(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+704(SB), Y6, Y6
+	VADDPS       constants<>+704(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+768(SB), Y6, Y6
+	VADDPS       constants<>+768(SB), Y7, Y7
+	VMULPS       Y2, Y6, Y6
+	VMULPS       Y3, Y7, Y7
+	VADDPS       constants<>+832(SB), Y6, Y6
+	VADDPS       constants<>+832(SB), Y7, Y7
+	VMULPS       Y2, Y2, Y8
+	VMULPS       Y8, Y6, Y6
+	VMULPS       Y3, Y3, Y8
+	VMULPS       Y8, Y7, Y7
+	VADDPS       Y2, Y6, Y2
+	VADDPS       Y3, Y7, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VPSRAD       $0x01, Y4, Y6
+	VPSLLD       $0x17, Y6, Y7
+	VPADDD       constants<>+896(SB), Y7, Y7
+	VMULPS       Y7, Y2, Y2
+	VPSUBD       Y6, Y4, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y2, Y2
+	VPSRAD       $0x01, Y5, Y4
+	VPSLLD       $0x17, Y4, Y6
+	VPADDD       constants<>+896(SB), Y6, Y6
+	VMULPS       Y6, Y3, Y3
+	VPSUBD       Y4, Y5, Y4
+	VPSLLD       $0x17, Y4, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       constants<>+896(SB), Y2, Y2
+	VADDPS       constants<>+896(SB), Y3, Y3
+	VBROADCASTSS constants<>+896(SB), Y4
+	VDIVPS       Y2, Y4, Y2
+	VDIVPS       Y3, Y4, Y3
+	VMASKMOVPS   (SI)(R8*1), Y0, Y4
+	VMASKMOVPS   (DX)(R8*1), Y0, Y5
+	VMULPS       Y2, Y5, Y5
+	VBROADCASTSS constants<>+896(SB), Y6
+	VSUBPS       Y2, Y6, Y6
+	VMULPS       Y6, Y5, Y6
+	VADDPS       Y6, Y2, Y2
+	VMASKMOVPS   (BX)(R8*1), Y0, Y0
+	VMULPS       Y0, Y4, Y0
+	VMULPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)(R8*1)
+	VMULPS       Y5, Y4, Y0
+	VMOVUPS      Y0, (CX)(R8*1)
+	VMASKMOVPS   32(SI)(R8*1), Y1, Y0
+	VMASKMOVPS   32(DX)(R8*1), Y1, Y2
+	VMULPS       Y3, Y2, Y2
+	VBROADCASTSS constants<>+896(SB), Y4
+	VSUBPS       Y3, Y4, Y4
+	VMULPS       Y4, Y2, Y4
+	VADDPS       Y4, Y3, Y3
+	VMASKMOVPS   32(BX)(R8*1), Y1, Y1
+	VMULPS       Y1, Y0, Y1
+	VMULPS       Y3, Y1, Y1
+	LEAQ         32(AX)(R8*1), AX
+	VMOVUPS      X1, X3
+	TESTQ        $0x00000010, DI
+	JZ           quarter2
+	VMOVUPS      X3, (AX)
+	VEXTRACTF128 $0x01, Y1, X3
+	ADDQ         $0x10, AX
+
+quarter2:
+	TESTQ     $0x00000008, DI
+	JZ        single2
+	VMOVLPS   X3, (AX)
+	VPERMILPS $0x0e, X3, X3
+	ADDQ      $0x08, AX
+
+single2:
+	TESTQ  $0x00000004, DI
+	JZ     stored2
+	VMOVSS X3, (AX)
+
+stored2:
+	VMULPS       Y2, Y0, Y0
+	LEAQ         32(CX)(R8*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, DI
+	JZ           quarter3
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter3:
+	TESTQ     $0x00000008, DI
+	JZ        single3
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single3:
+	TESTQ  $0x00000004, DI
+	JZ     stored3
+	VMOVSS X1, (AX)
+
+stored3:
+	JMP done1
+
+short1:
+	LEAQ         masks<>+64(SB), R9
+	SHLQ         $0x02, DI
+	SUBQ         DI, R9
+	VMOVUPS      (R9), Y0
+	VMASKMOVPS   (DX)(R8*1), Y0, Y1
+	VPXOR        constants<>+320(SB), Y1, Y1
+	VBROADCASTSS constants<>+128(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS constants<>+64(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       constants<>+384(SB), Y1, Y2
+	VADDPS       constants<>+2432(SB), Y2, Y2
+	VSUBPS       constants<>+2432(SB), Y2, Y3
+	VFNMADD231PS constants<>+448(SB), Y3, Y1
+	VMULPS       constants<>+512(SB), Y3, Y3
+	VSUBPS       Y3, Y1, Y1
+	VMULPS       constants<>+576(SB), Y1, Y3
+	VADDPS       constants<>+640(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+704(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+768(SB), Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VADDPS       constants<>+832(SB), Y3, Y3
+	VMULPS       Y1, Y1, Y4
+	VMULPS       Y4, Y3, Y3
+	VADDPS       Y1, Y3, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VPSRAD       $0x01, Y2, Y3
+	VPSLLD       $0x17, Y3, Y4
+	VPADDD       constants<>+896(SB), Y4, Y4
+	VMULPS       Y4, Y1, Y1
+	VPSUBD       Y3, Y2, Y2
+	VPSLLD       $0x17, Y2, Y2
+	VPADDD       constants<>+896(SB), Y2, Y2
+	VMULPS       Y2, Y1, Y1
+	VADDPS       constants<>+896(SB), Y1, Y1
+	VBROADCASTSS constants<>+896(SB), Y2
+	VDIVPS       Y1, Y2, Y1
+	VMASKMOVPS   (SI)(R8*1), Y0, Y2
+	VMASKMOVPS   (DX)(R8*1), Y0, Y3
+	VMULPS       Y1, Y3, Y3
+	VBROADCASTSS constants<>+896(SB), Y4
+	VSUBPS       Y1, Y4, Y4
+	VMULPS       Y4, Y3, Y4
+	VADDPS       Y4, Y1, Y1
+	VMASKMOVPS   (BX)(R8*1), Y0, Y0
+	VMULPS       Y0, Y2, Y0
+	VMULPS       Y1, Y0, Y0
+	TESTQ        $0x00000020, DI
+	JZ           part4
+	VMOVUPS      Y0, (AX)(R8*1)
+	JMP          stored4
+
+part4:
+	LEAQ         (AX)(R8*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, DI
+	JZ           quarter4
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter4:
+	TESTQ     $0x00000008, DI
+	JZ        single4
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single4:
+	TESTQ  $0x00000004, DI
+	JZ     stored4
+	VMOVSS X1, (AX)
+
+stored4:
+	VMULPS  Y3, Y2, Y0
+	TESTQ   $0x00000020, DI
+	JZ      part5
+	VMOVUPS Y0, (CX)(R8*1)
+	JMP     stored5
+
+part5:
+	LEAQ         (CX)(R8*1), AX
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, DI
+	JZ           quarter5
+	VMOVUPS      X1, (AX)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, AX
+
+quarter5:
+	TESTQ     $0x00000008, DI
+	JZ        single5
+	VMOVLPS   X1, (AX)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, AX
+
+single5:
+	TESTQ  $0x00000004, DI
+	JZ     stored5
+	VMOVSS X1, (AX)
+
+stored5:
+done1:
+	VZEROUPPER
+	RET
+
 // func softmax256(e *float32, ld int, rows int, n int, grow int, scale float32, stats *float32)
 // Requires: AVX, AVX2, CMOV, FMA3
 TEXT ·softmax256(SB), NOSPLIT, $0-56
@@ -6059,7 +10299,7 @@ TEXT ·softmax256(SB), NOSPLIT, $0-56
 	MOVQ    n+24(FP), BX
 	MOVQ    grow+32(FP), SI
 	MOVQ    stats+48(FP), DI
-	VMOVUPS constants<>+1152(SB), Y0
+	VMOVUPS constants<>+1920(SB), Y0
 	SHLQ    $0x02, CX
 
 block1:
@@ -6194,14 +10434,14 @@ vectors2x5:
 	VMULPS       constants<>+384(SB), Y4, Y8
 	VMULPS       constants<>+384(SB), Y5, Y9
 	VMULPS       constants<>+384(SB), Y6, Y10
-	VADDPS       constants<>+1728(SB), Y7, Y7
-	VADDPS       constants<>+1728(SB), Y8, Y8
-	VADDPS       constants<>+1728(SB), Y9, Y9
-	VADDPS       constants<>+1728(SB), Y10, Y10
-	VSUBPS       constants<>+1728(SB), Y7, Y11
-	VSUBPS       constants<>+1728(SB), Y8, Y12
-	VSUBPS       constants<>+1728(SB), Y9, Y13
-	VSUBPS       constants<>+1728(SB), Y10, Y14
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VADDPS       constants<>+2432(SB), Y8, Y8
+	VADDPS       constants<>+2432(SB), Y9, Y9
+	VADDPS       constants<>+2432(SB), Y10, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VSUBPS       constants<>+2432(SB), Y8, Y12
+	VSUBPS       constants<>+2432(SB), Y9, Y13
+	VSUBPS       constants<>+2432(SB), Y10, Y14
 	VFNMADD231PS constants<>+448(SB), Y11, Y3
 	VFNMADD231PS constants<>+448(SB), Y12, Y4
 	VFNMADD231PS constants<>+448(SB), Y13, Y5
@@ -6266,18 +10506,18 @@ vectors2x5:
 	VPSLLD       $0x17, Y8, Y8
 	VPSLLD       $0x17, Y9, Y9
 	VPSLLD       $0x17, Y10, Y10
-	VPADDD       constants<>+1792(SB), Y7, Y7
-	VPADDD       constants<>+1792(SB), Y8, Y8
-	VPADDD       constants<>+1792(SB), Y9, Y9
-	VPADDD       constants<>+1792(SB), Y10, Y10
+	VPADDD       constants<>+2496(SB), Y7, Y7
+	VPADDD       constants<>+2496(SB), Y8, Y8
+	VPADDD       constants<>+2496(SB), Y9, Y9
+	VPADDD       constants<>+2496(SB), Y10, Y10
 	VMULPS       Y7, Y3, Y3
 	VMULPS       Y8, Y4, Y4
 	VMULPS       Y9, Y5, Y5
 	VMULPS       Y10, Y6, Y6
-	VMULPS       constants<>+1856(SB), Y3, Y3
-	VMULPS       constants<>+1856(SB), Y4, Y4
-	VMULPS       constants<>+1856(SB), Y5, Y5
-	VMULPS       constants<>+1856(SB), Y6, Y6
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMULPS       constants<>+2560(SB), Y4, Y4
+	VMULPS       constants<>+2560(SB), Y5, Y5
+	VMULPS       constants<>+2560(SB), Y6, Y6
 	VMOVUPS      Y3, (AX)(R8*1)
 	VMOVUPS      Y4, 32(AX)(R8*1)
 	VMOVUPS      Y5, 64(AX)(R8*1)
@@ -6309,10 +10549,10 @@ vectors1x5:
 	VMAXPS       Y4, Y5, Y4
 	VMULPS       constants<>+384(SB), Y3, Y5
 	VMULPS       constants<>+384(SB), Y4, Y6
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VADDPS       constants<>+1728(SB), Y6, Y6
-	VSUBPS       constants<>+1728(SB), Y5, Y7
-	VSUBPS       constants<>+1728(SB), Y6, Y8
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VSUBPS       constants<>+2432(SB), Y6, Y8
 	VFNMADD231PS constants<>+448(SB), Y7, Y3
 	VFNMADD231PS constants<>+448(SB), Y8, Y4
 	VMULPS       constants<>+512(SB), Y7, Y7
@@ -6345,12 +10585,12 @@ vectors1x5:
 	VADDPS       constants<>+896(SB), Y4, Y4
 	VPSLLD       $0x17, Y5, Y5
 	VPSLLD       $0x17, Y6, Y6
-	VPADDD       constants<>+1792(SB), Y5, Y5
-	VPADDD       constants<>+1792(SB), Y6, Y6
+	VPADDD       constants<>+2496(SB), Y5, Y5
+	VPADDD       constants<>+2496(SB), Y6, Y6
 	VMULPS       Y5, Y3, Y3
 	VMULPS       Y6, Y4, Y4
-	VMULPS       constants<>+1856(SB), Y3, Y3
-	VMULPS       constants<>+1856(SB), Y4, Y4
+	VMULPS       constants<>+2560(SB), Y3, Y3
+	VMULPS       constants<>+2560(SB), Y4, Y4
 	VMOVUPS      Y3, (AX)(R8*1)
 	VMOVUPS      Y4, 32(AX)(R8*1)
 	VADDPS       Y3, Y1, Y1
@@ -6382,10 +10622,10 @@ tail5:
 	VMAXPS       Y6, Y7, Y6
 	VMULPS       constants<>+384(SB), Y5, Y7
 	VMULPS       constants<>+384(SB), Y6, Y8
-	VADDPS       constants<>+1728(SB), Y7, Y7
-	VADDPS       constants<>+1728(SB), Y8, Y8
-	VSUBPS       constants<>+1728(SB), Y7, Y9
-	VSUBPS       constants<>+1728(SB), Y8, Y10
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VADDPS       constants<>+2432(SB), Y8, Y8
+	VSUBPS       constants<>+2432(SB), Y7, Y9
+	VSUBPS       constants<>+2432(SB), Y8, Y10
 	VFNMADD231PS constants<>+448(SB), Y9, Y5
 	VFNMADD231PS constants<>+448(SB), Y10, Y6
 	VMULPS       constants<>+512(SB), Y9, Y9
@@ -6418,12 +10658,12 @@ tail5:
 	VADDPS       constants<>+896(SB), Y6, Y6
 	VPSLLD       $0x17, Y7, Y7
 	VPSLLD       $0x17, Y8, Y8
-	VPADDD       constants<>+1792(SB), Y7, Y7
-	VPADDD       constants<>+1792(SB), Y8, Y8
+	VPADDD       constants<>+2496(SB), Y7, Y7
+	VPADDD       constants<>+2496(SB), Y8, Y8
 	VMULPS       Y7, Y5, Y5
 	VMULPS       Y8, Y6, Y6
-	VMULPS       constants<>+1856(SB), Y5, Y5
-	VMULPS       constants<>+1856(SB), Y6, Y6
+	VMULPS       constants<>+2560(SB), Y5, Y5
+	VMULPS       constants<>+2560(SB), Y6, Y6
 	VMOVUPS      Y5, (AX)(R8*1)
 	LEAQ         32(AX)(R8*1), R8
 	VMOVUPS      X6, X7
@@ -6465,8 +10705,8 @@ short5:
 	VBROADCASTSS constants<>+64(SB), Y5
 	VMAXPS       Y4, Y5, Y4
 	VMULPS       constants<>+384(SB), Y4, Y5
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VSUBPS       constants<>+1728(SB), Y5, Y6
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VSUBPS       constants<>+2432(SB), Y5, Y6
 	VFNMADD231PS constants<>+448(SB), Y6, Y4
 	VMULPS       constants<>+512(SB), Y6, Y6
 	VSUBPS       Y6, Y4, Y4
@@ -6483,9 +10723,9 @@ short5:
 	VADDPS       Y4, Y6, Y4
 	VADDPS       constants<>+896(SB), Y4, Y4
 	VPSLLD       $0x17, Y5, Y5
-	VPADDD       constants<>+1792(SB), Y5, Y5
+	VPADDD       constants<>+2496(SB), Y5, Y5
 	VMULPS       Y5, Y4, Y4
-	VMULPS       constants<>+1856(SB), Y4, Y4
+	VMULPS       constants<>+2560(SB), Y4, Y4
 	TESTQ        $0x00000020, R9
 	JZ           part7
 	VMOVUPS      Y4, (AX)(R8*1)
@@ -6586,14 +10826,14 @@ vectors2x2:
 	VMULPS       constants<>+384(SB), Y2, Y6
 	VMULPS       constants<>+384(SB), Y3, Y7
 	VMULPS       constants<>+384(SB), Y4, Y8
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VADDPS       constants<>+1728(SB), Y6, Y6
-	VADDPS       constants<>+1728(SB), Y7, Y7
-	VADDPS       constants<>+1728(SB), Y8, Y8
-	VSUBPS       constants<>+1728(SB), Y5, Y9
-	VSUBPS       constants<>+1728(SB), Y6, Y10
-	VSUBPS       constants<>+1728(SB), Y7, Y11
-	VSUBPS       constants<>+1728(SB), Y8, Y12
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VADDPS       constants<>+2432(SB), Y7, Y7
+	VADDPS       constants<>+2432(SB), Y8, Y8
+	VSUBPS       constants<>+2432(SB), Y5, Y9
+	VSUBPS       constants<>+2432(SB), Y6, Y10
+	VSUBPS       constants<>+2432(SB), Y7, Y11
+	VSUBPS       constants<>+2432(SB), Y8, Y12
 	VFNMADD231PS constants<>+448(SB), Y9, Y1
 	VFNMADD231PS constants<>+448(SB), Y10, Y2
 	VFNMADD231PS constants<>+448(SB), Y11, Y3
@@ -6742,10 +10982,10 @@ vectors1x2:
 	VMAXPS       Y2, Y3, Y2
 	VMULPS       constants<>+384(SB), Y1, Y3
 	VMULPS       constants<>+384(SB), Y2, Y4
-	VADDPS       constants<>+1728(SB), Y3, Y3
-	VADDPS       constants<>+1728(SB), Y4, Y4
-	VSUBPS       constants<>+1728(SB), Y3, Y5
-	VSUBPS       constants<>+1728(SB), Y4, Y6
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VADDPS       constants<>+2432(SB), Y4, Y4
+	VSUBPS       constants<>+2432(SB), Y3, Y5
+	VSUBPS       constants<>+2432(SB), Y4, Y6
 	VFNMADD231PS constants<>+448(SB), Y5, Y1
 	VFNMADD231PS constants<>+448(SB), Y6, Y2
 	VMULPS       constants<>+512(SB), Y5, Y5
@@ -6838,10 +11078,10 @@ tail2:
 	VMAXPS       Y4, Y5, Y4
 	VMULPS       constants<>+384(SB), Y3, Y5
 	VMULPS       constants<>+384(SB), Y4, Y6
-	VADDPS       constants<>+1728(SB), Y5, Y5
-	VADDPS       constants<>+1728(SB), Y6, Y6
-	VSUBPS       constants<>+1728(SB), Y5, Y7
-	VSUBPS       constants<>+1728(SB), Y6, Y8
+	VADDPS       constants<>+2432(SB), Y5, Y5
+	VADDPS       constants<>+2432(SB), Y6, Y6
+	VSUBPS       constants<>+2432(SB), Y5, Y7
+	VSUBPS       constants<>+2432(SB), Y6, Y8
 	VFNMADD231PS constants<>+448(SB), Y7, Y3
 	VFNMADD231PS constants<>+448(SB), Y8, Y4
 	VMULPS       constants<>+512(SB), Y7, Y7
@@ -6961,8 +11201,8 @@ short2:
 	VBROADCASTSS constants<>+64(SB), Y3
 	VMAXPS       Y2, Y3, Y2
 	VMULPS       constants<>+384(SB), Y2, Y3
-	VADDPS       constants<>+1728(SB), Y3, Y3
-	VSUBPS       constants<>+1728(SB), Y3, Y4
+	VADDPS       constants<>+2432(SB), Y3, Y3
+	VSUBPS       constants<>+2432(SB), Y3, Y4
 	VFNMADD231PS constants<>+448(SB), Y4, Y2
 	VMULPS       constants<>+512(SB), Y4, Y4
 	VSUBPS       Y4, Y2, Y2
@@ -7247,9 +11487,9 @@ done2:
 	VZEROUPPER
 	RET
 
-// func layerNorm256(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32)
+// func layerNorm256(y *float32, mean *float32, rstd *float32, x *float32, gamma *float32, beta *float32, rows int, cols int, n float32, eps float32)
 // Requires: AVX, AVX2, MMX+
-TEXT ·layerNorm256(SB), NOSPLIT, $0-68
+TEXT ·layerNorm256(SB), NOSPLIT, $0-72
 	MOVQ y+0(FP), AX
 	MOVQ mean+8(FP), CX
 	MOVQ rstd+16(FP), DX
@@ -7530,7 +11770,7 @@ done3:
 	VPERMILPS    $0x01, X5, X4
 	VADDPS       X4, X5, X5
 	VDIVSS       n+64(FP), X5, X5
-	VADDSS       constants<>+1280(SB), X5, X5
+	VADDSS       eps+68(FP), X5, X5
 	VSQRTSS      X5, X5, X5
 	VMOVSS       constants<>+896(SB), X4
 	VDIVSS       X5, X4, X4
@@ -7544,7 +11784,7 @@ done3:
 	VPERMILPS    $0x01, X6, X5
 	VADDPS       X5, X6, X6
 	VDIVSS       n+64(FP), X6, X6
-	VADDSS       constants<>+1280(SB), X6, X6
+	VADDSS       eps+68(FP), X6, X6
 	VSQRTSS      X6, X6, X6
 	VMOVSS       constants<>+896(SB), X5
 	VDIVSS       X6, X5, X5
@@ -7558,7 +11798,7 @@ done3:
 	VPERMILPS    $0x01, X7, X6
 	VADDPS       X6, X7, X7
 	VDIVSS       n+64(FP), X7, X7
-	VADDSS       constants<>+1280(SB), X7, X7
+	VADDSS       eps+68(FP), X7, X7
 	VSQRTSS      X7, X7, X7
 	VMOVSS       constants<>+896(SB), X6
 	VDIVSS       X7, X6, X6
@@ -7572,7 +11812,7 @@ done3:
 	VPERMILPS    $0x01, X8, X7
 	VADDPS       X7, X8, X8
 	VDIVSS       n+64(FP), X8, X8
-	VADDSS       constants<>+1280(SB), X8, X8
+	VADDSS       eps+68(FP), X8, X8
 	VSQRTSS      X8, X8, X8
 	VMOVSS       constants<>+896(SB), X7
 	VDIVSS       X8, X7, X7
@@ -8062,7 +12302,7 @@ done14:
 	VPERMILPS    $0x01, X2, X1
 	VADDPS       X1, X2, X2
 	VDIVSS       n+64(FP), X2, X2
-	VADDSS       constants<>+1280(SB), X2, X2
+	VADDSS       eps+68(FP), X2, X2
 	VSQRTSS      X2, X2, X2
 	VMOVSS       constants<>+896(SB), X1
 	VDIVSS       X2, X1, X1
@@ -10267,6 +14507,736 @@ done1:
 	VZEROUPPER
 	RET
 
+// func rmsNorm256(y *float32, rstd *float32, x *float32, gamma *float32, rows int, cols int, n float32, eps float32)
+// Requires: AVX, AVX2
+TEXT ·rmsNorm256(SB), NOSPLIT, $0-56
+	MOVQ y+0(FP), AX
+	MOVQ rstd+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ gamma+24(FP), BX
+	MOVQ rows+32(FP), SI
+	MOVQ cols+40(FP), DI
+
+rows1:
+	VMOVUPS constants<>+0(SB), Y0
+	VMOVUPS constants<>+0(SB), Y1
+	XORQ    R8, R8
+	MOVQ    DI, R9
+	SUBQ    $0x10, R9
+	JLT     tail2
+
+vectors1x2:
+	VMOVUPS (DX)(R8*1), Y2
+	VMOVUPS 32(DX)(R8*1), Y3
+	VMULPS  Y2, Y2, Y2
+	VMULPS  Y3, Y3, Y3
+	VADDPS  Y2, Y0, Y0
+	VADDPS  Y3, Y1, Y1
+	ADDQ    $0x00000040, R8
+	SUBQ    $0x10, R9
+	JGE     vectors1x2
+
+tail2:
+	ADDQ       $0x10, R9
+	JZ         done2
+	CMPQ       R9, $0x08
+	JLE        short2
+	LEAQ       masks<>+64(SB), R10
+	SHLQ       $0x02, R9
+	SUBQ       R9, R10
+	VMOVUPS    (R10), Y2
+	VMOVUPS    32(R10), Y3
+	VMASKMOVPS (DX)(R8*1), Y2, Y2
+	VMASKMOVPS 32(DX)(R8*1), Y3, Y3
+	VMULPS     Y2, Y2, Y2
+	VMULPS     Y3, Y3, Y3
+	VADDPS     Y2, Y0, Y0
+	VADDPS     Y3, Y1, Y1
+	JMP        done2
+
+short2:
+	LEAQ       masks<>+64(SB), R10
+	SHLQ       $0x02, R9
+	SUBQ       R9, R10
+	VMOVUPS    (R10), Y2
+	VMASKMOVPS (DX)(R8*1), Y2, Y2
+	VMULPS     Y2, Y2, Y2
+	VADDPS     Y2, Y0, Y0
+
+done2:
+	VADDPS       Y1, Y0, Y0
+	VEXTRACTF128 $0x01, Y0, X1
+	VADDPS       X1, X0, X1
+	VPERMILPS    $0x0e, X1, X0
+	VADDPS       X0, X1, X1
+	VPERMILPS    $0x01, X1, X0
+	VADDPS       X0, X1, X1
+	VDIVSS       n+48(FP), X1, X1
+	VADDSS       eps+52(FP), X1, X1
+	VSQRTSS      X1, X1, X1
+	VMOVSS       constants<>+896(SB), X0
+	VDIVSS       X1, X0, X0
+	VMOVSS       X0, (CX)
+	VBROADCASTSS X0, Y0
+	XORQ         R8, R8
+	MOVQ         DI, R9
+	SUBQ         $0x10, R9
+	JLT          tail3
+
+vectors1x3:
+	VMOVUPS (DX)(R8*1), Y1
+	VMOVUPS 32(DX)(R8*1), Y2
+	VMULPS  Y0, Y1, Y1
+	VMULPS  Y0, Y2, Y2
+	VMOVUPS (BX)(R8*1), Y3
+	VMOVUPS 32(BX)(R8*1), Y4
+	VMULPS  Y3, Y1, Y1
+	VMULPS  Y4, Y2, Y2
+	VMOVUPS Y1, (AX)(R8*1)
+	VMOVUPS Y2, 32(AX)(R8*1)
+	ADDQ    $0x00000040, R8
+	SUBQ    $0x10, R9
+	JGE     vectors1x3
+
+tail3:
+	ADDQ         $0x10, R9
+	JZ           done3
+	CMPQ         R9, $0x08
+	JLE          short3
+	LEAQ         masks<>+64(SB), R10
+	SHLQ         $0x02, R9
+	SUBQ         R9, R10
+	VMOVUPS      (R10), Y1
+	VMOVUPS      32(R10), Y2
+	VMASKMOVPS   (DX)(R8*1), Y1, Y3
+	VMASKMOVPS   32(DX)(R8*1), Y2, Y4
+	VMULPS       Y0, Y3, Y3
+	VMULPS       Y0, Y4, Y0
+	VMASKMOVPS   (BX)(R8*1), Y1, Y1
+	VMASKMOVPS   32(BX)(R8*1), Y2, Y2
+	VMULPS       Y1, Y3, Y1
+	VMULPS       Y2, Y0, Y0
+	VMOVUPS      Y1, (AX)(R8*1)
+	LEAQ         32(AX)(R8*1), R8
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R9
+	JZ           quarter4
+	VMOVUPS      X1, (R8)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R8
+
+quarter4:
+	TESTQ     $0x00000008, R9
+	JZ        single4
+	VMOVLPS   X1, (R8)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R8
+
+single4:
+	TESTQ  $0x00000004, R9
+	JZ     stored4
+	VMOVSS X1, (R8)
+
+stored4:
+	JMP done3
+
+short3:
+	LEAQ       masks<>+64(SB), R10
+	SHLQ       $0x02, R9
+	SUBQ       R9, R10
+	VMOVUPS    (R10), Y1
+	VMASKMOVPS (DX)(R8*1), Y1, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (BX)(R8*1), Y1, Y1
+	VMULPS     Y1, Y0, Y0
+	TESTQ      $0x00000020, R9
+	JZ         part5
+	VMOVUPS    Y0, (AX)(R8*1)
+	JMP        stored5
+
+part5:
+	LEAQ         (AX)(R8*1), R8
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R9
+	JZ           quarter5
+	VMOVUPS      X1, (R8)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R8
+
+quarter5:
+	TESTQ     $0x00000008, R9
+	JZ        single5
+	VMOVLPS   X1, (R8)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R8
+
+single5:
+	TESTQ  $0x00000004, R9
+	JZ     stored5
+	VMOVSS X1, (R8)
+
+stored5:
+done3:
+	ADDQ $0x04, CX
+	LEAQ (DX)(DI*4), DX
+	LEAQ (AX)(DI*4), AX
+	DECQ SI
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rmsNormBackward256(dx *float32, dy *float32, x *float32, rstd *float32, gamma *float32, rows int, cols int, n float32)
+// Requires: AVX, AVX2
+TEXT ·rmsNormBackward256(SB), NOSPLIT, $0-60
+	MOVQ dx+0(FP), AX
+	MOVQ dy+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ rstd+24(FP), BX
+	MOVQ gamma+32(FP), SI
+	MOVQ rows+40(FP), DI
+	MOVQ cols+48(FP), R8
+
+rows1:
+	VBROADCASTSS (BX), Y0
+	VMOVUPS      constants<>+0(SB), Y1
+	VMOVUPS      constants<>+0(SB), Y2
+	XORQ         R9, R9
+	MOVQ         R8, R10
+	SUBQ         $0x10, R10
+	JLT          tail2
+
+vectors1x2:
+	VMOVUPS (CX)(R9*1), Y3
+	VMOVUPS 32(CX)(R9*1), Y4
+	VMOVUPS (SI)(R9*1), Y5
+	VMOVUPS 32(SI)(R9*1), Y6
+	VMULPS  Y5, Y3, Y3
+	VMULPS  Y6, Y4, Y4
+	VMOVUPS (DX)(R9*1), Y5
+	VMOVUPS 32(DX)(R9*1), Y6
+	VMULPS  Y0, Y5, Y5
+	VMULPS  Y0, Y6, Y6
+	VMULPS  Y5, Y3, Y3
+	VMULPS  Y6, Y4, Y4
+	VADDPS  Y3, Y1, Y1
+	VADDPS  Y4, Y2, Y2
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x2
+
+tail2:
+	ADDQ       $0x10, R10
+	JZ         done2
+	CMPQ       R10, $0x08
+	JLE        short2
+	LEAQ       masks<>+64(SB), R11
+	SHLQ       $0x02, R10
+	SUBQ       R10, R11
+	VMOVUPS    (R11), Y3
+	VMOVUPS    32(R11), Y4
+	VMASKMOVPS (CX)(R9*1), Y3, Y5
+	VMASKMOVPS 32(CX)(R9*1), Y4, Y6
+	VMASKMOVPS (SI)(R9*1), Y3, Y7
+	VMASKMOVPS 32(SI)(R9*1), Y4, Y8
+	VMULPS     Y7, Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VMASKMOVPS (DX)(R9*1), Y3, Y7
+	VMASKMOVPS 32(DX)(R9*1), Y4, Y8
+	VMULPS     Y0, Y7, Y7
+	VMULPS     Y0, Y8, Y8
+	VMULPS     Y7, Y5, Y5
+	VMULPS     Y8, Y6, Y6
+	VANDPS     Y3, Y5, Y3
+	VANDPS     Y4, Y6, Y4
+	VADDPS     Y3, Y1, Y1
+	VADDPS     Y4, Y2, Y2
+	JMP        done2
+
+short2:
+	LEAQ       masks<>+64(SB), R11
+	SHLQ       $0x02, R10
+	SUBQ       R10, R11
+	VMOVUPS    (R11), Y3
+	VMASKMOVPS (CX)(R9*1), Y3, Y4
+	VMASKMOVPS (SI)(R9*1), Y3, Y5
+	VMULPS     Y5, Y4, Y4
+	VMASKMOVPS (DX)(R9*1), Y3, Y5
+	VMULPS     Y0, Y5, Y5
+	VMULPS     Y5, Y4, Y4
+	VANDPS     Y3, Y4, Y3
+	VADDPS     Y3, Y1, Y1
+
+done2:
+	VADDPS       Y2, Y1, Y1
+	VEXTRACTF128 $0x01, Y1, X2
+	VADDPS       X2, X1, X2
+	VPERMILPS    $0x0e, X2, X1
+	VADDPS       X1, X2, X2
+	VPERMILPS    $0x01, X2, X1
+	VADDPS       X1, X2, X2
+	VDIVSS       n+56(FP), X2, X2
+	VBROADCASTSS X2, Y1
+	XORQ         R9, R9
+	MOVQ         R8, R10
+	SUBQ         $0x10, R10
+	JLT          tail3
+
+vectors1x3:
+	VMOVUPS (CX)(R9*1), Y2
+	VMOVUPS 32(CX)(R9*1), Y3
+	VMOVUPS (SI)(R9*1), Y4
+	VMOVUPS 32(SI)(R9*1), Y5
+	VMULPS  Y4, Y2, Y2
+	VMULPS  Y5, Y3, Y3
+	VMOVUPS (DX)(R9*1), Y4
+	VMOVUPS 32(DX)(R9*1), Y5
+	VMULPS  Y0, Y4, Y4
+	VMULPS  Y0, Y5, Y5
+	VMULPS  Y1, Y4, Y4
+	VMULPS  Y1, Y5, Y5
+	VSUBPS  Y4, Y2, Y2
+	VSUBPS  Y5, Y3, Y3
+	VMULPS  Y0, Y2, Y2
+	VMULPS  Y0, Y3, Y3
+	VMOVUPS Y2, (AX)(R9*1)
+	VMOVUPS Y3, 32(AX)(R9*1)
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x3
+
+tail3:
+	ADDQ         $0x10, R10
+	JZ           done3
+	CMPQ         R10, $0x08
+	JLE          short3
+	LEAQ         masks<>+64(SB), R11
+	SHLQ         $0x02, R10
+	SUBQ         R10, R11
+	VMOVUPS      (R11), Y2
+	VMOVUPS      32(R11), Y3
+	VMASKMOVPS   (CX)(R9*1), Y2, Y4
+	VMASKMOVPS   32(CX)(R9*1), Y3, Y5
+	VMASKMOVPS   (SI)(R9*1), Y2, Y6
+	VMASKMOVPS   32(SI)(R9*1), Y3, Y7
+	VMULPS       Y6, Y4, Y4
+	VMULPS       Y7, Y5, Y5
+	VMASKMOVPS   (DX)(R9*1), Y2, Y2
+	VMASKMOVPS   32(DX)(R9*1), Y3, Y3
+	VMULPS       Y0, Y2, Y2
+	VMULPS       Y0, Y3, Y3
+	VMULPS       Y1, Y2, Y2
+	VMULPS       Y1, Y3, Y1
+	VSUBPS       Y2, Y4, Y2
+	VSUBPS       Y1, Y5, Y1
+	VMULPS       Y0, Y2, Y2
+	VMULPS       Y0, Y1, Y0
+	VMOVUPS      Y2, (AX)(R9*1)
+	LEAQ         32(AX)(R9*1), R9
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R10
+	JZ           quarter4
+	VMOVUPS      X1, (R9)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R9
+
+quarter4:
+	TESTQ     $0x00000008, R10
+	JZ        single4
+	VMOVLPS   X1, (R9)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R9
+
+single4:
+	TESTQ  $0x00000004, R10
+	JZ     stored4
+	VMOVSS X1, (R9)
+
+stored4:
+	JMP done3
+
+short3:
+	LEAQ       masks<>+64(SB), R11
+	SHLQ       $0x02, R10
+	SUBQ       R10, R11
+	VMOVUPS    (R11), Y2
+	VMASKMOVPS (CX)(R9*1), Y2, Y3
+	VMASKMOVPS (SI)(R9*1), Y2, Y4
+	VMULPS     Y4, Y3, Y3
+	VMASKMOVPS (DX)(R9*1), Y2, Y2
+	VMULPS     Y0, Y2, Y2
+	VMULPS     Y1, Y2, Y1
+	VSUBPS     Y1, Y3, Y1
+	VMULPS     Y0, Y1, Y0
+	TESTQ      $0x00000020, R10
+	JZ         part5
+	VMOVUPS    Y0, (AX)(R9*1)
+	JMP        stored5
+
+part5:
+	LEAQ         (AX)(R9*1), R9
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R10
+	JZ           quarter5
+	VMOVUPS      X1, (R9)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R9
+
+quarter5:
+	TESTQ     $0x00000008, R10
+	JZ        single5
+	VMOVLPS   X1, (R9)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R9
+
+single5:
+	TESTQ  $0x00000004, R10
+	JZ     stored5
+	VMOVSS X1, (R9)
+
+stored5:
+done3:
+	ADDQ $0x04, BX
+	LEAQ (AX)(R8*4), AX
+	LEAQ (CX)(R8*4), CX
+	LEAQ (DX)(R8*4), DX
+	DECQ DI
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rmsColumns256(dgamma *float32, dy *float32, x *float32, rstd *float32, cols int, stride int, rows int)
+// Requires: AVX
+TEXT ·rmsColumns256(SB), NOSPLIT, $0-56
+	MOVQ dgamma+0(FP), AX
+	MOVQ dy+8(FP), CX
+	MOVQ x+16(FP), DX
+	MOVQ rstd+24(FP), BX
+	MOVQ cols+32(FP), SI
+	MOVQ stride+40(FP), DI
+	MOVQ rows+48(FP), R8
+
+rows1:
+	VBROADCASTSS (BX), Y0
+	XORQ         R9, R9
+	MOVQ         SI, R10
+	SUBQ         $0x10, R10
+	JLT          tail2
+
+vectors1x2:
+	VMOVUPS (DX)(R9*1), Y1
+	VMOVUPS 32(DX)(R9*1), Y2
+	VMULPS  Y0, Y1, Y1
+	VMULPS  Y0, Y2, Y2
+	VMOVUPS (CX)(R9*1), Y3
+	VMOVUPS 32(CX)(R9*1), Y4
+	VMULPS  Y3, Y1, Y1
+	VMULPS  Y4, Y2, Y2
+	VMOVUPS (AX)(R9*1), Y3
+	VMOVUPS 32(AX)(R9*1), Y4
+	VADDPS  Y1, Y3, Y1
+	VADDPS  Y2, Y4, Y2
+	VMOVUPS Y1, (AX)(R9*1)
+	VMOVUPS Y2, 32(AX)(R9*1)
+	ADDQ    $0x00000040, R9
+	SUBQ    $0x10, R10
+	JGE     vectors1x2
+
+tail2:
+	ADDQ         $0x10, R10
+	JZ           done2
+	CMPQ         R10, $0x08
+	JLE          short2
+	LEAQ         masks<>+64(SB), R11
+	SHLQ         $0x02, R10
+	SUBQ         R10, R11
+	VMOVUPS      (R11), Y1
+	VMOVUPS      32(R11), Y2
+	VMASKMOVPS   (DX)(R9*1), Y1, Y3
+	VMASKMOVPS   32(DX)(R9*1), Y2, Y4
+	VMULPS       Y0, Y3, Y3
+	VMULPS       Y0, Y4, Y0
+	VMASKMOVPS   (CX)(R9*1), Y1, Y4
+	VMASKMOVPS   32(CX)(R9*1), Y2, Y5
+	VMULPS       Y4, Y3, Y3
+	VMULPS       Y5, Y0, Y0
+	VMASKMOVPS   (AX)(R9*1), Y1, Y1
+	VMASKMOVPS   32(AX)(R9*1), Y2, Y2
+	VADDPS       Y3, Y1, Y1
+	VADDPS       Y0, Y2, Y0
+	VMOVUPS      Y1, (AX)(R9*1)
+	LEAQ         32(AX)(R9*1), R9
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R10
+	JZ           quarter3
+	VMOVUPS      X1, (R9)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R9
+
+quarter3:
+	TESTQ     $0x00000008, R10
+	JZ        single3
+	VMOVLPS   X1, (R9)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R9
+
+single3:
+	TESTQ  $0x00000004, R10
+	JZ     stored3
+	VMOVSS X1, (R9)
+
+stored3:
+	JMP done2
+
+short2:
+	LEAQ       masks<>+64(SB), R11
+	SHLQ       $0x02, R10
+	SUBQ       R10, R11
+	VMOVUPS    (R11), Y1
+	VMASKMOVPS (DX)(R9*1), Y1, Y2
+	VMULPS     Y0, Y2, Y0
+	VMASKMOVPS (CX)(R9*1), Y1, Y2
+	VMULPS     Y2, Y0, Y0
+	VMASKMOVPS (AX)(R9*1), Y1, Y1
+	VADDPS     Y0, Y1, Y0
+	TESTQ      $0x00000020, R10
+	JZ         part4
+	VMOVUPS    Y0, (AX)(R9*1)
+	JMP        stored4
+
+part4:
+	LEAQ         (AX)(R9*1), R9
+	VMOVUPS      X0, X1
+	TESTQ        $0x00000010, R10
+	JZ           quarter4
+	VMOVUPS      X1, (R9)
+	VEXTRACTF128 $0x01, Y0, X1
+	ADDQ         $0x10, R9
+
+quarter4:
+	TESTQ     $0x00000008, R10
+	JZ        single4
+	VMOVLPS   X1, (R9)
+	VPERMILPS $0x0e, X1, X1
+	ADDQ      $0x08, R9
+
+single4:
+	TESTQ  $0x00000004, R10
+	JZ     stored4
+	VMOVSS X1, (R9)
+
+stored4:
+done2:
+	ADDQ $0x04, BX
+	LEAQ (CX)(DI*4), CX
+	LEAQ (DX)(DI*4), DX
+	DECQ R8
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
+// func rope256(x *float32, angles *float32, heads int, half int, sign float32)
+// Requires: AVX
+TEXT ·rope256(SB), NOSPLIT, $0-36
+	MOVQ         x+0(FP), AX
+	MOVQ         angles+8(FP), CX
+	MOVQ         heads+16(FP), DX
+	MOVQ         half+24(FP), BX
+	VBROADCASTSS sign+32(FP), Y0
+	LEAQ         (CX)(BX*4), R9
+
+rows1:
+	LEAQ (AX)(BX*4), R8
+	XORQ SI, SI
+	MOVQ BX, DI
+	SUBQ $0x10, DI
+	JLT  tail2
+
+vectors1x2:
+	VMOVUPS (AX)(SI*1), Y1
+	VMOVUPS (R8)(SI*1), Y2
+	VMOVUPS (CX)(SI*1), Y3
+	VMOVUPS (R9)(SI*1), Y4
+	VMULPS  Y0, Y4, Y4
+	VMULPS  Y3, Y1, Y5
+	VMULPS  Y4, Y2, Y6
+	VSUBPS  Y6, Y5, Y5
+	VMOVUPS Y5, (AX)(SI*1)
+	VMULPS  Y3, Y2, Y2
+	VMULPS  Y4, Y1, Y1
+	VADDPS  Y1, Y2, Y1
+	VMOVUPS Y1, (R8)(SI*1)
+	VMOVUPS 32(AX)(SI*1), Y1
+	VMOVUPS 32(R8)(SI*1), Y2
+	VMOVUPS 32(CX)(SI*1), Y3
+	VMOVUPS 32(R9)(SI*1), Y4
+	VMULPS  Y0, Y4, Y4
+	VMULPS  Y3, Y1, Y5
+	VMULPS  Y4, Y2, Y6
+	VSUBPS  Y6, Y5, Y5
+	VMOVUPS Y5, 32(AX)(SI*1)
+	VMULPS  Y3, Y2, Y2
+	VMULPS  Y4, Y1, Y1
+	VADDPS  Y1, Y2, Y1
+	VMOVUPS Y1, 32(R8)(SI*1)
+	ADDQ    $0x00000040, SI
+	SUBQ    $0x10, DI
+	JGE     vectors1x2
+
+tail2:
+	ADDQ         $0x10, DI
+	JZ           done2
+	CMPQ         DI, $0x08
+	JLE          short2
+	LEAQ         masks<>+64(SB), R10
+	SHLQ         $0x02, DI
+	SUBQ         DI, R10
+	VMOVUPS      (R10), Y1
+	VMOVUPS      32(R10), Y2
+	VMASKMOVPS   (AX)(SI*1), Y1, Y3
+	VMASKMOVPS   (R8)(SI*1), Y1, Y4
+	VMASKMOVPS   (CX)(SI*1), Y1, Y5
+	VMASKMOVPS   (R9)(SI*1), Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VMULPS       Y5, Y3, Y6
+	VMULPS       Y1, Y4, Y7
+	VSUBPS       Y7, Y6, Y6
+	VMOVUPS      Y6, (AX)(SI*1)
+	VMULPS       Y5, Y4, Y4
+	VMULPS       Y1, Y3, Y1
+	VADDPS       Y1, Y4, Y1
+	VMOVUPS      Y1, (R8)(SI*1)
+	VMASKMOVPS   32(AX)(SI*1), Y2, Y1
+	VMASKMOVPS   32(R8)(SI*1), Y2, Y3
+	VMASKMOVPS   32(CX)(SI*1), Y2, Y4
+	VMASKMOVPS   32(R9)(SI*1), Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VMULPS       Y4, Y1, Y5
+	VMULPS       Y2, Y3, Y6
+	VSUBPS       Y6, Y5, Y5
+	LEAQ         32(AX)(SI*1), AX
+	VMOVUPS      X5, X6
+	TESTQ        $0x00000010, DI
+	JZ           quarter3
+	VMOVUPS      X6, (AX)
+	VEXTRACTF128 $0x01, Y5, X6
+	ADDQ         $0x10, AX
+
+quarter3:
+	TESTQ     $0x00000008, DI
+	JZ        single3
+	VMOVLPS   X6, (AX)
+	VPERMILPS $0x0e, X6, X6
+	ADDQ      $0x08, AX
+
+single3:
+	TESTQ  $0x00000004, DI
+	JZ     stored3
+	VMOVSS X6, (AX)
+
+stored3:
+	VMULPS       Y4, Y3, Y3
+	VMULPS       Y2, Y1, Y1
+	VADDPS       Y1, Y3, Y1
+	LEAQ         32(R8)(SI*1), AX
+	VMOVUPS      X1, X2
+	TESTQ        $0x00000010, DI
+	JZ           quarter4
+	VMOVUPS      X2, (AX)
+	VEXTRACTF128 $0x01, Y1, X2
+	ADDQ         $0x10, AX
+
+quarter4:
+	TESTQ     $0x00000008, DI
+	JZ        single4
+	VMOVLPS   X2, (AX)
+	VPERMILPS $0x0e, X2, X2
+	ADDQ      $0x08, AX
+
+single4:
+	TESTQ  $0x00000004, DI
+	JZ     stored4
+	VMOVSS X2, (AX)
+
+stored4:
+	JMP done2
+
+short2:
+	LEAQ       masks<>+64(SB), R10
+	SHLQ       $0x02, DI
+	SUBQ       DI, R10
+	VMOVUPS    (R10), Y1
+	VMASKMOVPS (AX)(SI*1), Y1, Y2
+	VMASKMOVPS (R8)(SI*1), Y1, Y3
+	VMASKMOVPS (CX)(SI*1), Y1, Y4
+	VMASKMOVPS (R9)(SI*1), Y1, Y1
+	VMULPS     Y0, Y1, Y1
+	VMULPS     Y4, Y2, Y5
+	VMULPS     Y1, Y3, Y6
+	VSUBPS     Y6, Y5, Y5
+	TESTQ      $0x00000020, DI
+	JZ         part5
+	VMOVUPS    Y5, (AX)(SI*1)
+	JMP        stored5
+
+part5:
+	LEAQ         (AX)(SI*1), AX
+	VMOVUPS      X5, X6
+	TESTQ        $0x00000010, DI
+	JZ           quarter5
+	VMOVUPS      X6, (AX)
+	VEXTRACTF128 $0x01, Y5, X6
+	ADDQ         $0x10, AX
+
+quarter5:
+	TESTQ     $0x00000008, DI
+	JZ        single5
+	VMOVLPS   X6, (AX)
+	VPERMILPS $0x0e, X6, X6
+	ADDQ      $0x08, AX
+
+single5:
+	TESTQ  $0x00000004, DI
+	JZ     stored5
+	VMOVSS X6, (AX)
+
+stored5:
+	VMULPS  Y4, Y3, Y3
+	VMULPS  Y1, Y2, Y1
+	VADDPS  Y1, Y3, Y1
+	TESTQ   $0x00000020, DI
+	JZ      part6
+	VMOVUPS Y1, (R8)(SI*1)
+	JMP     stored6
+
+part6:
+	LEAQ         (R8)(SI*1), AX
+	VMOVUPS      X1, X2
+	TESTQ        $0x00000010, DI
+	JZ           quarter6
+	VMOVUPS      X2, (AX)
+	VEXTRACTF128 $0x01, Y1, X2
+	ADDQ         $0x10, AX
+
+quarter6:
+	TESTQ     $0x00000008, DI
+	JZ        single6
+	VMOVLPS   X2, (AX)
+	VPERMILPS $0x0e, X2, X2
+	ADDQ      $0x08, AX
+
+single6:
+	TESTQ  $0x00000004, DI
+	JZ     stored6
+	VMOVSS X2, (AX)
+
+stored6:
+done2:
+	LEAQ (R8)(BX*4), AX
+	DECQ DX
+	JNZ  rows1
+	VZEROUPPER
+	RET
+
 // func maxAbs256(x *float32, n int) uint32
 // Requires: AVX, AVX2
 TEXT ·maxAbs256(SB), NOSPLIT, $0-20
@@ -10281,8 +15251,8 @@ TEXT ·maxAbs256(SB), NOSPLIT, $0-20
 vectors1x1:
 	VMOVUPS (AX)(DX*1), Y2
 	VMOVUPS 32(AX)(DX*1), Y3
-	VPAND   constants<>+1344(SB), Y2, Y2
-	VPAND   constants<>+1344(SB), Y3, Y3
+	VPAND   constants<>+2048(SB), Y2, Y2
+	VPAND   constants<>+2048(SB), Y3, Y3
 	VPMAXUD Y2, Y0, Y0
 	VPMAXUD Y3, Y1, Y1
 	ADDQ    $0x00000040, DX
@@ -10301,8 +15271,8 @@ tail1:
 	VMOVUPS    32(BX), Y3
 	VMASKMOVPS (AX)(DX*1), Y2, Y2
 	VMASKMOVPS 32(AX)(DX*1), Y3, Y3
-	VPAND      constants<>+1344(SB), Y2, Y2
-	VPAND      constants<>+1344(SB), Y3, Y3
+	VPAND      constants<>+2048(SB), Y2, Y2
+	VPAND      constants<>+2048(SB), Y3, Y3
 	VPMAXUD    Y2, Y0, Y0
 	VPMAXUD    Y3, Y1, Y1
 	JMP        done1
@@ -10313,7 +15283,7 @@ short1:
 	SUBQ       CX, BX
 	VMOVUPS    (BX), Y2
 	VMASKMOVPS (AX)(DX*1), Y2, Y2
-	VPAND      constants<>+1344(SB), Y2, Y2
+	VPAND      constants<>+2048(SB), Y2, Y2
 	VPMAXUD    Y2, Y0, Y0
 
 done1:
@@ -10337,8 +15307,8 @@ TEXT ·quantize256(SB), NOSPLIT, $0-32
 	MOVQ         n+16(FP), DX
 	VBROADCASTSS a+24(FP), Y0
 	VBROADCASTSS b+28(FP), Y1
-	VMOVUPS      constants<>+1408(SB), Y2
-	VMOVUPS      constants<>+1472(SB), Y3
+	VMOVUPS      constants<>+2112(SB), Y2
+	VMOVUPS      constants<>+2176(SB), Y3
 	VMOVUPS      constants<>+0(SB), Y4
 	XORQ         BX, BX
 	SUBQ         $0x10, DX
@@ -10996,7 +15966,7 @@ TEXT ·toBF16256(SB), NOSPLIT, $0-24
 	MOVQ    y+0(FP), AX
 	MOVQ    x+8(FP), CX
 	MOVQ    n+16(FP), DX
-	VMOVUPS constants<>+1536(SB), Y0
+	VMOVUPS constants<>+2240(SB), Y0
 	XORQ    BX, BX
 
 wholes1:
@@ -11004,10 +15974,10 @@ wholes1:
 	VMOVUPS   32(CX)(BX*1), Y2
 	VPSRLD    $0x10, Y1, Y3
 	VPSRLD    $0x10, Y2, Y4
-	VPAND     constants<>+1600(SB), Y3, Y3
-	VPAND     constants<>+1600(SB), Y4, Y4
-	VPADDD    constants<>+1664(SB), Y1, Y5
-	VPADDD    constants<>+1664(SB), Y2, Y6
+	VPAND     constants<>+2304(SB), Y3, Y3
+	VPAND     constants<>+2304(SB), Y4, Y4
+	VPADDD    constants<>+2368(SB), Y1, Y5
+	VPADDD    constants<>+2368(SB), Y2, Y6
 	VPADDD    Y3, Y5, Y3
 	VPADDD    Y4, Y6, Y4
 	VCMPPS    $0x03, Y1, Y1, Y1
@@ -11336,199 +16306,375 @@ DATA constants<>+1136(SB)/4, $0x3e5b33b6
 DATA constants<>+1140(SB)/4, $0x3e5b33b6
 DATA constants<>+1144(SB)/4, $0x3e5b33b6
 DATA constants<>+1148(SB)/4, $0x3e5b33b6
-DATA constants<>+1152(SB)/4, $0xff800000
-DATA constants<>+1156(SB)/4, $0xff800000
-DATA constants<>+1160(SB)/4, $0xff800000
-DATA constants<>+1164(SB)/4, $0xff800000
-DATA constants<>+1168(SB)/4, $0xff800000
-DATA constants<>+1172(SB)/4, $0xff800000
-DATA constants<>+1176(SB)/4, $0xff800000
-DATA constants<>+1180(SB)/4, $0xff800000
-DATA constants<>+1184(SB)/4, $0xff800000
-DATA constants<>+1188(SB)/4, $0xff800000
-DATA constants<>+1192(SB)/4, $0xff800000
-DATA constants<>+1196(SB)/4, $0xff800000
-DATA constants<>+1200(SB)/4, $0xff800000
-DATA constants<>+1204(SB)/4, $0xff800000
-DATA constants<>+1208(SB)/4, $0xff800000
-DATA constants<>+1212(SB)/4, $0xff800000
-DATA constants<>+1216(SB)/4, $0x7f800000
-DATA constants<>+1220(SB)/4, $0x7f800000
-DATA constants<>+1224(SB)/4, $0x7f800000
-DATA constants<>+1228(SB)/4, $0x7f800000
-DATA constants<>+1232(SB)/4, $0x7f800000
-DATA constants<>+1236(SB)/4, $0x7f800000
-DATA constants<>+1240(SB)/4, $0x7f800000
-DATA constants<>+1244(SB)/4, $0x7f800000
-DATA constants<>+1248(SB)/4, $0x7f800000
-DATA constants<>+1252(SB)/4, $0x7f800000
-DATA constants<>+1256(SB)/4, $0x7f800000
-DATA constants<>+1260(SB)/4, $0x7f800000
-DATA constants<>+1264(SB)/4, $0x7f800000
-DATA constants<>+1268(SB)/4, $0x7f800000
-DATA constants<>+1272(SB)/4, $0x7f800000
-DATA constants<>+1276(SB)/4, $0x7f800000
-DATA constants<>+1280(SB)/4, $0x3727c5ac
-DATA constants<>+1284(SB)/4, $0x3727c5ac
-DATA constants<>+1288(SB)/4, $0x3727c5ac
-DATA constants<>+1292(SB)/4, $0x3727c5ac
-DATA constants<>+1296(SB)/4, $0x3727c5ac
-DATA constants<>+1300(SB)/4, $0x3727c5ac
-DATA constants<>+1304(SB)/4, $0x3727c5ac
-DATA constants<>+1308(SB)/4, $0x3727c5ac
-DATA constants<>+1312(SB)/4, $0x3727c5ac
-DATA constants<>+1316(SB)/4, $0x3727c5ac
-DATA constants<>+1320(SB)/4, $0x3727c5ac
-DATA constants<>+1324(SB)/4, $0x3727c5ac
-DATA constants<>+1328(SB)/4, $0x3727c5ac
-DATA constants<>+1332(SB)/4, $0x3727c5ac
-DATA constants<>+1336(SB)/4, $0x3727c5ac
-DATA constants<>+1340(SB)/4, $0x3727c5ac
-DATA constants<>+1344(SB)/4, $0x7fffffff
-DATA constants<>+1348(SB)/4, $0x7fffffff
-DATA constants<>+1352(SB)/4, $0x7fffffff
-DATA constants<>+1356(SB)/4, $0x7fffffff
-DATA constants<>+1360(SB)/4, $0x7fffffff
-DATA constants<>+1364(SB)/4, $0x7fffffff
-DATA constants<>+1368(SB)/4, $0x7fffffff
-DATA constants<>+1372(SB)/4, $0x7fffffff
-DATA constants<>+1376(SB)/4, $0x7fffffff
-DATA constants<>+1380(SB)/4, $0x7fffffff
-DATA constants<>+1384(SB)/4, $0x7fffffff
-DATA constants<>+1388(SB)/4, $0x7fffffff
-DATA constants<>+1392(SB)/4, $0x7fffffff
-DATA constants<>+1396(SB)/4, $0x7fffffff
-DATA constants<>+1400(SB)/4, $0x7fffffff
-DATA constants<>+1404(SB)/4, $0x7fffffff
-DATA constants<>+1408(SB)/4, $0xce800000
-DATA constants<>+1412(SB)/4, $0xce800000
-DATA constants<>+1416(SB)/4, $0xce800000
-DATA constants<>+1420(SB)/4, $0xce800000
-DATA constants<>+1424(SB)/4, $0xce800000
-DATA constants<>+1428(SB)/4, $0xce800000
-DATA constants<>+1432(SB)/4, $0xce800000
-DATA constants<>+1436(SB)/4, $0xce800000
-DATA constants<>+1440(SB)/4, $0xce800000
-DATA constants<>+1444(SB)/4, $0xce800000
-DATA constants<>+1448(SB)/4, $0xce800000
-DATA constants<>+1452(SB)/4, $0xce800000
-DATA constants<>+1456(SB)/4, $0xce800000
-DATA constants<>+1460(SB)/4, $0xce800000
-DATA constants<>+1464(SB)/4, $0xce800000
-DATA constants<>+1468(SB)/4, $0xce800000
-DATA constants<>+1472(SB)/4, $0x4e800000
-DATA constants<>+1476(SB)/4, $0x4e800000
-DATA constants<>+1480(SB)/4, $0x4e800000
-DATA constants<>+1484(SB)/4, $0x4e800000
-DATA constants<>+1488(SB)/4, $0x4e800000
-DATA constants<>+1492(SB)/4, $0x4e800000
-DATA constants<>+1496(SB)/4, $0x4e800000
-DATA constants<>+1500(SB)/4, $0x4e800000
-DATA constants<>+1504(SB)/4, $0x4e800000
-DATA constants<>+1508(SB)/4, $0x4e800000
-DATA constants<>+1512(SB)/4, $0x4e800000
-DATA constants<>+1516(SB)/4, $0x4e800000
-DATA constants<>+1520(SB)/4, $0x4e800000
-DATA constants<>+1524(SB)/4, $0x4e800000
-DATA constants<>+1528(SB)/4, $0x4e800000
-DATA constants<>+1532(SB)/4, $0x4e800000
-DATA constants<>+1536(SB)/4, $0x7fc00000
-DATA constants<>+1540(SB)/4, $0x7fc00000
-DATA constants<>+1544(SB)/4, $0x7fc00000
-DATA constants<>+1548(SB)/4, $0x7fc00000
-DATA constants<>+1552(SB)/4, $0x7fc00000
-DATA constants<>+1556(SB)/4, $0x7fc00000
-DATA constants<>+1560(SB)/4, $0x7fc00000
-DATA constants<>+1564(SB)/4, $0x7fc00000
-DATA constants<>+1568(SB)/4, $0x7fc00000
-DATA constants<>+1572(SB)/4, $0x7fc00000
-DATA constants<>+1576(SB)/4, $0x7fc00000
-DATA constants<>+1580(SB)/4, $0x7fc00000
-DATA constants<>+1584(SB)/4, $0x7fc00000
-DATA constants<>+1588(SB)/4, $0x7fc00000
-DATA constants<>+1592(SB)/4, $0x7fc00000
-DATA constants<>+1596(SB)/4, $0x7fc00000
-DATA constants<>+1600(SB)/4, $0x00000001
-DATA constants<>+1604(SB)/4, $0x00000001
-DATA constants<>+1608(SB)/4, $0x00000001
-DATA constants<>+1612(SB)/4, $0x00000001
-DATA constants<>+1616(SB)/4, $0x00000001
-DATA constants<>+1620(SB)/4, $0x00000001
-DATA constants<>+1624(SB)/4, $0x00000001
-DATA constants<>+1628(SB)/4, $0x00000001
-DATA constants<>+1632(SB)/4, $0x00000001
-DATA constants<>+1636(SB)/4, $0x00000001
-DATA constants<>+1640(SB)/4, $0x00000001
-DATA constants<>+1644(SB)/4, $0x00000001
-DATA constants<>+1648(SB)/4, $0x00000001
-DATA constants<>+1652(SB)/4, $0x00000001
-DATA constants<>+1656(SB)/4, $0x00000001
-DATA constants<>+1660(SB)/4, $0x00000001
-DATA constants<>+1664(SB)/4, $0x00007fff
-DATA constants<>+1668(SB)/4, $0x00007fff
-DATA constants<>+1672(SB)/4, $0x00007fff
-DATA constants<>+1676(SB)/4, $0x00007fff
-DATA constants<>+1680(SB)/4, $0x00007fff
-DATA constants<>+1684(SB)/4, $0x00007fff
-DATA constants<>+1688(SB)/4, $0x00007fff
-DATA constants<>+1692(SB)/4, $0x00007fff
-DATA constants<>+1696(SB)/4, $0x00007fff
-DATA constants<>+1700(SB)/4, $0x00007fff
-DATA constants<>+1704(SB)/4, $0x00007fff
-DATA constants<>+1708(SB)/4, $0x00007fff
-DATA constants<>+1712(SB)/4, $0x00007fff
-DATA constants<>+1716(SB)/4, $0x00007fff
-DATA constants<>+1720(SB)/4, $0x00007fff
-DATA constants<>+1724(SB)/4, $0x00007fff
-DATA constants<>+1728(SB)/4, $0x4b400000
-DATA constants<>+1732(SB)/4, $0x4b400000
-DATA constants<>+1736(SB)/4, $0x4b400000
-DATA constants<>+1740(SB)/4, $0x4b400000
-DATA constants<>+1744(SB)/4, $0x4b400000
-DATA constants<>+1748(SB)/4, $0x4b400000
-DATA constants<>+1752(SB)/4, $0x4b400000
-DATA constants<>+1756(SB)/4, $0x4b400000
-DATA constants<>+1760(SB)/4, $0x4b400000
-DATA constants<>+1764(SB)/4, $0x4b400000
-DATA constants<>+1768(SB)/4, $0x4b400000
-DATA constants<>+1772(SB)/4, $0x4b400000
-DATA constants<>+1776(SB)/4, $0x4b400000
-DATA constants<>+1780(SB)/4, $0x4b400000
-DATA constants<>+1784(SB)/4, $0x4b400000
-DATA constants<>+1788(SB)/4, $0x4b400000
-DATA constants<>+1792(SB)/4, $0x5f800000
-DATA constants<>+1796(SB)/4, $0x5f800000
-DATA constants<>+1800(SB)/4, $0x5f800000
-DATA constants<>+1804(SB)/4, $0x5f800000
-DATA constants<>+1808(SB)/4, $0x5f800000
-DATA constants<>+1812(SB)/4, $0x5f800000
-DATA constants<>+1816(SB)/4, $0x5f800000
-DATA constants<>+1820(SB)/4, $0x5f800000
-DATA constants<>+1824(SB)/4, $0x5f800000
-DATA constants<>+1828(SB)/4, $0x5f800000
-DATA constants<>+1832(SB)/4, $0x5f800000
-DATA constants<>+1836(SB)/4, $0x5f800000
-DATA constants<>+1840(SB)/4, $0x5f800000
-DATA constants<>+1844(SB)/4, $0x5f800000
-DATA constants<>+1848(SB)/4, $0x5f800000
-DATA constants<>+1852(SB)/4, $0x5f800000
-DATA constants<>+1856(SB)/4, $0x1f800000
-DATA constants<>+1860(SB)/4, $0x1f800000
-DATA constants<>+1864(SB)/4, $0x1f800000
-DATA constants<>+1868(SB)/4, $0x1f800000
-DATA constants<>+1872(SB)/4, $0x1f800000
-DATA constants<>+1876(SB)/4, $0x1f800000
-DATA constants<>+1880(SB)/4, $0x1f800000
-DATA constants<>+1884(SB)/4, $0x1f800000
-DATA constants<>+1888(SB)/4, $0x1f800000
-DATA constants<>+1892(SB)/4, $0x1f800000
-DATA constants<>+1896(SB)/4, $0x1f800000
-DATA constants<>+1900(SB)/4, $0x1f800000
-DATA constants<>+1904(SB)/4, $0x1f800000
-DATA constants<>+1908(SB)/4, $0x1f800000
-DATA constants<>+1912(SB)/4, $0x1f800000
-DATA constants<>+1916(SB)/4, $0x1f800000
-GLOBL constants<>(SB), RODATA|NOPTR, $1920
+DATA constants<>+1152(SB)/4, $0xbf000000
+DATA constants<>+1156(SB)/4, $0xbf000000
+DATA constants<>+1160(SB)/4, $0xbf000000
+DATA constants<>+1164(SB)/4, $0xbf000000
+DATA constants<>+1168(SB)/4, $0xbf000000
+DATA constants<>+1172(SB)/4, $0xbf000000
+DATA constants<>+1176(SB)/4, $0xbf000000
+DATA constants<>+1180(SB)/4, $0xbf000000
+DATA constants<>+1184(SB)/4, $0xbf000000
+DATA constants<>+1188(SB)/4, $0xbf000000
+DATA constants<>+1192(SB)/4, $0xbf000000
+DATA constants<>+1196(SB)/4, $0xbf000000
+DATA constants<>+1200(SB)/4, $0xbf000000
+DATA constants<>+1204(SB)/4, $0xbf000000
+DATA constants<>+1208(SB)/4, $0xbf000000
+DATA constants<>+1212(SB)/4, $0xbf000000
+DATA constants<>+1216(SB)/4, $0x3e800000
+DATA constants<>+1220(SB)/4, $0x3e800000
+DATA constants<>+1224(SB)/4, $0x3e800000
+DATA constants<>+1228(SB)/4, $0x3e800000
+DATA constants<>+1232(SB)/4, $0x3e800000
+DATA constants<>+1236(SB)/4, $0x3e800000
+DATA constants<>+1240(SB)/4, $0x3e800000
+DATA constants<>+1244(SB)/4, $0x3e800000
+DATA constants<>+1248(SB)/4, $0x3e800000
+DATA constants<>+1252(SB)/4, $0x3e800000
+DATA constants<>+1256(SB)/4, $0x3e800000
+DATA constants<>+1260(SB)/4, $0x3e800000
+DATA constants<>+1264(SB)/4, $0x3e800000
+DATA constants<>+1268(SB)/4, $0x3e800000
+DATA constants<>+1272(SB)/4, $0x3e800000
+DATA constants<>+1276(SB)/4, $0x3e800000
+DATA constants<>+1280(SB)/4, $0x3cdcd273
+DATA constants<>+1284(SB)/4, $0x3cdcd273
+DATA constants<>+1288(SB)/4, $0x3cdcd273
+DATA constants<>+1292(SB)/4, $0x3cdcd273
+DATA constants<>+1296(SB)/4, $0x3cdcd273
+DATA constants<>+1300(SB)/4, $0x3cdcd273
+DATA constants<>+1304(SB)/4, $0x3cdcd273
+DATA constants<>+1308(SB)/4, $0x3cdcd273
+DATA constants<>+1312(SB)/4, $0x3cdcd273
+DATA constants<>+1316(SB)/4, $0x3cdcd273
+DATA constants<>+1320(SB)/4, $0x3cdcd273
+DATA constants<>+1324(SB)/4, $0x3cdcd273
+DATA constants<>+1328(SB)/4, $0x3cdcd273
+DATA constants<>+1332(SB)/4, $0x3cdcd273
+DATA constants<>+1336(SB)/4, $0x3cdcd273
+DATA constants<>+1340(SB)/4, $0x3cdcd273
+DATA constants<>+1344(SB)/4, $0xbe220a98
+DATA constants<>+1348(SB)/4, $0xbe220a98
+DATA constants<>+1352(SB)/4, $0xbe220a98
+DATA constants<>+1356(SB)/4, $0xbe220a98
+DATA constants<>+1360(SB)/4, $0xbe220a98
+DATA constants<>+1364(SB)/4, $0xbe220a98
+DATA constants<>+1368(SB)/4, $0xbe220a98
+DATA constants<>+1372(SB)/4, $0xbe220a98
+DATA constants<>+1376(SB)/4, $0xbe220a98
+DATA constants<>+1380(SB)/4, $0xbe220a98
+DATA constants<>+1384(SB)/4, $0xbe220a98
+DATA constants<>+1388(SB)/4, $0xbe220a98
+DATA constants<>+1392(SB)/4, $0xbe220a98
+DATA constants<>+1396(SB)/4, $0xbe220a98
+DATA constants<>+1400(SB)/4, $0xbe220a98
+DATA constants<>+1404(SB)/4, $0xbe220a98
+DATA constants<>+1408(SB)/4, $0x3e9cb665
+DATA constants<>+1412(SB)/4, $0x3e9cb665
+DATA constants<>+1416(SB)/4, $0x3e9cb665
+DATA constants<>+1420(SB)/4, $0x3e9cb665
+DATA constants<>+1424(SB)/4, $0x3e9cb665
+DATA constants<>+1428(SB)/4, $0x3e9cb665
+DATA constants<>+1432(SB)/4, $0x3e9cb665
+DATA constants<>+1436(SB)/4, $0x3e9cb665
+DATA constants<>+1440(SB)/4, $0x3e9cb665
+DATA constants<>+1444(SB)/4, $0x3e9cb665
+DATA constants<>+1448(SB)/4, $0x3e9cb665
+DATA constants<>+1452(SB)/4, $0x3e9cb665
+DATA constants<>+1456(SB)/4, $0x3e9cb665
+DATA constants<>+1460(SB)/4, $0x3e9cb665
+DATA constants<>+1464(SB)/4, $0x3e9cb665
+DATA constants<>+1468(SB)/4, $0x3e9cb665
+DATA constants<>+1472(SB)/4, $0xbe5cbef3
+DATA constants<>+1476(SB)/4, $0xbe5cbef3
+DATA constants<>+1480(SB)/4, $0xbe5cbef3
+DATA constants<>+1484(SB)/4, $0xbe5cbef3
+DATA constants<>+1488(SB)/4, $0xbe5cbef3
+DATA constants<>+1492(SB)/4, $0xbe5cbef3
+DATA constants<>+1496(SB)/4, $0xbe5cbef3
+DATA constants<>+1500(SB)/4, $0xbe5cbef3
+DATA constants<>+1504(SB)/4, $0xbe5cbef3
+DATA constants<>+1508(SB)/4, $0xbe5cbef3
+DATA constants<>+1512(SB)/4, $0xbe5cbef3
+DATA constants<>+1516(SB)/4, $0xbe5cbef3
+DATA constants<>+1520(SB)/4, $0xbe5cbef3
+DATA constants<>+1524(SB)/4, $0xbe5cbef3
+DATA constants<>+1528(SB)/4, $0xbe5cbef3
+DATA constants<>+1532(SB)/4, $0xbe5cbef3
+DATA constants<>+1536(SB)/4, $0x3e544861
+DATA constants<>+1540(SB)/4, $0x3e544861
+DATA constants<>+1544(SB)/4, $0x3e544861
+DATA constants<>+1548(SB)/4, $0x3e544861
+DATA constants<>+1552(SB)/4, $0x3e544861
+DATA constants<>+1556(SB)/4, $0x3e544861
+DATA constants<>+1560(SB)/4, $0x3e544861
+DATA constants<>+1564(SB)/4, $0x3e544861
+DATA constants<>+1568(SB)/4, $0x3e544861
+DATA constants<>+1572(SB)/4, $0x3e544861
+DATA constants<>+1576(SB)/4, $0x3e544861
+DATA constants<>+1580(SB)/4, $0x3e544861
+DATA constants<>+1584(SB)/4, $0x3e544861
+DATA constants<>+1588(SB)/4, $0x3e544861
+DATA constants<>+1592(SB)/4, $0x3e544861
+DATA constants<>+1596(SB)/4, $0x3e544861
+DATA constants<>+1600(SB)/4, $0x3cfefdaf
+DATA constants<>+1604(SB)/4, $0x3cfefdaf
+DATA constants<>+1608(SB)/4, $0x3cfefdaf
+DATA constants<>+1612(SB)/4, $0x3cfefdaf
+DATA constants<>+1616(SB)/4, $0x3cfefdaf
+DATA constants<>+1620(SB)/4, $0x3cfefdaf
+DATA constants<>+1624(SB)/4, $0x3cfefdaf
+DATA constants<>+1628(SB)/4, $0x3cfefdaf
+DATA constants<>+1632(SB)/4, $0x3cfefdaf
+DATA constants<>+1636(SB)/4, $0x3cfefdaf
+DATA constants<>+1640(SB)/4, $0x3cfefdaf
+DATA constants<>+1644(SB)/4, $0x3cfefdaf
+DATA constants<>+1648(SB)/4, $0x3cfefdaf
+DATA constants<>+1652(SB)/4, $0x3cfefdaf
+DATA constants<>+1656(SB)/4, $0x3cfefdaf
+DATA constants<>+1660(SB)/4, $0x3cfefdaf
+DATA constants<>+1664(SB)/4, $0x3dd51959
+DATA constants<>+1668(SB)/4, $0x3dd51959
+DATA constants<>+1672(SB)/4, $0x3dd51959
+DATA constants<>+1676(SB)/4, $0x3dd51959
+DATA constants<>+1680(SB)/4, $0x3dd51959
+DATA constants<>+1684(SB)/4, $0x3dd51959
+DATA constants<>+1688(SB)/4, $0x3dd51959
+DATA constants<>+1692(SB)/4, $0x3dd51959
+DATA constants<>+1696(SB)/4, $0x3dd51959
+DATA constants<>+1700(SB)/4, $0x3dd51959
+DATA constants<>+1704(SB)/4, $0x3dd51959
+DATA constants<>+1708(SB)/4, $0x3dd51959
+DATA constants<>+1712(SB)/4, $0x3dd51959
+DATA constants<>+1716(SB)/4, $0x3dd51959
+DATA constants<>+1720(SB)/4, $0x3dd51959
+DATA constants<>+1724(SB)/4, $0x3dd51959
+DATA constants<>+1728(SB)/4, $0x3dc9b8e3
+DATA constants<>+1732(SB)/4, $0x3dc9b8e3
+DATA constants<>+1736(SB)/4, $0x3dc9b8e3
+DATA constants<>+1740(SB)/4, $0x3dc9b8e3
+DATA constants<>+1744(SB)/4, $0x3dc9b8e3
+DATA constants<>+1748(SB)/4, $0x3dc9b8e3
+DATA constants<>+1752(SB)/4, $0x3dc9b8e3
+DATA constants<>+1756(SB)/4, $0x3dc9b8e3
+DATA constants<>+1760(SB)/4, $0x3dc9b8e3
+DATA constants<>+1764(SB)/4, $0x3dc9b8e3
+DATA constants<>+1768(SB)/4, $0x3dc9b8e3
+DATA constants<>+1772(SB)/4, $0x3dc9b8e3
+DATA constants<>+1776(SB)/4, $0x3dc9b8e3
+DATA constants<>+1780(SB)/4, $0x3dc9b8e3
+DATA constants<>+1784(SB)/4, $0x3dc9b8e3
+DATA constants<>+1788(SB)/4, $0x3dc9b8e3
+DATA constants<>+1792(SB)/4, $0x3dcc627b
+DATA constants<>+1796(SB)/4, $0x3dcc627b
+DATA constants<>+1800(SB)/4, $0x3dcc627b
+DATA constants<>+1804(SB)/4, $0x3dcc627b
+DATA constants<>+1808(SB)/4, $0x3dcc627b
+DATA constants<>+1812(SB)/4, $0x3dcc627b
+DATA constants<>+1816(SB)/4, $0x3dcc627b
+DATA constants<>+1820(SB)/4, $0x3dcc627b
+DATA constants<>+1824(SB)/4, $0x3dcc627b
+DATA constants<>+1828(SB)/4, $0x3dcc627b
+DATA constants<>+1832(SB)/4, $0x3dcc627b
+DATA constants<>+1836(SB)/4, $0x3dcc627b
+DATA constants<>+1840(SB)/4, $0x3dcc627b
+DATA constants<>+1844(SB)/4, $0x3dcc627b
+DATA constants<>+1848(SB)/4, $0x3dcc627b
+DATA constants<>+1852(SB)/4, $0x3dcc627b
+DATA constants<>+1856(SB)/4, $0x3ecc422a
+DATA constants<>+1860(SB)/4, $0x3ecc422a
+DATA constants<>+1864(SB)/4, $0x3ecc422a
+DATA constants<>+1868(SB)/4, $0x3ecc422a
+DATA constants<>+1872(SB)/4, $0x3ecc422a
+DATA constants<>+1876(SB)/4, $0x3ecc422a
+DATA constants<>+1880(SB)/4, $0x3ecc422a
+DATA constants<>+1884(SB)/4, $0x3ecc422a
+DATA constants<>+1888(SB)/4, $0x3ecc422a
+DATA constants<>+1892(SB)/4, $0x3ecc422a
+DATA constants<>+1896(SB)/4, $0x3ecc422a
+DATA constants<>+1900(SB)/4, $0x3ecc422a
+DATA constants<>+1904(SB)/4, $0x3ecc422a
+DATA constants<>+1908(SB)/4, $0x3ecc422a
+DATA constants<>+1912(SB)/4, $0x3ecc422a
+DATA constants<>+1916(SB)/4, $0x3ecc422a
+DATA constants<>+1920(SB)/4, $0xff800000
+DATA constants<>+1924(SB)/4, $0xff800000
+DATA constants<>+1928(SB)/4, $0xff800000
+DATA constants<>+1932(SB)/4, $0xff800000
+DATA constants<>+1936(SB)/4, $0xff800000
+DATA constants<>+1940(SB)/4, $0xff800000
+DATA constants<>+1944(SB)/4, $0xff800000
+DATA constants<>+1948(SB)/4, $0xff800000
+DATA constants<>+1952(SB)/4, $0xff800000
+DATA constants<>+1956(SB)/4, $0xff800000
+DATA constants<>+1960(SB)/4, $0xff800000
+DATA constants<>+1964(SB)/4, $0xff800000
+DATA constants<>+1968(SB)/4, $0xff800000
+DATA constants<>+1972(SB)/4, $0xff800000
+DATA constants<>+1976(SB)/4, $0xff800000
+DATA constants<>+1980(SB)/4, $0xff800000
+DATA constants<>+1984(SB)/4, $0x7f800000
+DATA constants<>+1988(SB)/4, $0x7f800000
+DATA constants<>+1992(SB)/4, $0x7f800000
+DATA constants<>+1996(SB)/4, $0x7f800000
+DATA constants<>+2000(SB)/4, $0x7f800000
+DATA constants<>+2004(SB)/4, $0x7f800000
+DATA constants<>+2008(SB)/4, $0x7f800000
+DATA constants<>+2012(SB)/4, $0x7f800000
+DATA constants<>+2016(SB)/4, $0x7f800000
+DATA constants<>+2020(SB)/4, $0x7f800000
+DATA constants<>+2024(SB)/4, $0x7f800000
+DATA constants<>+2028(SB)/4, $0x7f800000
+DATA constants<>+2032(SB)/4, $0x7f800000
+DATA constants<>+2036(SB)/4, $0x7f800000
+DATA constants<>+2040(SB)/4, $0x7f800000
+DATA constants<>+2044(SB)/4, $0x7f800000
+DATA constants<>+2048(SB)/4, $0x7fffffff
+DATA constants<>+2052(SB)/4, $0x7fffffff
+DATA constants<>+2056(SB)/4, $0x7fffffff
+DATA constants<>+2060(SB)/4, $0x7fffffff
+DATA constants<>+2064(SB)/4, $0x7fffffff
+DATA constants<>+2068(SB)/4, $0x7fffffff
+DATA constants<>+2072(SB)/4, $0x7fffffff
+DATA constants<>+2076(SB)/4, $0x7fffffff
+DATA constants<>+2080(SB)/4, $0x7fffffff
+DATA constants<>+2084(SB)/4, $0x7fffffff
+DATA constants<>+2088(SB)/4, $0x7fffffff
+DATA constants<>+2092(SB)/4, $0x7fffffff
+DATA constants<>+2096(SB)/4, $0x7fffffff
+DATA constants<>+2100(SB)/4, $0x7fffffff
+DATA constants<>+2104(SB)/4, $0x7fffffff
+DATA constants<>+2108(SB)/4, $0x7fffffff
+DATA constants<>+2112(SB)/4, $0xce800000
+DATA constants<>+2116(SB)/4, $0xce800000
+DATA constants<>+2120(SB)/4, $0xce800000
+DATA constants<>+2124(SB)/4, $0xce800000
+DATA constants<>+2128(SB)/4, $0xce800000
+DATA constants<>+2132(SB)/4, $0xce800000
+DATA constants<>+2136(SB)/4, $0xce800000
+DATA constants<>+2140(SB)/4, $0xce800000
+DATA constants<>+2144(SB)/4, $0xce800000
+DATA constants<>+2148(SB)/4, $0xce800000
+DATA constants<>+2152(SB)/4, $0xce800000
+DATA constants<>+2156(SB)/4, $0xce800000
+DATA constants<>+2160(SB)/4, $0xce800000
+DATA constants<>+2164(SB)/4, $0xce800000
+DATA constants<>+2168(SB)/4, $0xce800000
+DATA constants<>+2172(SB)/4, $0xce800000
+DATA constants<>+2176(SB)/4, $0x4e800000
+DATA constants<>+2180(SB)/4, $0x4e800000
+DATA constants<>+2184(SB)/4, $0x4e800000
+DATA constants<>+2188(SB)/4, $0x4e800000
+DATA constants<>+2192(SB)/4, $0x4e800000
+DATA constants<>+2196(SB)/4, $0x4e800000
+DATA constants<>+2200(SB)/4, $0x4e800000
+DATA constants<>+2204(SB)/4, $0x4e800000
+DATA constants<>+2208(SB)/4, $0x4e800000
+DATA constants<>+2212(SB)/4, $0x4e800000
+DATA constants<>+2216(SB)/4, $0x4e800000
+DATA constants<>+2220(SB)/4, $0x4e800000
+DATA constants<>+2224(SB)/4, $0x4e800000
+DATA constants<>+2228(SB)/4, $0x4e800000
+DATA constants<>+2232(SB)/4, $0x4e800000
+DATA constants<>+2236(SB)/4, $0x4e800000
+DATA constants<>+2240(SB)/4, $0x7fc00000
+DATA constants<>+2244(SB)/4, $0x7fc00000
+DATA constants<>+2248(SB)/4, $0x7fc00000
+DATA constants<>+2252(SB)/4, $0x7fc00000
+DATA constants<>+2256(SB)/4, $0x7fc00000
+DATA constants<>+2260(SB)/4, $0x7fc00000
+DATA constants<>+2264(SB)/4, $0x7fc00000
+DATA constants<>+2268(SB)/4, $0x7fc00000
+DATA constants<>+2272(SB)/4, $0x7fc00000
+DATA constants<>+2276(SB)/4, $0x7fc00000
+DATA constants<>+2280(SB)/4, $0x7fc00000
+DATA constants<>+2284(SB)/4, $0x7fc00000
+DATA constants<>+2288(SB)/4, $0x7fc00000
+DATA constants<>+2292(SB)/4, $0x7fc00000
+DATA constants<>+2296(SB)/4, $0x7fc00000
+DATA constants<>+2300(SB)/4, $0x7fc00000
+DATA constants<>+2304(SB)/4, $0x00000001
+DATA constants<>+2308(SB)/4, $0x00000001
+DATA constants<>+2312(SB)/4, $0x00000001
+DATA constants<>+2316(SB)/4, $0x00000001
+DATA constants<>+2320(SB)/4, $0x00000001
+DATA constants<>+2324(SB)/4, $0x00000001
+DATA constants<>+2328(SB)/4, $0x00000001
+DATA constants<>+2332(SB)/4, $0x00000001
+DATA constants<>+2336(SB)/4, $0x00000001
+DATA constants<>+2340(SB)/4, $0x00000001
+DATA constants<>+2344(SB)/4, $0x00000001
+DATA constants<>+2348(SB)/4, $0x00000001
+DATA constants<>+2352(SB)/4, $0x00000001
+DATA constants<>+2356(SB)/4, $0x00000001
+DATA constants<>+2360(SB)/4, $0x00000001
+DATA constants<>+2364(SB)/4, $0x00000001
+DATA constants<>+2368(SB)/4, $0x00007fff
+DATA constants<>+2372(SB)/4, $0x00007fff
+DATA constants<>+2376(SB)/4, $0x00007fff
+DATA constants<>+2380(SB)/4, $0x00007fff
+DATA constants<>+2384(SB)/4, $0x00007fff
+DATA constants<>+2388(SB)/4, $0x00007fff
+DATA constants<>+2392(SB)/4, $0x00007fff
+DATA constants<>+2396(SB)/4, $0x00007fff
+DATA constants<>+2400(SB)/4, $0x00007fff
+DATA constants<>+2404(SB)/4, $0x00007fff
+DATA constants<>+2408(SB)/4, $0x00007fff
+DATA constants<>+2412(SB)/4, $0x00007fff
+DATA constants<>+2416(SB)/4, $0x00007fff
+DATA constants<>+2420(SB)/4, $0x00007fff
+DATA constants<>+2424(SB)/4, $0x00007fff
+DATA constants<>+2428(SB)/4, $0x00007fff
+DATA constants<>+2432(SB)/4, $0x4b400000
+DATA constants<>+2436(SB)/4, $0x4b400000
+DATA constants<>+2440(SB)/4, $0x4b400000
+DATA constants<>+2444(SB)/4, $0x4b400000
+DATA constants<>+2448(SB)/4, $0x4b400000
+DATA constants<>+2452(SB)/4, $0x4b400000
+DATA constants<>+2456(SB)/4, $0x4b400000
+DATA constants<>+2460(SB)/4, $0x4b400000
+DATA constants<>+2464(SB)/4, $0x4b400000
+DATA constants<>+2468(SB)/4, $0x4b400000
+DATA constants<>+2472(SB)/4, $0x4b400000
+DATA constants<>+2476(SB)/4, $0x4b400000
+DATA constants<>+2480(SB)/4, $0x4b400000
+DATA constants<>+2484(SB)/4, $0x4b400000
+DATA constants<>+2488(SB)/4, $0x4b400000
+DATA constants<>+2492(SB)/4, $0x4b400000
+DATA constants<>+2496(SB)/4, $0x5f800000
+DATA constants<>+2500(SB)/4, $0x5f800000
+DATA constants<>+2504(SB)/4, $0x5f800000
+DATA constants<>+2508(SB)/4, $0x5f800000
+DATA constants<>+2512(SB)/4, $0x5f800000
+DATA constants<>+2516(SB)/4, $0x5f800000
+DATA constants<>+2520(SB)/4, $0x5f800000
+DATA constants<>+2524(SB)/4, $0x5f800000
+DATA constants<>+2528(SB)/4, $0x5f800000
+DATA constants<>+2532(SB)/4, $0x5f800000
+DATA constants<>+2536(SB)/4, $0x5f800000
+DATA constants<>+2540(SB)/4, $0x5f800000
+DATA constants<>+2544(SB)/4, $0x5f800000
+DATA constants<>+2548(SB)/4, $0x5f800000
+DATA constants<>+2552(SB)/4, $0x5f800000
+DATA constants<>+2556(SB)/4, $0x5f800000
+DATA constants<>+2560(SB)/4, $0x1f800000
+DATA constants<>+2564(SB)/4, $0x1f800000
+DATA constants<>+2568(SB)/4, $0x1f800000
+DATA constants<>+2572(SB)/4, $0x1f800000
+DATA constants<>+2576(SB)/4, $0x1f800000
+DATA constants<>+2580(SB)/4, $0x1f800000
+DATA constants<>+2584(SB)/4, $0x1f800000
+DATA constants<>+2588(SB)/4, $0x1f800000
+DATA constants<>+2592(SB)/4, $0x1f800000
+DATA constants<>+2596(SB)/4, $0x1f800000
+DATA constants<>+2600(SB)/4, $0x1f800000
+DATA constants<>+2604(SB)/4, $0x1f800000
+DATA constants<>+2608(SB)/4, $0x1f800000
+DATA constants<>+2612(SB)/4, $0x1f800000
+DATA constants<>+2616(SB)/4, $0x1f800000
+DATA constants<>+2620(SB)/4, $0x1f800000
+GLOBL constants<>(SB), RODATA|NOPTR, $2624
 
 DATA masks<>+0(SB)/4, $0xffffffff
 DATA masks<>+4(SB)/4, $0xffffffff

@@ -29,6 +29,56 @@ func gelu128(y *float32, x *float32, n int)
 //go:noescape
 func geluBackward128(dx *float32, x *float32, dy *float32, n int)
 
+// geluErf128 is geluErfGeneric: y = x * cdf(x). n is a positive multiple of 8.
+//
+//go:noescape
+func geluErf128(y *float32, x *float32, n int)
+
+// geluErfBackward128 is geluErfBackwardGeneric: dx = dy * gelu'(x). n is a positive multiple of 8.
+//
+//go:noescape
+func geluErfBackward128(dx *float32, x *float32, dy *float32, n int)
+
+// swiGLU128 is swiGLUGeneric: y = silu(gate) * up. n is a positive multiple of 8.
+//
+//go:noescape
+func swiGLU128(y *float32, gate *float32, up *float32, n int)
+
+// swiGLUBackward128 is swiGLUBackwardGeneric. n is a positive multiple of 8.
+//
+//go:noescape
+func swiGLUBackward128(dgate *float32, dup *float32, gate *float32, up *float32, dy *float32, n int)
+
+// rope128 is ropeGeneric for the two halves of one head. n is a positive multiple of 8.
+//
+//go:noescape
+func rope128(low *float32, high *float32, cos *float32, sin *float32, n int, sign float32)
+
+// rmsSquares128 sums x*x in 16 lanes, which must divide n. n is a positive multiple of 8.
+//
+//go:noescape
+func rmsSquares128(lanes *float32, x *float32, n int)
+
+// rmsScale128 sets y = (x*rstd) * gamma. n is a positive multiple of 8.
+//
+//go:noescape
+func rmsScale128(y *float32, x *float32, gamma *float32, n int, rstd float32)
+
+// rmsProducts128 sums (dy*gamma) * (x*rstd) in 16 lanes, which must divide n. n is a positive multiple of 8.
+//
+//go:noescape
+func rmsProducts128(lanes *float32, dy *float32, gamma *float32, x *float32, n int, rstd float32)
+
+// rmsGradient128 sets dx = rstd * (dy*gamma - (x*rstd)*mean). n is a positive multiple of 8.
+//
+//go:noescape
+func rmsGradient128(dx *float32, dy *float32, gamma *float32, x *float32, n int, rstd float32, mean float32)
+
+// rmsColumns128 adds dy * (x*rstd) to dgamma. n is a positive multiple of 8.
+//
+//go:noescape
+func rmsColumns128(dgamma *float32, dy *float32, x *float32, n int, rstd float32)
+
 // quantize128 is quantizeGeneric: acc += x*a*b, rounded to nearest even, clamped to +-2^30, 0 for NaN. n is a positive multiple of 8.
 //
 //go:noescape

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"shoal/internal/coeff"
+	"shoal/kernel/ref"
 )
 
 // Plain Go versions of the elementwise loops. GELU makes three passes over blocks that fit in the L1 cache, so the long
@@ -12,10 +13,13 @@ import (
 var loopsGeneric = loops{
 	add: addGeneric, scale: scaleGeneric, relu: reluGeneric, reluBackward: reluBackwardGeneric,
 	sumColumns: sumColumnsGeneric, gelu: geluGeneric, geluBackward: geluBackwardGeneric,
+	geluErf: geluErfGeneric, geluErfBackward: geluErfBackwardGeneric,
+	swiGLU: swiGLUGeneric, swiGLUBackward: swiGLUBackwardGeneric, rope: ropeGeneric,
 	softmax: softmaxGeneric, softmaxBackward: softmaxBackwardGeneric,
 	divideRows: divideRowsGeneric, dotRows: dotRowsGeneric,
 	layerNorm: layerNormGeneric, layerNormBackward: layerNormBackwardGeneric,
 	layerNormBackwardColumns: layerNormBackwardColumnsGeneric, normColumns: normColumnsGeneric,
+	rmsNorm: rmsNormGeneric, rmsNormBackward: rmsNormBackwardGeneric, rmsColumns: rmsColumnsGeneric,
 	maxAbs: maxAbsGeneric, quantize: quantizeGeneric, addI32: addI32Generic, sumSquares: sumSquaresGeneric,
 	adamW: adamWGeneric[int32], toBF16: toBF16Generic, fromBF16: fromBF16Generic,
 }
@@ -90,6 +94,30 @@ func geluBackwardGeneric(dx, x, dy []float32) {
 			dxs[i] = dys[i] * float32(s*d)
 		}
 		x, dy, dx = x[n:], dy[n:], dx[n:]
+	}
+}
+
+func geluErfGeneric(y, x []float32) {
+	for i, v := range x {
+		y[i] = ref.GELUErf(v)
+	}
+}
+
+func geluErfBackwardGeneric(dx, x, dy []float32) {
+	for i, v := range x {
+		dx[i] = ref.GELUErfBackward(v, dy[i])
+	}
+}
+
+func swiGLUGeneric(y, gate, up []float32) {
+	for i, v := range gate {
+		y[i] = ref.SwiGLU(v, up[i])
+	}
+}
+
+func swiGLUBackwardGeneric(dgate, dup, gate, up, dy []float32) {
+	for i, v := range gate {
+		dgate[i], dup[i] = ref.SwiGLUBackward(v, up[i], dy[i])
 	}
 }
 

@@ -1,9 +1,6 @@
 package cpu
 
-import (
-	"shoal/kernel"
-	"shoal/kernel/ref"
-)
+import "shoal/kernel/ref"
 
 // Plain Go for the loops over rows.
 
@@ -59,13 +56,13 @@ func dotRowsGeneric(dots, a, b []float32, ld, n int) {
 	}
 }
 
-func layerNormGeneric(y, mean, rstd, x, gamma, beta []float32) {
+func layerNormGeneric(y, mean, rstd, x, gamma, beta []float32, eps float32) {
 	cols := len(gamma)
 	n := float32(cols)
 	for r := range mean {
 		x, y, beta := x[r*cols:][:cols], y[r*cols:][:cols], beta[:cols]
 		mu := sum(x) / n
-		rs := 1 / ref.Sqrt(sumSquares(x, mu)/n+kernel.LayerNormEps)
+		rs := 1 / ref.Sqrt(sumSquares(x, mu)/n+eps)
 		for i, v := range x {
 			y[i] = float32(float32((v-mu)*rs)*gamma[i]) + beta[i]
 		}
@@ -108,4 +105,44 @@ func normColumnsGeneric(dgamma, dbeta, dy, x, mean, rstd []float32, stride int) 
 			dbeta[i] += dy[i]
 		}
 	}
+}
+
+func rmsNormGeneric(y, rstd, x, gamma []float32, eps float32) {
+	cols := len(gamma)
+	for r := range rstd {
+		x, y := x[r*cols:][:cols], y[r*cols:][:cols]
+		rs := 1 / ref.Sqrt(dot(x, x)/float32(cols)+eps)
+		for i, v := range x {
+			y[i] = float32(v*rs) * gamma[i]
+		}
+		rstd[r] = rs
+	}
+}
+
+func rmsNormBackwardGeneric(dx, dy, x, rstd, gamma []float32) {
+	cols := len(gamma)
+	for r, rs := range rstd {
+		x, dy, dx := x[r*cols:][:cols], dy[r*cols:][:cols], dx[r*cols:][:cols]
+		var sumGX lanes
+		for i, v := range x {
+			sumGX[i&15] += float32(float32(dy[i]*gamma[i]) * float32(v*rs))
+		}
+		mgx := sumGX.fold() / float32(cols)
+		for i, v := range x {
+			dx[i] = rs * (float32(dy[i]*gamma[i]) - float32(float32(v*rs)*mgx))
+		}
+	}
+}
+
+func rmsColumnsGeneric(dgamma, dy, x, rstd []float32, stride int) {
+	for r, rs := range rstd {
+		x, dy := x[r*stride:][:len(dgamma)], dy[r*stride:][:len(dgamma)]
+		for i := range dgamma {
+			dgamma[i] += float32(dy[i] * float32(x[i]*rs))
+		}
+	}
+}
+
+func ropeGeneric(x, angles []float32, sign float32) {
+	ref.RoPE(x, angles, 1, len(x)/len(angles), len(angles), 1, sign < 0)
 }

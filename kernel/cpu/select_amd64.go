@@ -13,14 +13,22 @@ type assembly struct {
 	sumColumns               func(t, x *float32, cols, stride, count int)
 	gelu                     func(y, x *float32, n int)
 	geluBackward             func(dx, x, dy *float32, n int)
+	geluErf                  func(y, x *float32, n int)
+	geluErfBackward          func(dx, x, dy *float32, n int)
+	swiGLU                   func(y, gate, up *float32, n int)
+	swiGLUBackward           func(dgate, dup, gate, up, dy *float32, n int)
+	rope                     func(x, angles *float32, heads, half int, sign float32)
 	softmax                  func(e *float32, ld, rows, n, grow int, scale float32, stats *float32)
 	softmaxBackward          func(e, ds *float32, ld, rows, n, grow int, scale float32, stats, delta *float32)
 	divideRows               func(y *float32, ld, rows, n int, stats *float32)
 	dotRows                  func(dots, a, b *float32, ld, rows, n int)
-	layerNorm                func(y, mean, rstd, x, gamma, beta *float32, rows, cols int, n float32)
+	layerNorm                func(y, mean, rstd, x, gamma, beta *float32, rows, cols int, n, eps float32)
 	layerNormBackward        func(dx, dy, x, mean, rstd, gamma *float32, rows, cols int, n float32)
 	layerNormBackwardColumns func(dx, dgamma, dbeta, dy, x, mean, rstd, gamma *float32, rows, cols int, n float32)
 	normColumns              func(dgamma, dbeta, dy, x, mean, rstd *float32, cols, stride, rows int)
+	rmsNorm                  func(y, rstd, x, gamma *float32, rows, cols int, n, eps float32)
+	rmsNormBackward          func(dx, dy, x, rstd, gamma *float32, rows, cols int, n float32)
+	rmsColumns               func(dgamma, dy, x, rstd *float32, cols, stride, rows int)
 	maxAbs                   func(x *float32, n int) uint32
 	quantize                 func(acc *int32, x *float32, n int, a, b float32)
 	addI32                   func(a, x *int32, n int)
@@ -32,12 +40,16 @@ type assembly struct {
 
 var (
 	loops512 = assembly{add512, scale512, relu512, reluBackward512, sumColumns512, gelu512, geluBackward512,
+		geluErf512, geluErfBackward512, swiGLU512, swiGLUBackward512, rope512,
 		softmax512, softmaxBackward512, divideRows512, dotRows512,
 		layerNorm512, layerNormBackward512, layerNormBackwardColumns512, normColumns512,
+		rmsNorm512, rmsNormBackward512, rmsColumns512,
 		maxAbs512, quantize512, addI32512, sumSquares512, adamW512, toBF16512, fromBF16512}.loops()
 	loops256 = assembly{add256, scale256, relu256, reluBackward256, sumColumns256, gelu256, geluBackward256,
+		geluErf256, geluErfBackward256, swiGLU256, swiGLUBackward256, rope256,
 		softmax256, softmaxBackward256, divideRows256, dotRows256,
 		layerNorm256, layerNormBackward256, layerNormBackwardColumns256, normColumns256,
+		rmsNorm256, rmsNormBackward256, rmsColumns256,
 		maxAbs256, quantize256, addI32256, sumSquares256, adamW256, toBF16256, fromBF16256}.loops()
 )
 
@@ -55,24 +67,13 @@ func selectLoops(path string) loops {
 // loops wraps the assembly functions, which can't handle empty pieces and don't check lengths.
 func (a assembly) loops() loops {
 	return loops{
-		add: func(y, x, z []float32) {
-			if n := len(y); n > 0 {
-				a.add(&y[0], first(x, n), first(z, n), n)
-			}
-		},
+		add: twoInputs(a.add), swiGLU: twoInputs(a.swiGLU),
+		relu: oneInput(a.relu), reluBackward: twoInputs(a.reluBackward),
+		gelu: oneInput(a.gelu), geluBackward: twoInputs(a.geluBackward),
+		geluErf: oneInput(a.geluErf), geluErfBackward: twoInputs(a.geluErfBackward),
 		scale: func(y, x []float32, by float32) {
 			if n := len(x); n > 0 {
 				a.scale(first(y, n), &x[0], n, by)
-			}
-		},
-		relu: func(y, x []float32) {
-			if n := len(x); n > 0 {
-				a.relu(first(y, n), &x[0], n)
-			}
-		},
-		reluBackward: func(dx, x, dy []float32) {
-			if n := len(x); n > 0 {
-				a.reluBackward(first(dx, n), &x[0], first(dy, n), n)
 			}
 		},
 		sumColumns: func(t, x []float32, stride, count int) {
@@ -82,15 +83,13 @@ func (a assembly) loops() loops {
 			}
 			a.sumColumns(&t[0], first(x, (count-1)*stride+len(t)), len(t), stride, count)
 		},
-		gelu: func(y, x []float32) {
-			if n := len(x); n > 0 {
-				a.gelu(first(y, n), &x[0], n)
+		swiGLUBackward: func(dgate, dup, gate, up, dy []float32) {
+			if n := len(gate); n > 0 {
+				a.swiGLUBackward(first(dgate, n), first(dup, n), &gate[0], first(up, n), first(dy, n), n)
 			}
 		},
-		geluBackward: func(dx, x, dy []float32) {
-			if n := len(x); n > 0 {
-				a.geluBackward(first(dx, n), &x[0], first(dy, n), n)
-			}
+		rope: func(x, angles []float32, sign float32) {
+			a.rope(first(x, len(angles)), &angles[0], len(x)/len(angles), len(angles)/2, sign)
 		},
 		softmax: func(e []float32, r ragged, scale float32, stats []float32) {
 			if r.rows == 0 || r.span() == 0 {
@@ -119,14 +118,14 @@ func (a assembly) loops() loops {
 			size := (rows-1)*ld + n
 			a.dotRows(&dots[0], first(x, size), first(y, size), ld, rows, n)
 		},
-		layerNorm: func(y, mean, rstd, x, gamma, beta []float32) {
+		layerNorm: func(y, mean, rstd, x, gamma, beta []float32, eps float32) {
 			rows, cols := len(mean), len(gamma)
 			if rows == 0 || cols == 0 {
-				layerNormGeneric(y, mean, rstd, x, gamma, beta)
+				layerNormGeneric(y, mean, rstd, x, gamma, beta, eps)
 				return
 			}
 			a.layerNorm(first(y, rows*cols), &mean[0], first(rstd, rows), first(x, rows*cols), &gamma[0], first(beta, cols),
-				rows, cols, float32(cols))
+				rows, cols, float32(cols), eps)
 		},
 		layerNormBackward: func(dx, dy, x, mean, rstd, gamma []float32) {
 			rows, cols := len(mean), len(gamma)
@@ -153,6 +152,26 @@ func (a assembly) loops() loops {
 			n := (rows-1)*stride + cols
 			a.normColumns(&dgamma[0], first(dbeta, cols), first(dy, n), first(x, n), &mean[0], first(rstd, rows), cols,
 				stride, rows)
+		},
+		rmsNorm: func(y, rstd, x, gamma []float32, eps float32) {
+			rows, cols := len(rstd), len(gamma)
+			if rows == 0 || cols == 0 {
+				rmsNormGeneric(y, rstd, x, gamma, eps)
+				return
+			}
+			a.rmsNorm(first(y, rows*cols), &rstd[0], first(x, rows*cols), &gamma[0], rows, cols, float32(cols), eps)
+		},
+		rmsNormBackward: func(dx, dy, x, rstd, gamma []float32) {
+			rows, cols := len(rstd), len(gamma)
+			if n := rows * cols; n > 0 {
+				a.rmsNormBackward(first(dx, n), first(dy, n), first(x, n), &rstd[0], &gamma[0], rows, cols, float32(cols))
+			}
+		},
+		rmsColumns: func(dgamma, dy, x, rstd []float32, stride int) {
+			if rows, cols := len(rstd), len(dgamma); rows > 0 && cols > 0 {
+				n := (rows-1)*stride + cols
+				a.rmsColumns(&dgamma[0], first(dy, n), first(x, n), &rstd[0], cols, stride, rows)
+			}
 		},
 		maxAbs: func(x []float32) uint32 {
 			if len(x) == 0 {
@@ -205,6 +224,23 @@ func (a assembly) loops() loops {
 			}
 			fromBF16Generic(y[n:], x[n:])
 		},
+	}
+}
+
+// oneInput and twoInputs wrap elementwise assembly.
+func oneInput(f func(y, x *float32, n int)) func(y, x []float32) {
+	return func(y, x []float32) {
+		if n := len(x); n > 0 {
+			f(first(y, n), &x[0], n)
+		}
+	}
+}
+
+func twoInputs(f func(y, a, b *float32, n int)) func(y, a, b []float32) {
+	return func(y, a, b []float32) {
+		if n := len(y); n > 0 {
+			f(&y[0], first(a, n), first(b, n), n)
+		}
 	}
 }
 

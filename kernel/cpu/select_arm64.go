@@ -14,33 +14,18 @@ func selectLoops(path string) loops {
 // handles the remainder.
 func loopsNEON() loops {
 	l := loopsGeneric
-	l.add = func(y, a, b []float32) {
-		n := whole(len(y))
-		if n > 0 {
-			add128(&y[0], first(a, n), first(b, n), n)
-		}
-		addGeneric(y[n:], a[n:], b[n:])
-	}
+	l.add = twoInputs(add128, addGeneric)
+	l.gelu, l.geluBackward = oneInput(gelu128, geluGeneric), twoInputs(geluBackward128, geluBackwardGeneric)
+	l.geluErf = oneInput(geluErf128, geluErfGeneric)
+	l.geluErfBackward = twoInputs(geluErfBackward128, geluErfBackwardGeneric)
+	l.swiGLU, l.swiGLUBackward = twoInputs(swiGLU128, swiGLUGeneric), swiGLUBackwardNEON
+	l.rmsNorm, l.rmsNormBackward, l.rmsColumns, l.rope = rmsNormNEON, rmsNormBackwardNEON, rmsColumnsNEON, ropeNEON
 	l.scale = func(y, x []float32, by float32) {
 		n := whole(len(x))
 		if n > 0 {
 			scale128(first(y, n), &x[0], n, by)
 		}
 		scaleGeneric(y[n:], x[n:], by)
-	}
-	l.gelu = func(y, x []float32) {
-		n := whole(len(x))
-		if n > 0 {
-			gelu128(first(y, n), &x[0], n)
-		}
-		geluGeneric(y[n:], x[n:])
-	}
-	l.geluBackward = func(dx, x, dy []float32) {
-		n := whole(len(x))
-		if n > 0 {
-			geluBackward128(first(dx, n), &x[0], first(dy, n), n)
-		}
-		geluBackwardGeneric(dx[n:], x[n:], dy[n:])
 	}
 	l.softmax = func(e []float32, r ragged, scale float32, stats []float32) { softmaxBy(expNEON, e, r, scale, stats) }
 	l.softmaxBackward = func(e, ds []float32, r ragged, scale float32, stats, delta []float32) {
@@ -61,6 +46,35 @@ func loopsNEON() loops {
 		adamWGeneric(p[n:], m[n:], v[n:], q[n:], h)
 	}
 	return l
+}
+
+// oneInput and twoInputs join elementwise assembly with the plain Go for its remainder.
+func oneInput(f func(y, x *float32, n int), rest func(y, x []float32)) func(y, x []float32) {
+	return func(y, x []float32) {
+		n := whole(len(x))
+		if n > 0 {
+			f(first(y, n), &x[0], n)
+		}
+		rest(y[n:], x[n:])
+	}
+}
+
+func twoInputs(f func(y, a, b *float32, n int), rest func(y, a, b []float32)) func(y, a, b []float32) {
+	return func(y, a, b []float32) {
+		n := whole(len(y))
+		if n > 0 {
+			f(&y[0], first(a, n), first(b, n), n)
+		}
+		rest(y[n:], a[n:], b[n:])
+	}
+}
+
+func swiGLUBackwardNEON(dgate, dup, gate, up, dy []float32) {
+	n := whole(len(gate))
+	if n > 0 {
+		swiGLUBackward128(first(dgate, n), first(dup, n), &gate[0], first(up, n), first(dy, n), n)
+	}
+	swiGLUBackwardGeneric(dgate[n:], dup[n:], gate[n:], up[n:], dy[n:])
 }
 
 func expNEON(e, x []float32, sub float32) {

@@ -20,6 +20,23 @@ func (o ops) GELUBackward(dx, x, dy kernel.Buffer) {
 	o.elements("gelu_backward", dx.Len, address(dx), address(x), address(dy), i64(dx.Len))
 }
 
+func (o ops) GELUErf(y, x kernel.Buffer) {
+	o.elements("gelu_erf", y.Len, address(y), address(x), i64(y.Len))
+}
+
+func (o ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	o.elements("gelu_erf_backward", dx.Len, address(dx), address(x), address(dy), i64(dx.Len))
+}
+
+func (o ops) SwiGLU(y, gate, up kernel.Buffer) {
+	o.elements("swiglu", y.Len, address(y), address(gate), address(up), i64(y.Len))
+}
+
+func (o ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	o.elements("swiglu_backward", dy.Len, address(dgate), address(dup), address(gate), address(up), address(dy),
+		i64(dy.Len))
+}
+
 func (o ops) ReLU(y, x kernel.Buffer) { o.elements("relu", y.Len, address(y), address(x), i64(y.Len)) }
 
 func (o ops) ReLUBackward(dx, x, dy kernel.Buffer) {

@@ -19,57 +19,75 @@ var (
 	wide   = headKernels{128, "fast_attention_128", "fast_attention_dq_128", "fast_attention_dkv_128", 64}
 )
 
-func kernelsFor(s kernel.AttentionShape) headKernels {
+// kernelsFor returns the kernels for s, or false if it is left to the exact ones. That includes the few queries that
+// follow a KV cache, which aren't worth rounding the whole cache for.
+func kernelsFor(s kernel.GroupedShape) (by headKernels, ok bool) {
+	by = wide
 	if s.D <= narrow.width {
-		return narrow
+		by = narrow
 	}
-	return wide
+	return by, s.D <= by.width && s.Past == 0
 }
 
-// partBytes returns the size of q, k, v or dy, rounded and padded.
-func (h headKernels) partBytes(s kernel.AttentionShape) int {
-	return s.B * s.H * blocks(s.T, panelRows) * panelRows * h.width * 2
+// packedBytes returns the size of an operand with this many heads, rounded and padded.
+func (h headKernels) packedBytes(heads int, s kernel.GroupedShape) int {
+	return s.B * heads * blocks(s.T, panelRows) * panelRows * h.width * 2
 }
 
 func (o fastOps) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
-	by := kernelsFor(s)
-	switch {
-	case s.D > by.width:
-		o.ops.Attention(y, stats, qkv, s)
-		return
-	case y.Len == 0:
-		return
-	}
-	packed := o.scratch(3 * by.partBytes(s))
-	o.packHeads(packed, qkv, 3, by, s)
-	o.launch(by.forward, [3]int{s.B * s.H, blocks(s.T, panelRows), 1}, 128, address(y), address(stats), packed,
-		i32(s.T), i32(s.H), i32(s.D), flag(s.Causal), f32(ref.AttentionScale(s.D)))
+	o.attention(y, stats, joined(qkv, s), s.Grouped())
 }
 
 func (o fastOps) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
-	by := kernelsFor(s)
-	switch {
-	case s.D > by.width:
-		o.ops.AttentionBackward(dqkv, dy, y, qkv, stats, s)
-		return
-	case y.Len == 0:
-		return
-	}
-	heads, padded, part := s.B*s.H, blocks(s.T, panelRows)*panelRows, by.partBytes(s)
-	packed := o.scratch(4*part + heads*padded*8)
-	rows := packed + uint64(4*part) // 2 floats each
-	o.packHeads(packed, qkv, 3, by, s)
-	o.packHeads(packed+uint64(3*part), dy, 1, by, s)
-	o.launch("fast_attention_rows", [3]int{heads, padded / 8, 1}, 256, rows, address(dy), address(y), address(stats),
-		i32(s.T), i32(s.H), i32(s.D))
-	for _, name := range [...]string{by.dq, by.dkv} {
-		o.launch(name, [3]int{heads, padded / by.rows, 1}, 128, address(dqkv), packed, rows,
-			i32(s.T), i32(s.H), i32(s.D), flag(s.Causal), f32(ref.AttentionScale(s.D)))
-	}
+	o.attentionBackward(joined(dqkv, s), dy, y, stats, joined(qkv, s), s.Grouped())
 }
 
-// packHeads rounds x (B,T,parts,H,D).
-func (o fastOps) packHeads(packed uint64, x kernel.Buffer, parts int, by headKernels, s kernel.AttentionShape) {
-	o.launch("fast_pack_heads", [3]int{s.B * s.H, blocks(s.T, panelRows), parts}, 256, packed, address(x),
-		i32(s.T), i32(s.H), i32(s.D), i32(parts), i32(by.width))
+func (o fastOps) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	o.attention(y, stats, separate(q, k, v, s), s)
+}
+
+func (o fastOps) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
+	o.attentionBackward(separate(dq, dk, dv, s), dy, y, stats, separate(q, k, v, s), s)
+}
+
+func (o fastOps) attention(y, stats kernel.Buffer, x operands, s kernel.GroupedShape) {
+	by, ok := kernelsFor(s)
+	if !ok {
+		o.ops.attention(y, stats, x, s)
+		return
+	}
+	q := o.scratch(by.packedBytes(s.H+2*s.KV, s))
+	k := o.packHeads(q, x.q, x.ldq, s.H, by, s)
+	v := o.packHeads(k, x.k, x.ldk, s.KV, by, s)
+	o.packHeads(v, x.v, x.ldk, s.KV, by, s)
+	o.launch(by.forward, [3]int{s.B * s.H, blocks(s.T, panelRows), 1}, 128, address(y), address(stats), q, k, v,
+		i32(s.T), i32(s.H), i32(s.D), i32(s.H/s.KV), flag(s.Causal), f32(ref.AttentionScale(s.D)))
+}
+
+func (o fastOps) attentionBackward(dx operands, dy, y, stats kernel.Buffer, x operands, s kernel.GroupedShape) {
+	by, ok := kernelsFor(s)
+	if !ok {
+		o.ops.attentionBackward(dx, dy, y, stats, x, s)
+		return
+	}
+	padded := blocks(s.T, panelRows) * panelRows
+	q := o.scratch(by.packedBytes(2*s.H+2*s.KV, s) + s.B*s.H*padded*8)
+	k := o.packHeads(q, x.q, x.ldq, s.H, by, s)
+	v := o.packHeads(k, x.k, x.ldk, s.KV, by, s)
+	packedDY := o.packHeads(v, x.v, x.ldk, s.KV, by, s)
+	rows := o.packHeads(packedDY, address(dy), s.H*s.D, s.H, by, s) // 2 floats each
+	o.launch("fast_attention_rows", [3]int{s.B * s.H, padded / 8, 1}, 256, rows, address(dy), address(y), address(stats),
+		i32(s.T), i32(s.H), i32(s.D))
+	sharing, scale := i32(s.H/s.KV), f32(ref.AttentionScale(s.D))
+	o.launch(by.dq, [3]int{s.B * s.H, padded / by.rows, 1}, 128, dx.q, 0, i64(dx.ldq), q, k, packedDY, v, rows,
+		i32(s.T), i32(s.H), i32(s.D), sharing, flag(s.Causal), scale)
+	o.launch(by.dkv, [3]int{s.B * s.KV, padded / by.rows, 1}, 128, dx.k, dx.v, i64(dx.ldk), k, q, v, packedDY, rows,
+		i32(s.T), i32(s.KV), i32(s.D), sharing, flag(s.Causal), scale)
+}
+
+// packHeads rounds x (B,T,heads,D), whose rows are ld apart. It returns the address that follows the result.
+func (o fastOps) packHeads(packed, x uint64, ld, heads int, by headKernels, s kernel.GroupedShape) uint64 {
+	o.launch("fast_pack_heads", [3]int{s.B * heads, blocks(s.T, panelRows), 1}, 256, packed, x, i64(ld),
+		i32(s.T), i32(heads), i32(s.D), i32(by.width))
+	return packed + uint64(by.packedBytes(heads, s))
 }

@@ -37,6 +37,11 @@ func (o ops) MeanRowsBackward(dx, dy kernel.Buffer, groups, n, cols int) {
 	o.elements("mean_rows_backward", dy.Len, address(dx), address(dy), i64(dy.Len), i64(n), i64(cols))
 }
 
+func (o ops) RoPE(x, table kernel.Buffer, rows, heads, d, period int, inverse bool) {
+	o.halfWarps("rope", rows*heads, address(x), address(table), i64(rows*heads), i64(heads), i64(d/2), i64(period),
+		flag(inverse))
+}
+
 func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
 	if y.Len > 0 {
 		o.elements("embedding", y.Len, address(y), address(table), address(ids), i64(y.Len), i64(cols), i64(table.Len/cols))

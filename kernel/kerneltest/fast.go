@@ -23,7 +23,7 @@ func RunFast(t *testing.T, open func(t *testing.T) kernel.Device) {
 	for _, g := range []struct {
 		name  string
 		calls func(*rand.Rand) []fastCall
-	}{{"MatMul", fastMatMulCalls}, {"Attention", fastAttentionCalls}} {
+	}{{"MatMul", fastMatMulCalls}, {"Attention", fastAttentionCalls}, {"GroupedAttention", fastGroupedCalls}} {
 		t.Run(g.name, func(t *testing.T) {
 			d := open(t)
 			defer func() { _ = d.Close() }()
@@ -32,7 +32,7 @@ func RunFast(t *testing.T, open func(t *testing.T) kernel.Device) {
 			}
 		})
 	}
-	t.Run("exact", func(t *testing.T) { runOps(t, open, 7, "MatMul", "Attention") })
+	t.Run("exact", func(t *testing.T) { runOps(t, open, 7, "MatMul", "Attention", "GroupedAttention") })
 }
 
 // operandKind says whether the operands are exact in bf16.

@@ -1,6 +1,7 @@
 package kerneltest
 
 import (
+	"math"
 	"strings"
 	"testing"
 
@@ -76,6 +77,50 @@ var faults = []struct {
 	{"no stats", func(d kernel.Device, x *operands) {
 		d.AttentionBackward(x.f, x.g.Slice(0, 4), x.h.Slice(0, 4), x.k, x.none, kernel.AttentionShape{B: 1, T: 2, H: 1, D: 2})
 	}, "AttentionBackward"},
+	{"type", func(d kernel.Device, x *operands) {
+		d.GELUErf(x.f, x.i)
+	}, "GELUErf"},
+	{"dx is x", func(d kernel.Device, x *operands) {
+		d.GELUErfBackward(x.f, x.f, x.g)
+	}, "GELUErfBackward"},
+	{"length", func(d kernel.Device, x *operands) {
+		d.SwiGLU(x.f, x.g, x.h.Slice(0, 11))
+	}, "SwiGLU"},
+	{"dgate is dup", func(d kernel.Device, x *operands) {
+		d.SwiGLUBackward(x.f, x.f, x.g, x.h, x.f)
+	}, "SwiGLUBackward"},
+	{"negative eps", func(d kernel.Device, x *operands) {
+		d.LayerNormWithEps(x.f, x.k.Slice(0, 1), x.k.Slice(1, 1), x.g, x.h, x.h, 1, 12, -1)
+	}, "LayerNormWithEps"},
+	{"eps is NaN", func(d kernel.Device, x *operands) {
+		d.RMSNorm(x.f, x.k.Slice(0, 1), x.g, x.h, 1, 12, float32(math.NaN()))
+	}, "RMSNorm"},
+	{"no dgamma", func(d kernel.Device, x *operands) {
+		d.RMSNormBackward(x.f, x.none, x.f, x.g, x.k.Slice(0, 1), x.h, 1, 12)
+	}, "RMSNormBackward"},
+	{"odd d", func(d kernel.Device, x *operands) {
+		d.RoPE(x.f, x.g, 4, 1, 3, 4, false)
+	}, "RoPE"},
+	{"period 0", func(d kernel.Device, x *operands) {
+		d.RoPE(x.f, x.g.Slice(0, 0), 3, 1, 4, 0, false)
+	}, "RoPE"},
+	{"KV = 0", func(d kernel.Device, x *operands) {
+		d.GroupedAttention(x.f, x.g, x.h, x.k.Slice(0, 0), x.k.Slice(0, 0), kernel.GroupedShape{B: 1, T: 2, H: 3, D: 2})
+	}, "GroupedAttention"},
+	{"KV does not divide H", func(d kernel.Device, x *operands) {
+		d.GroupedAttention(x.f, x.g, x.h, x.k, x.k, kernel.GroupedShape{B: 1, T: 2, Past: 1, H: 3, KV: 2, D: 2})
+	}, "GroupedAttention"},
+	{"negative Past", func(d kernel.Device, x *operands) {
+		d.GroupedAttention(x.f, x.g, x.h, x.k.Slice(0, 6), x.k.Slice(0, 6),
+			kernel.GroupedShape{B: 1, T: 2, Past: -1, H: 3, KV: 3, D: 2})
+	}, "GroupedAttention"},
+	{"k lacks the past", func(d kernel.Device, x *operands) {
+		d.GroupedAttention(x.f, x.g, x.h, x.k, x.k, kernel.GroupedShape{B: 1, T: 2, Past: 1, H: 3, KV: 3, D: 2})
+	}, "GroupedAttention"},
+	{"Past", func(d kernel.Device, x *operands) {
+		d.GroupedAttentionBackward(x.f, x.g, x.h, x.k, x.k, x.k, x.k, x.k, x.k,
+			kernel.GroupedShape{B: 1, T: 2, Past: 1, H: 3, KV: 3, D: 2})
+	}, "GroupedAttentionBackward"},
 	{"ids are floats", func(d kernel.Device, x *operands) { d.Embedding(x.f, x.g, x.h.Slice(0, 3), 3, 4) }, "Embedding"},
 	{"ragged table", func(d kernel.Device, x *operands) {
 		d.Embedding(x.f, x.g.Slice(0, 10), x.i.Slice(0, 3), 3, 4)

@@ -33,7 +33,8 @@ var groups = []struct {
 }{
 	{"MatMul", matmulCalls}, {"Elementwise", elementwiseCalls}, {"Rows", rowCalls}, {"LayerNorm", normCalls},
 	{"Attention", attentionCalls}, {"Embedding", embeddingCalls}, {"CrossEntropy", lossCalls},
-	{"Reductions", reductionCalls}, {"Update", updateCalls},
+	{"Reductions", reductionCalls}, {"Update", updateCalls}, {"Activations", activationCalls},
+	{"RMSNorm", rmsNormCalls}, {"RoPE", ropeCalls}, {"GroupedAttention", groupedCalls},
 }
 
 // runOps compares each group's calls with kernel/ref. It runs only the calls whose index is a multiple of every.
@@ -125,6 +126,7 @@ func matmulCalls(r *rand.Rand) (calls []call) {
 			}
 			add(t, 131, 70, 300, plain, acc)
 			add(t, 40, 200, 261, special, acc)
+			add(t, 1, 91, 150, plain, acc)
 		}
 	}
 	return calls
@@ -222,6 +224,10 @@ func normCalls(r *rand.Rand) (calls []call) {
 				call{name("LayerNorm"), []any{out(n), out(rows), out(rows), x(n), x(cols), x(cols)},
 					func(o kernel.Ops, b []kernel.Buffer) {
 						o.LayerNorm(b[0], b[1], b[2], b[3], b[4], b[5], rows, cols)
+					}},
+				call{name("LayerNormWithEps"), []any{out(n), out(rows), out(rows), x(n), x(cols), x(cols)},
+					func(o kernel.Ops, b []kernel.Buffer) {
+						o.LayerNormWithEps(b[0], b[1], b[2], b[3], b[4], b[5], rows, cols, 1e-12)
 					}},
 				call{name("LayerNormBackward"),
 					[]any{out(n), out(cols), out(cols), x(n), x(n), x(rows), positive(r, kind, rows), x(cols)},

@@ -2,8 +2,8 @@ package ref
 
 import "shoal/kernel"
 
-// Attention (Vaswani et al. 2017, arXiv 1706.03762), one head of one sequence at a time. q, k, v and y are T rows of D.
-// Row t sees positions 0..t if causal, otherwise all positions.
+// Attention (Vaswani et al. 2017, arXiv 1706.03762), one head of one sequence at a time. q and y are T rows of D, k and
+// v Past+T. Row t sees positions 0..Past+t if causal, otherwise all positions.
 //
 // A causal row's chains over positions run past t to the end of t's group of attentionGroup rows, with weight +0 for
 // masked positions. This lets 64 rows form one fast matrix product while still skipping half the work. Likewise, the
@@ -11,91 +11,109 @@ import "shoal/kernel"
 const attentionGroup = 64
 
 // keys returns how many positions the chains of row t run over.
-func keys(t int, s kernel.AttentionShape) int {
+func keys(t int, s kernel.GroupedShape) int {
 	if !s.Causal {
-		return s.T
+		return s.Past + s.T
 	}
-	return min(s.T, (t/attentionGroup+1)*attentionGroup)
+	return s.Past + min(s.T, (t/attentionGroup+1)*attentionGroup)
 }
 
 // seen returns how many positions row t sees.
-func seen(t int, s kernel.AttentionShape) int {
+func seen(t int, s kernel.GroupedShape) int {
 	if s.Causal {
-		return t + 1
+		return s.Past + t + 1
 	}
-	return s.T
-}
-
-// firstRow returns the first row of the chains of position j.
-func firstRow(j int, s kernel.AttentionShape) int {
-	if !s.Causal {
-		return 0
-	}
-	return j / attentionGroup * attentionGroup
+	return s.Past + s.T
 }
 
 // AttentionScale returns 1/sqrt(D), each operation rounded.
 func AttentionScale(d int) float32 { return 1 / Sqrt(float32(d)) }
 
-// head is one head's view of the buffers of both passes.
-type head struct {
-	s          kernel.AttentionShape
-	scale      float32
-	qkv, stats []float32 // qkv starts at the sequence's first row; stats is this head's (T,2)
-	q, k, v    int       // offsets in a row of qkv
-	y          int       // offset in a row of y
-	width      int       // C
-	p, ds      []float32 // (T,T) weights, and the gradient of the scaled scores
+// strided is a matrix whose rows lie stride elements apart.
+type strided struct {
+	x      []float32
+	stride int
 }
 
-func (h *head) at(off, t, d int) float32 { return h.qkv[t*3*h.width+off+d] }
+func (m strided) from(row, col int) strided { return strided{m.x[row*m.stride+col:], m.stride} }
+func (m strided) row(t, n int) []float32    { return m.x[t*m.stride:][:n] }
 
-// eachHead calls f for every head of every sequence, with the sequence's index.
-func eachHead(qkv, stats []float32, s kernel.AttentionShape, f func(h *head, b int)) {
+// operands are the queries, keys and values, or their gradients.
+type operands struct{ q, k, v strided }
+
+func joined(qkv []float32, s kernel.AttentionShape) operands {
 	c := s.H * s.D
-	for b := range s.B {
-		for i := range s.H {
-			f(&head{
-				s: s, scale: AttentionScale(s.D), width: c, qkv: qkv[b*s.T*3*c:][:s.T*3*c],
-				stats: stats[(b*s.H+i)*s.T*2:][:s.T*2],
-				q:     i * s.D, k: c + i*s.D, v: 2*c + i*s.D, y: i * s.D,
-				p: make([]float32, s.T*s.T), ds: make([]float32, s.T*s.T),
-			}, b)
-		}
+	if len(qkv) == 0 {
+		return operands{}
 	}
+	return operands{strided{qkv, 3 * c}, strided{qkv[c:], 3 * c}, strided{qkv[2*c:], 3 * c}}
 }
 
-// scores fills row t of p with scale * q.k for the positions that row t sees.
-func (h *head) scores(t int) []float32 {
-	row := h.p[t*h.s.T:][:seen(t, h.s)]
-	for j := range row {
-		row[j] = dot(h.s.D, func(d int) float32 { return h.at(h.q, t, d) }, func(d int) float32 { return h.at(h.k, j, d) })
-		row[j] *= h.scale
+func separate(q, k, v []float32, s kernel.GroupedShape) operands {
+	return operands{strided{q, s.H * s.D}, strided{k, s.KV * s.D}, strided{v, s.KV * s.D}}
+}
+
+// head returns what query head h of sequence b works with.
+func (o operands) head(b, h int, s kernel.GroupedShape) operands {
+	row, col := b*(s.Past+s.T), h/(s.H/s.KV)*s.D
+	return operands{o.q.from(b*s.T, h*s.D), o.k.from(row, col), o.v.from(row, col)}
+}
+
+// scores returns scale * q.k for the positions that row t of a head sees, then +0 for the rest of the row's chains.
+func (o operands) scores(t int, s kernel.GroupedShape) []float32 {
+	row := make([]float32, keys(t, s))
+	for j := range seen(t, s) {
+		row[j] = dot(o.q.row(t, s.D), o.k.row(j, s.D)) * AttentionScale(s.D)
 	}
 	return row
+}
+
+// dot returns the FMA chain of the products of a and b, from 0.
+func dot(a, b []float32) float32 {
+	acc := float32(0)
+	for i := range a {
+		acc = FMA(a[i], b[i], acc)
+	}
+	return acc
+}
+
+// extend adds the term w*x[i] to each chain acc[i].
+func extend(acc []float32, w float32, x []float32) {
+	for i := range acc {
+		acc[i] = FMA(w, x[i], acc[i])
+	}
 }
 
 // Attention writes, for each row t, with s_j = scale * q_t.k_j: m = max s_j, e_j = exp(s_j - m), l = sum of e_j (row
 // reductions over what t sees), y_t = (chain over j of e_j v_j) * (1/l). stats keeps m and l.
 func Attention(y, stats, qkv []float32, s kernel.AttentionShape) {
-	eachHead(qkv, stats, s, func(h *head, b int) {
-		yb := y[b*s.T*h.width:][:s.T*h.width]
-		for t := range s.T {
-			e := h.scores(t)
-			m := laneMax(e)
-			for j := range e {
-				e[j] = Exp(e[j] - m)
-			}
-			l := laneSum(len(e), func(j int) float32 { return e[j] })
-			h.stats[2*t], h.stats[2*t+1] = m, l
-			inv := 1 / l
-			for d := range s.D {
-				acc := dot(keys(t, s), func(j int) float32 { return h.p[t*s.T+j] },
-					func(j int) float32 { return h.at(h.v, j, d) })
-				yb[t*h.width+h.y+d] = acc * inv
-			}
+	attend(y, stats, joined(qkv, s), s.Grouped())
+}
+
+// GroupedAttention computes each query head as Attention does.
+func GroupedAttention(y, stats, q, k, v []float32, s kernel.GroupedShape) {
+	attend(y, stats, separate(q, k, v, s), s)
+}
+
+func attend(y, stats []float32, all operands, s kernel.GroupedShape) {
+	for i := range s.B * s.H * s.T {
+		b, h, t := i/s.T/s.H, i/s.T%s.H, i%s.T
+		in, yt := all.head(b, h, s), y[((b*s.T+t)*s.H+h)*s.D:][:s.D]
+		e, n := in.scores(t, s), seen(t, s)
+		m := laneMax(e[:n])
+		for j := range n {
+			e[j] = Exp(e[j] - m)
 		}
-	})
+		l := laneSum(n, func(j int) float32 { return e[j] })
+		stats[2*i], stats[2*i+1] = m, l
+		clear(yt)
+		for j := range e {
+			extend(yt, e[j], in.v.row(j, s.D))
+		}
+		for d := range yt {
+			yt[d] *= 1 / l
+		}
+	}
 }
 
 // AttentionBackward recomputes s_j as Attention does. With p_j = exp(s_j - m) * (1/l), dp_j = dy_t.v_j (an FMA chain
@@ -104,32 +122,36 @@ func Attention(y, stats, qkv []float32, s kernel.AttentionShape) {
 //	ds_j = (p_j * (dp_j - delta)) * scale
 //	dq_t = chain over j of ds_tj k_j,  dk_j = chain over t of ds_tj q_t,  dv_j = chain over t of p_tj dy_t
 func AttentionBackward(dqkv, dy, y, qkv, stats []float32, s kernel.AttentionShape) {
-	eachHead(qkv, stats, s, func(h *head, b int) {
-		n := s.T * h.width
-		yb, dyb, db := y[b*n:][:n], dy[b*n:][:n], dqkv[b*3*n:][:3*n]
-		dyAt := func(t, d int) float32 { return dyb[t*h.width+h.y+d] }
-		for t := range s.T {
-			p := h.scores(t)
-			m, inv := h.stats[2*t], 1/h.stats[2*t+1]
-			delta := laneSum(s.D, func(d int) float32 { return float32(dyAt(t, d) * yb[t*h.width+h.y+d]) })
-			for j := range p {
-				p[j] = Exp(p[j]-m) * inv
-				dp := dot(s.D, func(d int) float32 { return dyAt(t, d) }, func(d int) float32 { return h.at(h.v, j, d) })
-				h.ds[t*s.T+j] = float32(p[j]*(dp-delta)) * h.scale
+	clear(dqkv[:3*s.B*s.T*s.H*s.D])
+	attendBackward(joined(dqkv, s), dy, y, joined(qkv, s), stats, s.Grouped())
+}
+
+// GroupedAttentionBackward computes each query head as AttentionBackward does. An element of dk or dv is one chain:
+// over the rows of the first query head that uses it, then over those of the second, and so on.
+func GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats []float32, s kernel.GroupedShape) {
+	clear(dq)
+	clear(dk)
+	clear(dv)
+	attendBackward(separate(dq, dk, dv, s), dy, y, separate(q, k, v, s), stats, s)
+}
+
+// attendBackward extends the chains in grads.
+func attendBackward(grads operands, dy, y []float32, all operands, stats []float32, s kernel.GroupedShape) {
+	for i := range s.B * s.H * s.T {
+		b, h, t := i/s.T/s.H, i/s.T%s.H, i%s.T
+		in, grad, at := all.head(b, h, s), grads.head(b, h, s), ((b*s.T+t)*s.H+h)*s.D
+		dyt, yt := dy[at:][:s.D], y[at:][:s.D]
+		m, inv := stats[2*i], 1/stats[2*i+1]
+		delta := laneSum(s.D, func(d int) float32 { return float32(dyt[d] * yt[d]) })
+		for j, score := range in.scores(t, s) {
+			var p, ds float32
+			if j < seen(t, s) {
+				p = Exp(score-m) * inv
+				ds = float32(p*(dot(dyt, in.v.row(j, s.D))-delta)) * AttentionScale(s.D)
 			}
+			extend(grad.q.row(t, s.D), ds, in.k.row(j, s.D))
+			extend(grad.k.row(j, s.D), ds, in.q.row(t, s.D))
+			extend(grad.v.row(j, s.D), p, dyt)
 		}
-		for t := range s.T { // t is a row for dq, a position for dk and dv
-			lo := firstRow(t, s)
-			column := func(m []float32) func(i int) float32 {
-				return func(i int) float32 { return m[(lo+i)*s.T+t] }
-			}
-			for d := range s.D {
-				out := db[t*3*h.width+d:]
-				out[h.q] = dot(keys(t, s), func(j int) float32 { return h.ds[t*s.T+j] },
-					func(j int) float32 { return h.at(h.k, j, d) })
-				out[h.k] = dot(s.T-lo, column(h.ds), func(i int) float32 { return h.at(h.q, lo+i, d) })
-				out[h.v] = dot(s.T-lo, column(h.p), func(i int) float32 { return dyAt(lo+i, d) })
-			}
-		}
-	})
+	}
 }

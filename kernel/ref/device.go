@@ -78,6 +78,20 @@ func (Ops) ReLUBackward(dx, x, dy kernel.Buffer) { binary(f32(dx), f32(x), f32(d
 func (Ops) ToBF16(dst, src kernel.Buffer)        { unary(bf16(dst), f32(src), ToBF16) }
 func (Ops) FromBF16(dst, src kernel.Buffer)      { unary(f32(dst), bf16(src), FromBF16) }
 
+func (Ops) GELUErf(y, x kernel.Buffer)       { unary(f32(y), f32(x), GELUErf) }
+func (Ops) SwiGLU(y, gate, up kernel.Buffer) { binary(f32(y), f32(gate), f32(up), SwiGLU) }
+
+func (Ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	binary(f32(dx), f32(x), f32(dy), GELUErfBackward)
+}
+
+func (Ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	dgates, dups, gates, ups := f32(dgate), f32(dup), f32(gate), f32(up)
+	for i, d := range f32(dy) {
+		dgates[i], dups[i] = SwiGLUBackward(gates[i], ups[i], d)
+	}
+}
+
 func unary[X, Y any](y []Y, x []X, f func(X) Y) {
 	for i := range y {
 		y[i] = f(x[i])
@@ -94,8 +108,24 @@ func (Ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int
 	LayerNorm(f32(y), f32(mean), f32(rstd), f32(x), f32(gamma), f32(beta), rows, cols)
 }
 
+func (Ops) LayerNormWithEps(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float32) {
+	LayerNormWithEps(f32(y), f32(mean), f32(rstd), f32(x), f32(gamma), f32(beta), rows, cols, eps)
+}
+
 func (Ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
 	LayerNormBackward(f32(dx), f32(dgamma), f32(dbeta), f32(dy), f32(x), f32(mean), f32(rstd), f32(gamma), rows, cols)
+}
+
+func (Ops) RMSNorm(y, rstd, x, gamma kernel.Buffer, rows, cols int, eps float32) {
+	RMSNorm(f32(y), f32(rstd), f32(x), f32(gamma), rows, cols, eps)
+}
+
+func (Ops) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	RMSNormBackward(f32(dx), f32(dgamma), f32(dy), f32(x), f32(rstd), f32(gamma), rows, cols)
+}
+
+func (Ops) RoPE(x, table kernel.Buffer, rows, heads, d, period int, inverse bool) {
+	RoPE(f32(x), f32(table), rows, heads, d, period, inverse)
 }
 
 func (Ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
@@ -104,6 +134,14 @@ func (Ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 
 func (Ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
 	AttentionBackward(f32(dqkv), f32(dy), f32(y), f32(qkv), f32(stats), s)
+}
+
+func (Ops) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	GroupedAttention(f32(y), f32(stats), f32(q), f32(k), f32(v), s)
+}
+
+func (Ops) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
+	GroupedAttentionBackward(f32(dq), f32(dk), f32(dv), f32(dy), f32(y), f32(q), f32(k), f32(v), f32(stats), s)
 }
 
 func (Ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {

@@ -18,7 +18,7 @@ func TestSuite(t *testing.T) {
 
 // The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
 func TestFingerprintIsPinned(t *testing.T) {
-	const want = "56ee28d45c3cbf35"
+	const want = "705ec4930749afb6"
 	d := ref.New()
 	defer d.Close()
 	got, err := kernel.Fingerprint(d)

@@ -32,6 +32,61 @@ func GELUBackward(x, dy float32) float32 {
 	return dy * float32(s*d)
 }
 
+// The normal distribution's tail beyond a >= 0 is exp(-a^2/2) (tail1 t + ... + tail9 t^9), t = 1/(1 + a/4). The
+// polynomial, divided by t, interpolates at the Chebyshev nodes of 1/5 <= t <= 1. For smaller t, Exp gives 0.
+const (
+	tail1 = 0x1.98c4f6p-4
+	tail2 = 0x1.9371c6p-4
+	tail3 = 0x1.aa32b2p-4
+	tail4 = 0x1.fdfb5ep-6
+	tail5 = 0x1.a890c2p-3
+	tail6 = -0x1.b97de6p-3
+	tail7 = 0x1.396ccap-2
+	tail8 = -0x1.44153p-3
+	tail9 = 0x1.b9a4e6p-6
+
+	invSqrt2Pi = 0.3989422804014327
+)
+
+// normalCDF returns the standard normal distribution function at x, and e = exp(-x^2/2).
+func normalCDF(x float32) (cdf, e float32) {
+	a := math.Float32frombits(math.Float32bits(x) &^ (1 << 31))
+	t := 1 / (float32(a*0.25) + 1)
+	q := float32(tail9 * t)
+	for _, c := range [...]float32{tail8, tail7, tail6, tail5, tail4, tail3, tail2, tail1} {
+		q = float32((q + c) * t)
+	}
+	e = Exp(float32(float32(x*x) * -0.5))
+	tail := float32(q * e)
+	if x > 0 {
+		return 1 - tail, e
+	}
+	return tail, e
+}
+
+// GELUErf returns x * cdf(x), the GELU of one element without the tanh approximation.
+func GELUErf(x float32) float32 {
+	cdf, _ := normalCDF(x)
+	return x * cdf
+}
+
+// GELUErfBackward returns dy * (cdf(x) + x * exp(-x^2/2) / sqrt(2 pi)).
+func GELUErfBackward(x, dy float32) float32 {
+	cdf, e := normalCDF(x)
+	return dy * (cdf + float32(float32(x*e)*invSqrt2Pi))
+}
+
+// SwiGLU returns silu(gate) * up, silu(x) = x / (1 + exp(-x)).
+func SwiGLU(gate, up float32) float32 { return gate / (1 + Exp(-gate)) * up }
+
+// SwiGLUBackward returns dy * up * silu'(gate) and dy * silu(gate). With s = 1/(1 + exp(-gate)), silu = gate * s and
+// silu' = s + silu * (1-s). This form is finite for every finite gate, so it needs no clamp.
+func SwiGLUBackward(gate, up, dy float32) (dgate, dup float32) {
+	s := 1 / (1 + Exp(-gate))
+	silu := float32(gate * s)
+	return float32(dy*up) * (s + float32(silu*(1-s))), dy * silu
+}
+
 // ReLU returns max(x, 0); NaN stays, -0 becomes +0.
 func ReLU(x float32) float32 {
 	if x > 0 || x != x {

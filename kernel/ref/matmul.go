@@ -26,12 +26,3 @@ func at(x []float32, transposed bool, i, j, rows, cols int) float32 {
 	}
 	return x[i*cols+j]
 }
-
-// dot returns the FMA chain of n products from 0.
-func dot(n int, a, b func(i int) float32) float32 {
-	acc := float32(0)
-	for i := range n {
-		acc = FMA(a(i), b(i), acc)
-	}
-	return acc
-}

@@ -14,9 +14,17 @@ func Cos64(x float64) float64 {
 	if !(math.Abs(x) <= 1e6) {
 		return math.NaN()
 	}
+	return cosTurned(x, 0)
+}
+
+// cosTurned returns cos(x + quarters*pi/2) for |x| up to 2^24; NaN beyond. With quarters = -1 that is sin x.
+func cosTurned(x float64, quarters int64) float64 {
+	if !(math.Abs(x) <= 1<<24) {
+		return math.NaN()
+	}
 	k := math.Floor(float64(x*(2/math.Pi)) + 0.5)
 	r := (x - float64(k*halfPiHi)) - float64(k*halfPiLo)
-	switch int64(k) & 3 {
+	switch (int64(k) + quarters) & 3 {
 	case 0:
 		return cosTaylor(r)
 	case 1:
@@ -62,6 +70,19 @@ func PowInt(b float64, n int) float64 {
 			r = float64(r * b)
 		}
 		b = float64(b * b)
+	}
+	return r
+}
+
+// powFraction returns b^e for 0 <= e < 1. Each binary digit of e stands for a repeated square root of b, and square
+// roots are rounded correctly everywhere.
+func powFraction(b float64, e float32) float64 {
+	r := 1.0
+	for e > 0 {
+		b, e = math.Sqrt(b), float32(e*2)
+		if e >= 1 {
+			r, e = float64(r*b), e-1
+		}
 	}
 	return r
 }

@@ -82,14 +82,49 @@ func (d *device) GELUBackward(dx, x, dy kernel.Buffer) {
 	d.Device.GELUBackward(dx, x, dy)
 }
 
+func (d *device) GELUErf(y, x kernel.Buffer) {
+	defer d.stretch(d.begin())
+	d.Device.GELUErf(y, x)
+}
+
+func (d *device) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	defer d.stretch(d.begin())
+	d.Device.GELUErfBackward(dx, x, dy)
+}
+
+func (d *device) SwiGLU(y, gate, up kernel.Buffer) {
+	defer d.stretch(d.begin())
+	d.Device.SwiGLU(y, gate, up)
+}
+
+func (d *device) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	defer d.stretch(d.begin())
+	d.Device.SwiGLUBackward(dgate, dup, gate, up, dy)
+}
+
 func (d *device) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int) {
 	defer d.stretch(d.begin())
 	d.Device.LayerNorm(y, mean, rstd, x, gamma, beta, rows, cols)
 }
 
+func (d *device) LayerNormWithEps(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float32) {
+	defer d.stretch(d.begin())
+	d.Device.LayerNormWithEps(y, mean, rstd, x, gamma, beta, rows, cols, eps)
+}
+
 func (d *device) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
 	defer d.stretch(d.begin())
 	d.Device.LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
+}
+
+func (d *device) RMSNorm(y, rstd, x, gamma kernel.Buffer, rows, cols int, eps float32) {
+	defer d.stretch(d.begin())
+	d.Device.RMSNorm(y, rstd, x, gamma, rows, cols, eps)
+}
+
+func (d *device) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	defer d.stretch(d.begin())
+	d.Device.RMSNormBackward(dx, dgamma, dy, x, rstd, gamma, rows, cols)
 }
 
 func (d *device) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
@@ -100,6 +135,16 @@ func (d *device) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape)
 func (d *device) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
 	defer d.stretch(d.begin())
 	d.Device.AttentionBackward(dqkv, dy, y, qkv, stats, s)
+}
+
+func (d *device) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	defer d.stretch(d.begin())
+	d.Device.GroupedAttention(y, stats, q, k, v, s)
+}
+
+func (d *device) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
+	defer d.stretch(d.begin())
+	d.Device.GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats, s)
 }
 
 func (d *device) SumRows(dtable, dy kernel.Buffer, rows, cols, period int) {

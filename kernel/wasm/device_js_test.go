@@ -1,11 +1,14 @@
 package wasm
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"testing"
 
 	"shoal/kernel"
 	"shoal/kernel/kerneltest"
+	"shoal/kernel/ref"
 )
 
 // These tests run in Node and in Chromium, see TestHosts.
@@ -53,5 +56,33 @@ func TestSuite(t *testing.T) {
 			}
 			kerneltest.Run(t, func(t *testing.T) kernel.Device { return open(t, c.o) })
 		})
+	}
+}
+
+// Large models reach addresses and offsets beyond 2 GiB, which are negative as int32. The table here is that of
+// Qwen3-8B. It is never touched outside its last row, so it takes no real memory.
+func TestBeyond2GiB(t *testing.T) {
+	const vocab, dim = 151936, 4096
+	for _, unshared := range []bool{false, true} {
+		d := open(t, Options{Bytes: 4*vocab*dim + testBytes, unshared: unshared})
+		low, err1 := kernel.Fingerprint(d)
+		table := d.Alloc(kernel.Gathered, kernel.F32, vocab*dim)
+		high, err2 := kernel.Fingerprint(d)
+
+		want, got := make([]float32, dim), make([]float32, dim)
+		ref.FillNormal(want, 1, 0, 1)
+		y, id := d.Alloc(kernel.Other, kernel.F32, dim), d.Alloc(kernel.Other, kernel.I32, 1)
+		if address(y) < 1<<31 {
+			t.Errorf("the test must compute beyond 2 GiB, not at %#x", address(y))
+		}
+		d.Upload(table.Slice((vocab-1)*dim, dim), kernel.Bytes(want))
+		d.Upload(id, kernel.Bytes([]int32{vocab - 1}))
+		d.Embedding(y, table, id, 1, dim)
+		if err := cmp.Or(err1, err2, d.Download(kernel.Bytes(got), y), d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if same := slices.Equal(got, want); high != low || !same {
+			t.Errorf("unshared=%v: fingerprint %s, want %s; the last row is right: %v", unshared, high, low, same)
+		}
 	}
 }

@@ -25,13 +25,21 @@ const (
 	copyElements
 	gelu
 	geluBackward
+	geluErf
+	geluErfBackward
+	swiGLU
+	swiGLUBackward
 	relu
 	reluBackward
 	layerNorm
-	layerNormColumns
-	layerNormBackward
+	rmsNorm
+	normColumns
+	normBackward
+	rope
 	attention
 	attentionBackward
+	groupedAttention
+	groupedAttentionBackward
 	embedding
 	embeddingBackward
 	meanRows
@@ -52,8 +60,10 @@ const (
 var names = [...]string{
 	matMul: "mat_mul", addRows: "add_rows", sumRows: "sum_rows", add: "add", zero: "zero", copyElements: "copy",
 	gelu: "gelu", geluBackward: "gelu_backward", relu: "relu", reluBackward: "relu_backward",
-	layerNorm: "layer_norm", layerNormColumns: "layer_norm_columns", layerNormBackward: "layer_norm_backward",
-	attention: "attention", attentionBackward: "attention_backward",
+	geluErf: "gelu_erf", geluErfBackward: "gelu_erf_backward", swiGLU: "swiglu", swiGLUBackward: "swiglu_backward",
+	layerNorm: "layer_norm", rmsNorm: "rms_norm", normColumns: "norm_columns", normBackward: "norm_backward",
+	rope: "rope", attention: "attention", attentionBackward: "attention_backward",
+	groupedAttention: "grouped_attention", groupedAttentionBackward: "grouped_attention_backward",
 	embedding: "embedding", embeddingBackward: "embedding_backward",
 	meanRows: "mean_rows", meanRowsBackward: "mean_rows_backward",
 	crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
@@ -150,6 +160,22 @@ func (o ops) GELUBackward(dx, x, dy kernel.Buffer) {
 	o.queue.add(o.op(geluBackward, 6*dx.Len).buffers(dx, x, dy))
 }
 
+func (o ops) GELUErf(y, x kernel.Buffer) {
+	o.queue.add(o.op(geluErf, 6*y.Len).buffers(y, x))
+}
+
+func (o ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	o.queue.add(o.op(geluErfBackward, 6*dx.Len).buffers(dx, x, dy))
+}
+
+func (o ops) SwiGLU(y, gate, up kernel.Buffer) {
+	o.queue.add(o.op(swiGLU, 4*y.Len).buffers(y, gate, up))
+}
+
+func (o ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	o.queue.add(o.op(swiGLUBackward, 6*dy.Len).buffers(dgate, dup, gate, up, dy))
+}
+
 func (o ops) ReLU(y, x kernel.Buffer) { o.queue.add(o.op(relu, y.Len).buffers(y, x)) }
 
 func (o ops) ReLUBackward(dx, x, dy kernel.Buffer) {
@@ -157,14 +183,30 @@ func (o ops) ReLUBackward(dx, x, dy kernel.Buffer) {
 }
 
 func (o ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int) {
-	o.queue.add(o.op(layerNorm, 3*x.Len).buffers(y, mean, rstd, x, gamma, beta).ints(rows, cols))
+	o.LayerNormWithEps(y, mean, rstd, x, gamma, beta, rows, cols, kernel.LayerNormEps)
+}
+
+func (o ops) LayerNormWithEps(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float32) {
+	o.queue.add(o.op(layerNorm, 3*x.Len).buffers(y, mean, rstd, x, gamma, beta).ints(rows, cols).floats(eps))
 }
 
 // LayerNormBackward queues two commands: the second may overwrite dy, which the first reads.
 func (o ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
-	for _, op := range []int{layerNormColumns, layerNormBackward} {
+	for _, op := range []int{normColumns, normBackward} {
 		o.queue.add(o.op(op, 3*x.Len).buffers(dx, dgamma, dbeta, dy, x, mean, rstd, gamma).ints(rows, cols))
 	}
+}
+
+func (o ops) RMSNorm(y, rstd, x, gamma kernel.Buffer, rows, cols int, eps float32) {
+	o.queue.add(o.op(rmsNorm, 2*x.Len).buffers(y, rstd, x, gamma).ints(rows, cols).floats(eps))
+}
+
+func (o ops) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	o.LayerNormBackward(dx, dgamma, kernel.Buffer{}, dy, x, kernel.Buffer{}, rstd, gamma, rows, cols)
+}
+
+func (o ops) RoPE(x, table kernel.Buffer, rows, heads, d, period int, inverse bool) {
+	o.queue.add(o.op(rope, x.Len).buffers(x, table).ints(rows, heads, d, period).bool(inverse))
 }
 
 func (o ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
@@ -174,6 +216,16 @@ func (o ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 func (o ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
 	o.queue.add(o.op(attentionBackward, y.Len*s.T).buffers(dqkv, dy, y, qkv, stats).
 		ints(s.B, s.T, s.H, s.D).bool(s.Causal))
+}
+
+func (o ops) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	o.queue.add(o.op(groupedAttention, y.Len*(s.Past+s.T/2)).buffers(y, stats, q, k, v).
+		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal))
+}
+
+func (o ops) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
+	o.queue.add(o.op(groupedAttentionBackward, y.Len*s.T).buffers(dq, dk, dv, dy, y, q, k, v, stats).
+		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal))
 }
 
 func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {

@@ -13,17 +13,20 @@ enum { group = 64, weights_ld = group + 8 }; // the padding avoids bank conflict
 typedef Tile<8, 8, 4, 2> Square;
 typedef float Weights[8][4]; // a thread's part of a square
 
+// The last parameters of the kernels: the shape, the scale of the scores, and two row strides. ldq is that of q and
+// dq. ldk is that of k, v, dk and dv.
+#define SHAPE i32 b, i32 t, i32 h, i32 kv, i32 d, i32 causal, float scale, i64 ldq, i64 ldk
+
 // Part describes a block's share of the work.
 struct Part {
-  i32 first;   // first of the 64 rows (or positions)
-  i32 d0;      // first of the 64 columns, out of D
-  i64 at;      // offset of the head in y and dy (T, C); its offset in qkv is 3*at - 2*inner
-  i32 inner;   // offset of the head within a row
-  i64 numbers; // index of the head's first row in stats and delta
+  i32 first; // first of the 64 rows (or positions)
+  i32 d0;    // first of the 64 columns, out of D
+  i32 head;
+  i64 sequence;
 };
-INLINE Part part(i32 t, i32 h, i32 d, i32 heads) {
-  i32 columns = (d + group - 1) / group, i = block_x() / heads, head = block_x() % heads, inner = head % h * d;
-  return {i / columns * group, i % columns * group, head / h * ((i64)t * h * d) + inner, inner, (i64)head * t};
+INLINE Part part(i32 sequences, i32 heads, i32 d) {
+  i32 columns = (d + group - 1) / group, i = block_x() / (sequences * heads), head = block_x() % (sequences * heads);
+  return {i / columns * group, i % columns * group, head % heads, head / heads};
 }
 
 INLINE void clear(Weights &s) {
@@ -66,17 +69,20 @@ INLINE void write(float *y, i64 ld, i32 rows, i32 cols, Weights &s) {
   each_sum<Square>(y, ld, rows, cols, [&](i32 i, i32 j, float *at) { *at = s[i][j]; });
 }
 
-KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t, i32 h, i32 d, i32 heads,
-              i32 causal, float scale) {
+// attention computes y for the queries at positions past to past + t - 1.
+KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *q, const float *k, const float *v, i32 past,
+              SHAPE) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
   SHARED float maxima[group]; // one per row
   float *shared = (float *)ring, *weights = (float *)tile;
-  Part p = part(t, h, d, heads);
+  Part p = part(b, h, d);
   i32 first = (t - 1) / group * group - p.first; // last rows first: they have the most work if causal
-  i32 rows = t - first < group ? t - first : group, keys = causal ? first + rows : t;
-  i64 c = (i64)h * d, ld = 3 * c;
-  const float *k = qkv + 3 * p.at - 2 * p.inner + c, *q = k - c + first * ld, *v = k + c + p.d0;
+  i32 rows = t - first < group ? t - first : group, keys = past + (causal ? first + rows : t);
+  i64 c = (i64)h * d, top = p.sequence * t + first, at_k = p.sequence * (past + t) * ldk + p.head / (h / kv) * d;
+  q += top * ldq + p.head * d;
+  k += at_k;
+  v += at_k + p.d0;
 
   // A thread has 8 rows and 4 of every 64 positions. These positions all fall in one lane of the reductions.
   float m[8], l[8];
@@ -85,9 +91,9 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t
   for (i32 i = 0; i < 8; i++) m[i] = from_bits(0xff800000); // -Inf
 #pragma unroll 1
   for (i32 at = 0; at < keys; at += group) {
-    dots(s, shared, q, ld, rows, k + at * ld, ld, keys - at, d);
+    dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
-      if (at + column < (causal ? first + row + 1 : t)) m[i] = greater(m[i], s[i][j] * scale);
+      if (at + column < (causal ? past + first + row + 1 : keys)) m[i] = greater(m[i], s[i][j] * scale);
     });
   }
 #pragma unroll
@@ -98,17 +104,17 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t
   clear(sum);
 #pragma unroll 1
   for (i32 at = 0; at < keys; at += group) {
-    dots(s, shared, q, ld, rows, k + at * ld, ld, keys - at, d);
+    dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
       float e = exponential(s[i][j] * scale - maxima[row]);
-      if (at + column >= (causal ? first + row + 1 : t)) e = at + column < keys ? 0.0f : -0.0f;
+      if (at + column >= (causal ? past + first + row + 1 : keys)) e = at + column < keys ? 0.0f : -0.0f;
       s[i][j] = e;
       l[i] += e;
     });
     store(weights, s);
-    add(sum, shared, weights, v + at * ld, ld, d - p.d0, keys - at);
+    add(sum, shared, weights, v + at * ldk, ldk, d - p.d0, keys - at);
   }
-  stats += (p.numbers + first) * 2;
+  stats += ((p.sequence * h + p.head) * t + first) * 2;
 #pragma unroll
   for (i32 i = 0; i < 8; i++) {
     l[i] = fold_sum<2>(l[i]);
@@ -118,7 +124,7 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *qkv, i32 t
     i32 row = tile_row<Square>(i);
     if (p.d0 == 0 && thread() % 32 < 2 && row < rows) stats[2 * row] = maxima[row], stats[2 * row + 1] = l[i];
   }
-  write(y + p.at + first * c + p.d0, c, rows, d - p.d0, sum);
+  write(y + top * c + p.head * d + p.d0, c, rows, d - p.d0, sum);
 }
 
 // attention_delta computes the sums of dy*y over each row's D elements, with half a warp per row.
@@ -138,76 +144,83 @@ INLINE void fetch(f32x4 *numbers, const float *stats, const float *delta, i32 ro
 }
 
 // attention_rows computes dq.
-KERNEL_BESIDE(3, 128, attention_rows, float *dqkv, const float *dy, const float *delta, const float *qkv,
-              const float *stats, i32 t, i32 h, i32 d, i32 heads, i32 causal, float scale) {
+KERNEL_BESIDE(3, 128, attention_rows, float *dq, const float *dy, const float *delta, const float *q, const float *k,
+              const float *v, const float *stats, SHAPE) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
   SHARED f32x4 numbers[group];
   float *shared = (float *)ring, *weights = (float *)tile;
-  Part p = part(t, h, d, heads);
+  Part p = part(b, h, d);
   i32 first = (t - 1) / group * group - p.first;
   i32 rows = t - first < group ? t - first : group, keys = causal ? first + rows : t;
-  i64 c = (i64)h * d, ld = 3 * c, at3 = 3 * p.at - 2 * p.inner;
-  const float *k = qkv + at3 + c, *q = k - c + first * ld, *v = k + c;
-  dy += p.at + first * c;
-  fetch(numbers, stats + (p.numbers + first) * 2, delta + p.numbers + first, rows);
+  i64 c = (i64)h * d, top = p.sequence * t + first, at_stats = (p.sequence * h + p.head) * t + first;
+  i64 at_q = top * ldq + p.head * d, at_k = p.sequence * t * ldk + p.head / (h / kv) * d;
+  q += at_q;
+  k += at_k;
+  v += at_k;
+  dy += top * c + p.head * d;
+  fetch(numbers, stats + at_stats * 2, delta + at_stats, rows);
 
-  Weights s, dq;
-  clear(dq);
+  Weights s, sum;
+  clear(sum);
 #pragma unroll 1
   for (i32 at = 0; at < keys; at += group) {
-    dots(s, shared, q, ld, rows, k + at * ld, ld, keys - at, d);
+    dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32) {
       s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
     });
     store(weights, s);
-    dots(s, shared, dy, c, rows, v + at * ld, ld, keys - at, d);
+    dots(s, shared, dy, c, rows, v + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
       s[i][j] = (weights[column * weights_ld + row] * (s[i][j] - numbers[row].z)) * scale;
       if (at + column >= (causal ? first + row + 1 : t)) s[i][j] = at + column < keys ? 0.0f : -0.0f;
     });
     store(weights, s);
-    add(dq, shared, weights, k + at * ld + p.d0, ld, d - p.d0, keys - at);
+    add(sum, shared, weights, k + at * ldk + p.d0, ldk, d - p.d0, keys - at);
   }
-  write(dqkv + at3 + first * ld + p.d0, ld, rows, d - p.d0, dq);
+  write(dq + at_q + p.d0, ldq, rows, d - p.d0, sum);
 }
 
-// attention_positions computes dk and dv.
-KERNEL_BESIDE(2, 128, attention_positions, float *dqkv, const float *dy, const float *delta, const float *qkv,
-              const float *stats, i32 t, i32 h, i32 d, i32 heads, i32 causal, float scale) {
+// attention_positions computes dk and dv. Their chains run through all query heads that share the block's head.
+KERNEL_BESIDE(2, 128, attention_positions, float *dk, float *dv, const float *dy, const float *delta, const float *q,
+              const float *k, const float *v, const float *stats, SHAPE) {
   SHARED f32x4 ring[Square::shared / 4];
   SHARED f32x4 tile[group * weights_ld / 4];
   SHARED f32x4 numbers[group];
   float *shared = (float *)ring, *weights = (float *)tile;
-  Part p = part(t, h, d, heads);
-  i32 positions = t - p.first < group ? t - p.first : group;
-  i64 c = (i64)h * d, ld = 3 * c, at3 = 3 * p.at - 2 * p.inner;
-  const float *q = qkv + at3, *k = q + c + p.first * ld, *v = k + c;
-  dy += p.at;
+  Part p = part(b, kv, d);
+  i32 positions = t - p.first < group ? t - p.first : group, sharing = h / kv, head = p.head * sharing;
+  i64 c = (i64)h * d, at_k = (p.sequence * t + p.first) * ldk + p.head * d, at_stats = (p.sequence * h + head) * t;
+  q += p.sequence * t * ldq + head * d;
+  dy += p.sequence * t * c + head * d;
+  k += at_k;
+  v += at_k;
 
-  Weights s, dk, dv;
-  clear(dk);
-  clear(dv);
+  Weights s, k_sum, v_sum;
+  clear(k_sum);
+  clear(v_sum);
 #pragma unroll 1
-  for (i32 at = causal ? p.first : 0; at < t; at += group) {
-    fetch(numbers, stats + (p.numbers + at) * 2, delta + p.numbers + at, t - at);
-    dots(s, shared, k, ld, positions, q + at * ld, ld, t - at, d);
-    each_weight([&](i32 i, i32 j, i32 position, i32 row) {
-      s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
-      if (causal && p.first + position > at + row) s[i][j] = 0;
-      if (at + row >= t) s[i][j] = -0.0f;
-    });
-    store(weights, s);
-    add(dv, shared, weights, dy + at * c + p.d0, c, d - p.d0, t - at);
-    dots(s, shared, v, ld, positions, dy + at * c, c, t - at, d);
-    each_weight([&](i32 i, i32 j, i32 position, i32 row) {
-      s[i][j] = (weights[row * weights_ld + position] * (s[i][j] - numbers[row].z)) * scale;
-      if (causal && p.first + position > at + row) s[i][j] = 0;
-      if (at + row >= t) s[i][j] = -0.0f;
-    });
-    store(weights, s);
-    add(dk, shared, weights, q + at * ld + p.d0, ld, d - p.d0, t - at);
-  }
-  write(dqkv + at3 + c + p.first * ld + p.d0, ld, positions, d - p.d0, dk);
-  write(dqkv + at3 + 2 * c + p.first * ld + p.d0, ld, positions, d - p.d0, dv);
+  for (; sharing > 0; sharing--, q += d, dy += d, at_stats += t)
+#pragma unroll 1
+    for (i32 at = causal ? p.first : 0; at < t; at += group) {
+      fetch(numbers, stats + (at_stats + at) * 2, delta + at_stats + at, t - at);
+      dots(s, shared, k, ldk, positions, q + at * ldq, ldq, t - at, d);
+      each_weight([&](i32 i, i32 j, i32 position, i32 row) {
+        s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
+        if (causal && p.first + position > at + row) s[i][j] = 0;
+        if (at + row >= t) s[i][j] = -0.0f;
+      });
+      store(weights, s);
+      add(v_sum, shared, weights, dy + at * c + p.d0, c, d - p.d0, t - at);
+      dots(s, shared, v, ldk, positions, dy + at * c, c, t - at, d);
+      each_weight([&](i32 i, i32 j, i32 position, i32 row) {
+        s[i][j] = (weights[row * weights_ld + position] * (s[i][j] - numbers[row].z)) * scale;
+        if (causal && p.first + position > at + row) s[i][j] = 0;
+        if (at + row >= t) s[i][j] = -0.0f;
+      });
+      store(weights, s);
+      add(k_sum, shared, weights, q + at * ldq + p.d0, ldq, d - p.d0, t - at);
+    }
+  write(dk + at_k + p.d0, ldk, positions, d - p.d0, k_sum);
+  write(dv + at_k + p.d0, ldk, positions, d - p.d0, v_sum);
 }

@@ -15,7 +15,8 @@ template <i32 width> INLINE i32 at(i32 row, i32 chunk) { return row * (width / 8
 constexpr float log2_e = 1.44269504f;
 
 struct Shape {
-  i32 t, heads, size; // positions, heads of a sequence, elements of a head
+  i32 t, heads, size; // positions, heads of a sequence in the result, elements of a head
+  i32 sharing;        // query heads per head of k and v
   i32 causal;
   float scale;
 };
@@ -128,13 +129,13 @@ INLINE float row_sum(float v) {
 // keeps its highest score so far, and its sum and output relative to that score. Values are copied while the keys are
 // in use, and keys while the values are in use.
 template <i32 width, i32 wide>
-INLINE void forward(float *y, float *stats, const u32x4 *packed, const Shape &s, u32x4 *own,
-                    u32x4 *keys, u32x4 *values) {
+INLINE void forward(float *y, float *stats, const u32x4 *q, const u32x4 *k, const u32x4 *v, const Shape &s,
+                    u32x4 *own, u32x4 *keys, u32x4 *values) {
   constexpr i32 high = 2, chunks = width / 8;
-  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k and v are consecutive
+  i64 head = block_x(), at_k = (i64)(block_x() / s.sharing) * padded(s.t) * chunks;
   i32 first = (padded(s.t) / 128 - 1 - block_y()) * 128; // causal: the longest first
   i32 after = s.causal && first + 128 < s.t ? first + 128 : s.t;
-  const u32x4 *q = packed + head * padded(s.t) * chunks, *k = q + part, *v = k + part;
+  q += head * padded(s.t) * chunks, k += at_k, v += at_k;
   i32 row = first + thread() / 32 * 32, lane = thread() % 32;
 
   float out[high][width / 8][4] = {}, best[high][2], sum[high][2] = {};
@@ -203,37 +204,36 @@ typedef f32x2 Row; // weight, delta
 // dy) if of_keys. Then both cases do the same work:
 //
 //	s = a b^T, dp = da db^T, gradient of a += ds b, and if of_keys, gradient of v += p dy
+//
+// If of_keys, the block goes through all query heads that share its head. The gradients' rows are ld apart.
 template <i32 width, i32 high, i32 wide, bool of_keys>
-INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Shape &s, u32x4 *own,
-                     u32x4 (*others)[2 * 8 * 32]) {
+INLINE void backward(float *a_gradient, float *v_gradient, i64 ld, const u32x4 *a, const u32x4 *b, const u32x4 *da,
+                     const u32x4 *db, const Row *rows, const Shape &s, u32x4 *own, u32x4 (*others)[2 * 8 * 32]) {
   static_assert(wide * width == 64 * 32, "the size of others");
   constexpr i32 chunks = width / 8, mine = 64 * high, size = mine * chunks;
-  i64 head = block_x(), part = (i64)blocks_x() * padded(s.t) * chunks; // q, k, v and dy are consecutive
   i32 first = (of_keys ? block_y() : padded(s.t) / mine - 1 - block_y()) * mine; // causal: the longest first
+  if (first >= s.t) return;
   i32 from = of_keys && s.causal ? first : 0, after = !of_keys && s.causal && first + mine < s.t ? first + mine : s.t;
-  packed += head * padded(s.t) * chunks;
-  rows += head * padded(s.t);
-  const u32x4 *a = packed + (of_keys ? part : 0), *da = packed + (of_keys ? 2 : 3) * part;
-  const u32x4 *b = packed + (of_keys ? 0 : part) + (i64)from * chunks; // db is an offset from b
-  i64 db = (of_keys ? 3 : 1) * part;
+  i32 b_head = of_keys ? block_x() * s.sharing : block_x() / s.sharing;
+  auto index = [&](i32 head, i32 row) { return (i64)head * padded(s.t) + row; };
   auto load = [&](i32 j) {
     u32x4 *to = others[(u32)j / wide % 2];
     if (j < after) {
-      copy_rows<width, wide>(to, b);
-      copy_rows<width, wide>(to + wide * chunks, b + db);
-      b += wide * chunks;
+      copy_rows<width, wide>(to, b + index(b_head, j) * chunks);
+      copy_rows<width, wide>(to + wide * chunks, db + index(b_head, j) * chunks);
     }
   };
 
   i32 lane = thread() % 32, top = thread() / 32 * 16 * high, row = first + top;
   Row mine_of[high][2];
-  for (i32 i = 0; i < high * 2; i++) mine_of[i / 2][i % 2] = rows[row + i * 8 + lane / 4];
+  for (i32 i = 0; i < high * 2; i++)
+    mine_of[i / 2][i % 2] = of_keys ? Row{} : rows[index(block_x(), row + i * 8 + lane / 4)];
   float step = s.scale * log2_e;
   float out[high][width / 8][4] = {}, dv[high][width / 8][4] = {};
-  copy_rows<width, mine>(own, a + (i64)first * chunks);
-  copy_rows<width, mine>(own + size, da + (i64)first * chunks);
+  copy_rows<width, mine>(own, a + index(block_x(), first) * chunks);
+  copy_rows<width, mine>(own + size, da + index(block_x(), first) * chunks);
   load(from);
-  for (i32 j = from; j < after; j += wide) {
+  for (i32 j = from; j < after;) {
     copy_wait<0>();
     sync(); // these rows have arrived, and the previous ones are no longer read
     load(j + wide);
@@ -244,7 +244,7 @@ INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Sh
     compare<width, high, wide>(ds, own + size + top * chunks, other + wide * chunks);
 #pragma unroll
     for (i32 e = 0; e < wide / 4; e++) {
-      Row theirs = of_keys ? rows[j + e / 2 * 8 + lane % 4 * 2 + e % 2] : Row{};
+      Row theirs = of_keys ? rows[index(b_head, j + lane % 4 * 2) + e / 2 * 8 + e % 2] : Row{};
 #pragma unroll
       for (i32 i = 0; i < high * 2; i++) {
         Row of = of_keys ? theirs : mine_of[i / 2][i % 2];
@@ -255,27 +255,30 @@ INLINE void backward(float *dqkv, const u32x4 *packed, const Row *rows, const Sh
     }
     mix<width, high, wide>(out, ds, other);
     if (of_keys) mix<width, high, wide>(dv, p, other + wide * chunks);
+    j += wide;
+    if (of_keys && j >= after && ++b_head < (block_x() + 1) * s.sharing) {
+      sync(); // the last head's rows are no longer read
+      load(j = from);
+    }
   }
 
-  i64 c = (i64)s.heads * s.size;
-  float *to = dqkv + head / s.heads * s.t * 3 * c + head % s.heads * s.size;
+  i64 to = block_x() / s.heads * (s.t * ld) + block_x() % s.heads * s.size;
   float scale[high][2], one[high][2];
   for (i32 i = 0; i < high * 2; i++) scale[i / 2][i % 2] = s.scale, one[i / 2][i % 2] = 1;
-  put_head<width, high>(of_keys ? to + c : to, 3 * c, out, scale, row, s);
-  if (of_keys) put_head<width, high>(to + 2 * c, 3 * c, dv, one, row, s);
+  put_head<width, high>(a_gradient + to, ld, out, scale, row, s);
+  if (of_keys) put_head<width, high>(v_gradient + to, ld, dv, one, row, s);
 }
 
 } // namespace fast_attention
 
-// Packs all heads of x (b, t, parts, heads, size): blocks are (b * heads, padded t / 128, parts).
-KERNEL(256, fast_pack_heads, u32x4 *packed, const float *x, i32 t, i32 heads, i32 size, i32 parts, i32 width) {
+// Packs all heads of x (b, t, heads, size), whose rows are ld apart. Blocks are (b * heads, padded t / 128).
+KERNEL(256, fast_pack_heads, u32x4 *packed, const float *x, i64 ld, i32 t, i32 heads, i32 size, i32 width) {
   i32 chunks = width / 8, top = block_y() * 128;
-  i64 c = (i64)heads * size;
-  x += (i64)(block_x() / heads) * t * parts * c + block_z() * c + block_x() % heads * size;
-  packed += ((i64)(block_z() * blocks_x() + block_x()) * fast_attention::padded(t) + top) * chunks;
+  x += block_x() / heads * (t * ld) + block_x() % heads * size;
+  packed += ((i64)block_x() * fast_attention::padded(t) + top) * chunks;
   for (i32 i = thread(); i < 128 * chunks; i += 256) {
     i32 row = i / chunks, chunk = i % chunks;
-    packed[row * chunks + (chunk ^ (row & 7))] = rounded(x + (i64)(top + row) * parts * c + chunk * 8, 1,
+    packed[row * chunks + (chunk ^ (row & 7))] = rounded(x + (top + row) * ld + chunk * 8, 1,
                                                          top + row < t ? size - chunk * 8 : 0);
   }
 }
@@ -296,29 +299,30 @@ KERNEL(256, fast_attention_rows, f32x2 *rows, const float *dy, const float *y, c
 }
 
 // Blocks are (b * heads, padded t / 128). Heads of up to 64 or 128 elements.
-KERNEL(128, fast_attention_64, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size,
-       i32 causal, float scale) {
+KERNEL(128, fast_attention_64, float *y, float *stats, const u32x4 *q, const u32x4 *k, const u32x4 *v, i32 t,
+       i32 heads, i32 size, i32 sharing, i32 causal, float scale) {
   SHARED u32x4 own[128 * 8];
   SHARED u32x4 keys[64 * 8];
   SHARED u32x4 values[64 * 8];
-  fast_attention::forward<64, 64>(y, stats, packed, {t, heads, size, causal, scale}, own, keys, values);
+  fast_attention::forward<64, 64>(y, stats, q, k, v, {t, heads, size, sharing, causal, scale}, own, keys, values);
 }
-KERNEL(128, fast_attention_128, float *y, float *stats, const u32x4 *packed, i32 t, i32 heads, i32 size,
-       i32 causal, float scale) {
+KERNEL(128, fast_attention_128, float *y, float *stats, const u32x4 *q, const u32x4 *k, const u32x4 *v, i32 t,
+       i32 heads, i32 size, i32 sharing, i32 causal, float scale) {
   SHARED u32x4 own[128 * 16];
   SHARED u32x4 keys[32 * 16];
   SHARED u32x4 values[32 * 16];
-  fast_attention::forward<128, 32>(y, stats, packed, {t, heads, size, causal, scale}, own, keys, values);
+  fast_attention::forward<128, 32>(y, stats, q, k, v, {t, heads, size, sharing, causal, scale}, own, keys, values);
 }
 
 // Blocks are (b * heads, padded t / 128), or / 64 for the wide heads.
-#define BACKWARD(name, width, high, wide, of_keys)                                                         \
-  KERNEL(128, name, float *dqkv, const u32x4 *packed, const f32x2 *rows, i32 t, i32 heads, i32 size,       \
-         i32 causal, float scale) {                                                                        \
-    SHARED u32x4 own[2 * 64 * 16];                                                                         \
-    SHARED u32x4 others[2][2 * 8 * 32];                                                                    \
-    fast_attention::backward<width, high, wide, of_keys>(dqkv, packed, rows,                               \
-                                                         {t, heads, size, causal, scale}, own, others);    \
+#define BACKWARD(name, width, high, wide, of_keys)                                                               \
+  KERNEL(128, name, float *a_gradient, float *v_gradient, i64 ld, const u32x4 *a, const u32x4 *b,                \
+         const u32x4 *da, const u32x4 *db, const f32x2 *rows, i32 t, i32 heads, i32 size, i32 sharing,           \
+         i32 causal, float scale) {                                                                              \
+    SHARED u32x4 own[2 * 64 * 16];                                                                               \
+    SHARED u32x4 others[2][2 * 8 * 32];                                                                          \
+    fast_attention::backward<width, high, wide, of_keys>(a_gradient, v_gradient, ld, a, b, da, db, rows,         \
+                                                         {t, heads, size, sharing, causal, scale}, own, others); \
   }
 BACKWARD(fast_attention_dq_64, 64, 2, 32, false)
 BACKWARD(fast_attention_dq_128, 128, 1, 16, false)

@@ -25,6 +25,48 @@ KERNEL(256, gelu_backward, float *dx, const float *x, const float *dy, i64 n) {
   });
 }
 
+INLINE float bell(float x) { return exponential((x * x) * -0.5f); }
+
+// normal_cdf returns the standard normal distribution function, given e = bell(x).
+INLINE float normal_cdf(float x, float e) {
+  float t = 1.0f / (from_bits(bits(x) & 0x7fffffff) * 0.25f + 1.0f);
+  float q = 0x1.b9a4e6p-6f * t;
+  q = (q - 0x1.44153p-3f) * t;
+  q = (q + 0x1.396ccap-2f) * t;
+  q = (q - 0x1.b97de6p-3f) * t;
+  q = (q + 0x1.a890c2p-3f) * t;
+  q = (q + 0x1.fdfb5ep-6f) * t;
+  q = (q + 0x1.aa32b2p-4f) * t;
+  q = (q + 0x1.9371c6p-4f) * t;
+  q = (q + 0x1.98c4f6p-4f) * t;
+  return x > 0 ? 1.0f - q * e : q * e;
+}
+
+KERNEL(256, gelu_erf, float *y, const float *x, i64 n) {
+  each(n, [=](i64 i) { return x[i]; }, [=](i64 i, float v) { y[i] = v * normal_cdf(v, bell(v)); });
+}
+
+KERNEL(256, gelu_erf_backward, float *dx, const float *x, const float *dy, i64 n) {
+  each(n, [=](i64 i) { return f32x2{x[i], dy[i]}; }, [=](i64 i, f32x2 v) {
+    const float inverse_root_2pi = 0.3989422804014327f;
+    float e = bell(v.x);
+    dx[i] = v.y * (normal_cdf(v.x, e) + (v.x * e) * inverse_root_2pi);
+  });
+}
+
+KERNEL(256, swiglu, float *y, const float *gate, const float *up, i64 n) {
+  each(n, [=](i64 i) { return f32x2{gate[i], up[i]}; },
+       [=](i64 i, f32x2 v) { y[i] = v.x / (1.0f + exponential(-v.x)) * v.y; });
+}
+
+KERNEL(256, swiglu_backward, float *dgate, float *dup, const float *gate, const float *up, const float *dy, i64 n) {
+  each(n, [=](i64 i) { return f32x4{gate[i], up[i], dy[i], 0}; }, [=](i64 i, f32x4 v) {
+    float s = 1.0f / (1.0f + exponential(-v.x)), silu = v.x * s;
+    dgate[i] = (v.z * v.y) * (s + silu * (1.0f - s));
+    dup[i] = v.z * silu;
+  });
+}
+
 KERNEL(256, relu, float *y, const float *x, i64 n) {
   each(n, [=](i64 i) { return x[i]; }, [=](i64 i, float v) { y[i] = v > 0 || v != v ? v : 0.0f; });
 }

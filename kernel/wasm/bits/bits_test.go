@@ -238,6 +238,22 @@ func TestRandomShapes(t *testing.T) {
 	}
 }
 
+// grouped compares grouped attention on random values, and its backward pass if s allows one.
+func (p pair) grouped(t *testing.T, r *rand.Rand, s kernel.GroupedShape) {
+	t.Helper()
+	n, kv := s.B*s.T*s.H*s.D, s.B*(s.Past+s.T)*s.KV*s.D
+	var data [][]float32
+	for _, length := range []int{n, s.B * s.H * s.T * 2, n, kv, kv, n, n, kv, kv} {
+		data = append(data, normal(r, length))
+	}
+	p.same(t, fmt.Sprintf("grouped attention %+v", s), data, func(o kernel.Ops, b []kernel.Buffer) {
+		o.GroupedAttention(b[0], b[1], b[2], b[3], b[4], s)
+		if s.Past == 0 {
+			o.GroupedAttentionBackward(b[6], b[7], b[8], b[5], b[0], b[2], b[3], b[4], b[1], s)
+		}
+	})
+}
+
 func normal(r *rand.Rand, n int) []float32 {
 	x := make([]float32, n)
 	for i := range x {
@@ -263,6 +279,8 @@ func TestAttentionScratch(t *testing.T) {
 		for _, rows := range []int{1, 7} {
 			p := pair{start(t, setup{module: "kernels-relaxed", parts: 1, scratch: pack + rows*2*4*s.T}).device(), ref.New()}
 			p.same(t, fmt.Sprintf("%+v, scratch for %d rows", s, rows), data, run)
+			p.grouped(t, r, kernel.GroupedShape{B: 1, T: s.T, H: 4, KV: 2, D: 5, Causal: causal})
+			p.grouped(t, r, kernel.GroupedShape{B: 1, T: 70, Past: s.T - 70, H: 2, KV: 1, D: 5, Causal: causal})
 		}
 		d := start(t, setup{module: "kernels-relaxed", parts: 1, scratch: pack}).device()
 		y, stats := d.Alloc(kernel.Other, kernel.F32, n), d.Alloc(kernel.Other, kernel.F32, s.B*s.H*s.T*2)

@@ -197,6 +197,10 @@ func (o ops) run(op string, args ...any) {
 			for _, x := range []int{v.B, v.T, v.H, v.D, oneIf(v.Causal)} {
 				word(x)
 			}
+		case kernel.GroupedShape:
+			for _, x := range []int{v.B, v.T, v.Past, v.H, v.KV, v.D, oneIf(v.Causal)} {
+				word(x)
+			}
 		case kernel.AdamW:
 			for _, x := range []float32{v.Scale, v.LR, v.Decay, v.Beta1, v.Beta2, v.Eps, v.C1, v.C2} {
 				float(x)
@@ -256,13 +260,45 @@ func (o ops) GELUBackward(dx, x, dy kernel.Buffer) { o.run("gelu_backward", dx, 
 func (o ops) ReLU(y, x kernel.Buffer)              { o.run("relu", y, x) }
 func (o ops) ReLUBackward(dx, x, dy kernel.Buffer) { o.run("relu_backward", dx, x, dy) }
 
+func (o ops) GELUErf(y, x kernel.Buffer) {
+	o.run("gelu_erf", y, x)
+}
+
+func (o ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	o.run("gelu_erf_backward", dx, x, dy)
+}
+
+func (o ops) SwiGLU(y, gate, up kernel.Buffer) {
+	o.run("swiglu", y, gate, up)
+}
+
+func (o ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	o.run("swiglu_backward", dgate, dup, gate, up, dy)
+}
+
 func (o ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int) {
-	o.run("layer_norm", y, mean, rstd, x, gamma, beta, rows, cols)
+	o.LayerNormWithEps(y, mean, rstd, x, gamma, beta, rows, cols, kernel.LayerNormEps)
+}
+
+func (o ops) LayerNormWithEps(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float32) {
+	o.run("layer_norm", y, mean, rstd, x, gamma, beta, rows, cols, eps)
 }
 
 func (o ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.Buffer, rows, cols int) {
-	o.run("layer_norm_columns", dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
-	o.run("layer_norm_backward", dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
+	o.run("norm_columns", dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
+	o.run("norm_backward", dx, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, cols)
+}
+
+func (o ops) RMSNorm(y, rstd, x, gamma kernel.Buffer, rows, cols int, eps float32) {
+	o.run("rms_norm", y, rstd, x, gamma, rows, cols, eps)
+}
+
+func (o ops) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	o.LayerNormBackward(dx, dgamma, kernel.Buffer{}, dy, x, kernel.Buffer{}, rstd, gamma, rows, cols)
+}
+
+func (o ops) RoPE(x, table kernel.Buffer, rows, heads, d, period int, inverse bool) {
+	o.run("rope", x, table, rows, heads, d, period, inverse)
 }
 
 func (o ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
@@ -271,6 +307,14 @@ func (o ops) Attention(y, stats, qkv kernel.Buffer, s kernel.AttentionShape) {
 
 func (o ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.AttentionShape) {
 	o.run("attention_backward", dqkv, dy, y, qkv, stats, s)
+}
+
+func (o ops) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
+	o.run("grouped_attention", y, stats, q, k, v, s)
+}
+
+func (o ops) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
+	o.run("grouped_attention_backward", dq, dk, dv, dy, y, q, k, v, stats, s)
 }
 
 func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {

@@ -15,7 +15,7 @@
 //     stack or static variables in it. Every address belongs to the caller, and many instances may share one memory.
 //   - Create one instance per worker, and call init(scratch, bytes) once with a private area aligned to 16 bytes.
 //     SCRATCH_MIN bytes, exported as scratch_min(), are enough except for attention over very long sequences.
-//     Attention traps if T exceeds (bytes - 641 KiB) / 8.
+//     Attention traps if Past + T exceeds (bytes - 641 KiB) / 8.
 //   - Ops are void op(const int32_t *args, int32_t part, int32_t parts), named in snake case: mat_mul, add_i32, adam_w
 //     and so on. Run each part in 0..parts-1 once, on any instances, in any order or concurrently. Only then may the
 //     next op begin. The result doesn't depend on the number of parts.
@@ -28,13 +28,15 @@
 //	float32         its bit pattern
 //	uint64          low word, high word
 //	AttentionShape  B, T, H, D, Causal
+//	GroupedShape    B, T, Past, H, KV, D, Causal
 //	AdamW           Scale, LR, Decay, Beta1, Beta2, Eps, C1, C2
 //
 //     Three methods accept several element types and take an extra word. For Zero and Copy, the last word is the
 //     element size in bytes, 2 or 4. For AdamW, the words of q are followed by 0 for I32 or 1 for F32.
 //   - Arguments must have passed kernel.Checked; nothing is checked here. Elements must be aligned to their size.
-//   - LayerNormBackward is two ops: layer_norm_columns writes dgamma and dbeta, then layer_norm_backward writes dx,
-//     which may be dy. Both take all the arguments.
+//   - layer_norm takes the arguments of LayerNormWithEps.
+//   - LayerNormBackward is two ops: norm_columns writes dgamma and dbeta, then norm_backward writes dx, which may be
+//     dy. Both take all the arguments. Without dbeta and mean, they compute RMSNormBackward.
 
 #include "vec.h"
 #include "product.h"
@@ -155,6 +157,62 @@ OP(gelu_backward) {
 	});
 }
 
+INLINE V bell(V x) { return exp4(mul(mul(x, x), splat(-0.5f))); }
+
+// normal_cdf returns the standard normal distribution function, given e = bell(x).
+INLINE V normal_cdf(V x, V e) {
+	V t = quo(splat(1), add(mul(wasm_f32x4_abs(x), splat(0.25f)), splat(1)));
+	V q = mul(splat(0x1.b9a4e6p-6f), t);
+	q = mul(add(q, splat(-0x1.44153p-3f)), t);
+	q = mul(add(q, splat(0x1.396ccap-2f)), t);
+	q = mul(add(q, splat(-0x1.b97de6p-3f)), t);
+	q = mul(add(q, splat(0x1.a890c2p-3f)), t);
+	q = mul(add(q, splat(0x1.fdfb5ep-6f)), t);
+	q = mul(add(q, splat(0x1.aa32b2p-4f)), t);
+	q = mul(add(q, splat(0x1.9371c6p-4f)), t);
+	q = mul(add(q, splat(0x1.98c4f6p-4f)), t);
+	V tail = mul(q, e);
+	return wasm_v128_bitselect(sub(splat(1), tail), tail, wasm_f32x4_gt(x, splat(0)));
+}
+
+OP(gelu_erf) {
+	float *y = out(arg, 0);
+	const float *x = in(arg, 2);
+	ELEMENTS(i, n, arg[1], {
+		V v = load(x + i, n);
+		store(y + i, mul(v, normal_cdf(v, bell(v))), n);
+	});
+}
+
+OP(gelu_erf_backward) {
+	float *dx = out(arg, 0);
+	const float *x = in(arg, 2), *dy = in(arg, 4);
+	ELEMENTS(i, n, arg[1], {
+		V v = load(x + i, n), e = bell(v);
+		store(dx + i, mul(load(dy + i, n), add(normal_cdf(v, e), mul(mul(v, e), splat(INV_SQRT_2PI)))), n);
+	});
+}
+
+OP(swiglu) {
+	float *y = out(arg, 0);
+	const float *gate = in(arg, 2), *up = in(arg, 4);
+	ELEMENTS(i, n, arg[1], {
+		V g = load(gate + i, n);
+		store(y + i, mul(quo(g, add(splat(1), exp4(wasm_f32x4_neg(g)))), load(up + i, n)), n);
+	});
+}
+
+OP(swiglu_backward) {
+	float *dgate = out(arg, 0), *dup = out(arg, 2);
+	const float *gate = in(arg, 4), *up = in(arg, 6), *dy = in(arg, 8);
+	ELEMENTS(i, n, arg[1], {
+		V g = load(gate + i, n), d = load(dy + i, n);
+		V s = quo(splat(1), add(splat(1), exp4(wasm_f32x4_neg(g)))), silu = mul(g, s);
+		store(dgate + i, mul(mul(d, load(up + i, n)), add(s, mul(silu, sub(splat(1), s)))), n);
+		store(dup + i, mul(d, silu), n);
+	});
+}
+
 OP(relu) {
 	float *y = out(arg, 0);
 	const float *x = in(arg, 2);
@@ -256,6 +314,24 @@ OP(mean_rows_backward) {
 	}
 }
 
+OP(rope) {
+	int heads = arg[5], d = arg[6], half = d / 2, period = arg[7];
+	V sign = splat(arg[8] ? -0.0f : 0.0f);
+	Range range = share(arg[4], 1, part, parts);
+	for (int r = range.lo; r < range.hi; r++) {
+		const float *angles = in(arg, 2) + r % period * d;
+		float *x = out(arg, 0) + r * heads * d;
+		for (int h = 0; h < heads; h++, x += d) {
+			EACH_VECTOR(i, n, 0, half, {
+				V a = load(x + i, n), b = load(x + half + i, n);
+				V cos = load(angles + i, n), sin = wasm_v128_xor(load(angles + half + i, n), sign);
+				store(x + i, sub(mul(a, cos), mul(b, sin)), n);
+				store(x + half + i, add(mul(b, cos), mul(a, sin)), n);
+			});
+		}
+	}
+}
+
 OP(embedding) {
 	const int32_t *ids = (const int32_t *)arg[4];
 	int cols = arg[7];
@@ -287,6 +363,13 @@ OP(embedding_backward) {
 INLINE float sum_row(const float *x, int cols) {
 	Lanes l = lanes_of(0);
 	EACH_LANES(i, j, n, cols, { l.v[j] = add(l.v[j], load(x + i, n)); });
+	return fold_add(l);
+}
+
+// dot_rows returns the sum of a*b, with each product rounded.
+INLINE float dot_rows(const float *a, const float *b, int cols) {
+	Lanes l = lanes_of(0);
+	EACH_LANES(i, j, n, cols, { l.v[j] = add(l.v[j], mul(load(a + i, n), load(b + i, n))); });
 	return fold_add(l);
 }
 
@@ -323,7 +406,7 @@ OP(layer_norm) {
 			V d = sub(load(x + i, n), mu);
 			l.v[j] = add(l.v[j], keep(mul(d, d), n, 0));
 		});
-		float rstd = 1 / root(fold_add(l) / count + 1e-5f);
+		float rstd = 1 / root(fold_add(l) / count + scalar(arg, 14));
 		V rs = splat(rstd);
 		EACH_VECTOR(i, n, 0, cols, {
 			store(y + i, add(mul(mul(sub(load(x + i, n), mu), rs), load(gamma + i, n)), load(beta + i, n)), n);
@@ -333,7 +416,21 @@ OP(layer_norm) {
 	}
 }
 
-OP(layer_norm_columns) {
+OP(rms_norm) {
+	const float *gamma = in(arg, 6);
+	int cols = arg[9];
+	Range range = share(arg[8], 1, part, parts);
+	for (int r = range.lo; r < range.hi; r++) {
+		const float *x = in(arg, 4) + r * cols;
+		float *y = out(arg, 0) + r * cols;
+		float rstd = 1 / root(dot_rows(x, x, cols) / (float)cols + scalar(arg, 10));
+		V rs = splat(rstd);
+		EACH_VECTOR(i, n, 0, cols, { store(y + i, mul(mul(load(x + i, n), rs), load(gamma + i, n)), n); });
+		out(arg, 2)[r] = rstd;
+	}
+}
+
+OP(norm_columns) {
 	const float *mean = in(arg, 10), *rstd = in(arg, 12);
 	int rows = arg[16], cols = arg[17];
 	ELEMENTS(c, n, cols, {
@@ -343,23 +440,23 @@ OP(layer_norm_columns) {
 		const float *x = in(arg, 8) + c;
 		for (int r = 0; r < rows; r++, dy += cols, x += cols) {
 			V d = load(dy, n);
-			dgamma = add(dgamma, mul(d, mul(sub(load(x, n), splat(mean[r])), splat(rstd[r]))));
+			dgamma = add(dgamma, mul(d, mul(sub(load(x, n), splat(mean ? mean[r] : 0)), splat(rstd[r]))));
 			dbeta = add(dbeta, d);
 		}
 		store(out(arg, 2) + c, dgamma, n);
-		store(out(arg, 4) + c, dbeta, n);
+		if (arg[4]) store(out(arg, 4) + c, dbeta, n);
 	});
 }
 
-OP(layer_norm_backward) {
-	const float *gamma = in(arg, 14);
+OP(norm_backward) {
+	const float *mean = in(arg, 10), *gamma = in(arg, 14);
 	int cols = arg[17];
 	float count = (float)cols;
 	Range range = share(arg[16], 1, part, parts);
 	for (int r = range.lo; r < range.hi; r++) {
 		float *dx = out(arg, 0) + r * cols;
 		const float *dy = in(arg, 6) + r * cols, *x = in(arg, 8) + r * cols;
-		V mu = splat(in(arg, 10)[r]), rs = splat(in(arg, 12)[r]);
+		V mu = splat(mean ? mean[r] : 0), rs = splat(in(arg, 12)[r]);
 		Lanes lg = lanes_of(0), lgx = lanes_of(0);
 		EACH_LANES(i, j, n, cols, {
 			V g = mul(load(dy + i, n), load(gamma + i, n));
@@ -367,7 +464,7 @@ OP(layer_norm_backward) {
 			lg.v[j] = add(lg.v[j], keep(g, n, 0));
 			lgx.v[j] = add(lgx.v[j], keep(gx, n, 0));
 		});
-		V mg = splat(fold_add(lg) / count), mgx = splat(fold_add(lgx) / count);
+		V mg = splat(mean ? fold_add(lg) / count : 0), mgx = splat(fold_add(lgx) / count);
 		EACH_VECTOR(i, n, 0, cols, {
 			V xhat = mul(sub(load(x + i, n), mu), rs);
 			V g = mul(load(dy + i, n), load(gamma + i, n));
@@ -383,127 +480,173 @@ OP(layer_norm_backward) {
 enum { GROUP = 64 };
 
 typedef struct {
-	int t, heads, d, causal;
-	int c, ld;   // heads*d, and the distance between rows of qkv
-	int room;    // floats of scratch beyond PACK
-	float scale;
-	float *work; // the scratch beyond PACK
+	int b, t, past, heads, kv, d, causal;
+	int ldq, ldk; // row strides: of q and dq, and of k, v, dk and dv
 } Attention;
 
-INLINE Attention attention_of(const int32_t *shape) {
-	Attention a = {.t = shape[1], .heads = shape[2], .d = shape[3], .causal = shape[4]};
-	a.c = a.heads * a.d;
-	a.ld = 3 * a.c;
-	a.room = own_bytes / 4 - PACK;
-	a.scale = 1 / root((float)a.d);
-	a.work = scratch() + PACK;
-	return a;
+// joined reads an AttentionShape, whose q, k and v share their rows.
+INLINE Attention joined(const int32_t *s) {
+	return (Attention){s[0], s[1], 0, s[2], s[2], s[3], s[4], 3 * s[2] * s[3], 3 * s[2] * s[3]};
 }
 
-// group_keys returns the number of positions that the chains of the group at row t0 cover.
-INLINE int group_keys(const Attention *a, int t0) { return a->causal && t0 + GROUP < a->t ? t0 + GROUP : a->t; }
+// separate reads a GroupedShape.
+INLINE Attention separate(const int32_t *s) {
+	return (Attention){s[0], s[1], s[2], s[3], s[4], s[5], s[6], s[3] * s[5], s[4] * s[5]};
+}
 
-// piece returns how many of a group's rows fit in the scratch area if each needs `floats` elements.
-INLINE int piece(const Attention *a, int rows, int floats) {
-	int fit = a->room / floats;
+// Piece is some rows of one group, and the number of positions that their chains cover.
+typedef struct {
+	int rows, keys;
+} Piece;
+
+// piece_at returns the piece that starts at row t. It fits in the scratch area beyond PACK, with `floats` elements for
+// each score.
+INLINE Piece piece_at(Attention a, int t, int floats) {
+	int end = (t / GROUP + 1) * GROUP;
+	if (end > a.t) end = a.t;
+	int rows = end - t, keys = a.past + (a.causal ? end : a.t), fit = (own_bytes / 4 - PACK) / (floats * keys);
 	if (fit < 1) __builtin_trap();
-	return fit < rows ? fit : rows;
+	return (Piece){fit < rows ? fit : rows, keys};
 }
 
-INLINE int seen(const Attention *a, int t) { return a->causal ? t + 1 : a->t; }
+INLINE int seen(Attention a, int t) { return a.past + (a.causal ? t + 1 : a.t); }
 
-OP(attention) {
-	Attention a = attention_of(arg + 6);
-	Range range = share(arg[6] * a.heads, 1, part, parts);
+INLINE V score_scale(Attention a) { return splat(1 / root((float)a.d)); }
+
+// weigh turns a row of scores into weights that aren't normalized, and writes their maximum and sum to stats.
+INLINE void weigh(float *row, float *stats, V scale, int cols) {
+	Lanes most = lanes_of(-INFINITE);
+	EACH_LANES(at, j, n, cols, {
+		V s = mul(load(row + at, n), scale);
+		store(row + at, s, n);
+		most.v[j] = greatest(most.v[j], keep(s, n, -INFINITE));
+	});
+	stats[0] = fold_max(most);
+	stats[1] = exp_row(row, row, stats[0], cols);
+}
+
+INLINE void attend_head(Attention a, float *y, float *stats, const float *q, const float *k, const float *v) {
+	float *e = scratch() + PACK;
+	int c = a.heads * a.d;
+	V scale = score_scale(a);
+	for (int t = 0; t < a.t;) {
+		Piece piece = piece_at(a, t, 1);
+		int rows = piece.rows, keys = piece.keys;
+		product(e, keys, (Operand){q + t * a.ldq, a.ldq, 1}, (Operand){k, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		for (int r = 0; r < rows; r++) {
+			int cols = seen(a, t + r);
+			weigh(e + r * keys, stats + 2 * (t + r), scale, cols);
+			clear_row(e + r * keys + cols, keys - cols);
+		}
+		product(y + t * c, c, (Operand){e, keys, 1}, (Operand){v, 1, a.ldk}, rows, a.d, keys, 0, scratch());
+		for (int r = t; r < t + rows; r++) {
+			float *row = y + r * c;
+			V inverse = splat(1 / stats[2 * r + 1]);
+			EACH_VECTOR(at, n, 0, a.d, { store(row + at, mul(load(row + at, n), inverse), n); });
+		}
+		t += rows;
+	}
+}
+
+INLINE void attend(Attention a, float *y, float *stats, const float *q, const float *k, const float *v, int part,
+                   int parts) {
+	Range range = share(a.b * a.heads, 1, part, parts);
 	for (int i = range.lo; i < range.hi; i++) {
 		int b = i / a.heads, h = i % a.heads;
-		const float *q = in(arg, 4) + b * a.t * a.ld + h * a.d, *k = q + a.c, *v = k + a.c;
-		float *y = out(arg, 0) + b * a.t * a.c + h * a.d, *stats = out(arg, 2) + i * a.t * 2, *e = a.work;
-		for (int t0 = 0; t0 < a.t; t0 += GROUP) {
-			int keys = group_keys(&a, t0), end = t0 + GROUP < a.t ? t0 + GROUP : a.t;
-			int step = piece(&a, end - t0, keys);
-			for (int t = t0; t < end; t += step) {
-				int rows = end - t < step ? end - t : step;
-				product(e, keys, (Operand){q + t * a.ld, a.ld, 1}, (Operand){k, a.ld, 1}, rows, keys, a.d, 0, scratch());
-				for (int r = 0; r < rows; r++) {
-					float *row = e + r * keys;
-					int cols = seen(&a, t + r);
-					V scale = splat(a.scale);
-					Lanes most = lanes_of(-INFINITE);
-					EACH_LANES(at, j, n, cols, {
-						V s = mul(load(row + at, n), scale);
-						store(row + at, s, n);
-						most.v[j] = greatest(most.v[j], keep(s, n, -INFINITE));
-					});
-					float m = fold_max(most);
-					stats[2 * (t + r)] = m;
-					stats[2 * (t + r) + 1] = exp_row(row, row, m, cols);
-					clear_row(row + cols, keys - cols);
-				}
-				product(y + t * a.c, a.c, (Operand){e, keys, 1}, (Operand){v, 1, a.ld}, rows, a.d, keys, 0, scratch());
-				for (int r = t; r < t + rows; r++) {
-					float *row = y + r * a.c;
-					V inverse = splat(1 / stats[2 * r + 1]);
-					EACH_VECTOR(at, n, 0, a.d, { store(row + at, mul(load(row + at, n), inverse), n); });
-				}
-			}
-		}
+		int at_y = (b * a.t * a.heads + h) * a.d, at_q = b * a.t * a.ldq + h * a.d;
+		int at_k = b * (a.past + a.t) * a.ldk + h / (a.heads / a.kv) * a.d;
+		attend_head(a, y + at_y, stats + i * a.t * 2, q + at_q, k + at_k, v + at_k);
 	}
+}
+
+OP(attention) {
+	Attention a = joined(arg + 6);
+	const float *qkv = in(arg, 4);
+	int c = a.heads * a.d;
+	attend(a, out(arg, 0), out(arg, 2), qkv, qkv + c, qkv + 2 * c, part, parts);
+}
+
+OP(grouped_attention) {
+	attend(separate(arg + 10), out(arg, 0), out(arg, 2), in(arg, 4), in(arg, 6), in(arg, 8), part, parts);
+}
+
+// Backward holds the buffers of the backward pass.
+typedef struct {
+	float *dq, *dk, *dv;
+	const float *dy, *y, *q, *k, *v, *stats;
+} Backward;
+
+// weigh_backward turns a row of scores p into weights, and the weights' gradient ds into that of the scores.
+INLINE void weigh_backward(float *p, float *ds, const float *stats, V delta, V scale, int cols) {
+	V max = splat(stats[0]), inverse = splat(1 / stats[1]);
+	EACH_VECTOR(at, n, 0, cols, {
+		V x = mul(exp4(sub(mul(load(p + at, n), scale), max)), inverse);
+		store(p + at, x, n);
+		store(ds + at, mul(mul(x, sub(load(ds + at, n), delta)), scale), n);
+	});
 }
 
 // columns continues the chains of d (keys, D) over rows of m (rows, keys) and x (rows, D): d += m^T x. Positions from
 // `old` on start from 0.
-INLINE void columns(const Attention *a, float *d, const float *m, const float *x, int ldx, int rows,
-                    int keys, int old) {
+INLINE void columns(Attention a, float *d, const float *m, const float *x, int ldx, int rows, int keys, int old) {
 	Operand b = {x, 1, ldx};
-	if (old > 0) product(d, a->ld, (Operand){m, 1, keys}, b, old, a->d, rows, 1, scratch());
-	if (old < keys) product(d + old * a->ld, a->ld, (Operand){m + old, 1, keys}, b, keys - old, a->d, rows, 0, scratch());
+	if (old > 0) product(d, a.ldk, (Operand){m, 1, keys}, b, old, a.d, rows, 1, scratch());
+	if (old < keys) product(d + old * a.ldk, a.ldk, (Operand){m + old, 1, keys}, b, keys - old, a.d, rows, 0, scratch());
+}
+
+// attend_head_backward handles one query head. If `more` is set, an earlier head has started the chains of dk and dv.
+INLINE void attend_head_backward(Attention a, Backward x, int more) {
+	int c = a.heads * a.d, old = 0; // positions whose chains over rows have started
+	V scale = score_scale(a);
+	for (int t = 0; t < a.t;) {
+		Piece piece = piece_at(a, t, 2);
+		int rows = piece.rows, keys = piece.keys;
+		float *p = scratch() + PACK, *ds = p + rows * keys;
+		const float *q = x.q + t * a.ldq, *dy = x.dy + t * c, *y = x.y + t * c;
+		product(p, keys, (Operand){q, a.ldq, 1}, (Operand){x.k, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		product(ds, keys, (Operand){dy, c, 1}, (Operand){x.v, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		for (int r = 0; r < rows; r++) {
+			int cols = seen(a, t + r);
+			V delta = splat(dot_rows(dy + r * c, y + r * c, a.d));
+			weigh_backward(p + r * keys, ds + r * keys, x.stats + 2 * (t + r), delta, scale, cols);
+			clear_row(p + r * keys + cols, keys - cols);
+			clear_row(ds + r * keys + cols, keys - cols);
+		}
+		product(x.dq + t * a.ldq, a.ldq, (Operand){ds, keys, 1}, (Operand){x.k, 1, a.ldk}, rows, a.d, keys, 0, scratch());
+		columns(a, x.dk, ds, q, a.ldq, rows, keys, more ? keys : old);
+		columns(a, x.dv, p, dy, c, rows, keys, more ? keys : old);
+		old = keys;
+		t += rows;
+	}
+}
+
+// Query heads that share a head of k and v go to the same part, because they continue each other's chains.
+INLINE void attend_backward(Attention a, Backward x, int part, int parts) {
+	int sharing = a.heads / a.kv;
+	Range range = share(a.b * a.heads, sharing, part, parts);
+	for (int i = range.lo; i < range.hi; i++) {
+		int b = i / a.heads, h = i % a.heads;
+		int at_y = (b * a.t * a.heads + h) * a.d, at_q = b * a.t * a.ldq + h * a.d;
+		int at_k = b * a.t * a.ldk + h / sharing * a.d;
+		Backward head = {x.dq + at_q, x.dk + at_k, x.dv + at_k, x.dy + at_y, x.y + at_y,
+		                 x.q + at_q, x.k + at_k, x.v + at_k, x.stats + i * a.t * 2};
+		attend_head_backward(a, head, h % sharing > 0);
+	}
 }
 
 OP(attention_backward) {
-	Attention a = attention_of(arg + 10);
-	Range range = share(arg[10] * a.heads, 1, part, parts);
-	for (int i = range.lo; i < range.hi; i++) {
-		int b = i / a.heads, h = i % a.heads;
-		int at_y = b * a.t * a.c + h * a.d, at_qkv = b * a.t * a.ld + h * a.d;
-		const float *q = in(arg, 6) + at_qkv, *k = q + a.c, *v = k + a.c;
-		const float *dy = in(arg, 2) + at_y, *y = in(arg, 4) + at_y, *stats = in(arg, 8) + i * a.t * 2;
-		float *dq = out(arg, 0) + at_qkv, *dk = dq + a.c, *dv = dk + a.c;
-		int old = 0; // positions whose chains over rows have started
-		for (int t0 = 0; t0 < a.t; t0 += GROUP) {
-			int keys = group_keys(&a, t0), end = t0 + GROUP < a.t ? t0 + GROUP : a.t;
-			int step = piece(&a, end - t0, 2 * keys);
-			float *p = a.work, *ds = p + step * keys;
-			for (int t = t0; t < end; t += step) {
-				int rows = end - t < step ? end - t : step;
-				Operand qr = {q + t * a.ld, a.ld, 1}, dyr = {dy + t * a.c, a.c, 1};
-				product(p, keys, qr, (Operand){k, a.ld, 1}, rows, keys, a.d, 0, scratch());
-				product(ds, keys, dyr, (Operand){v, a.ld, 1}, rows, keys, a.d, 0, scratch());
-				for (int r = 0; r < rows; r++) {
-					int row = t + r, cols = seen(&a, row);
-					const float *dyt = dy + row * a.c, *yt = y + row * a.c;
-					float *pr = p + r * keys, *dsr = ds + r * keys;
-					Lanes l = lanes_of(0);
-					EACH_LANES(at, j, n, a.d, {
-						l.v[j] = add(l.v[j], keep(mul(load(dyt + at, n), load(yt + at, n)), n, 0));
-					});
-					V delta = splat(fold_add(l)), max = splat(stats[2 * row]);
-					V inverse = splat(1 / stats[2 * row + 1]), scale = splat(a.scale);
-					EACH_VECTOR(at, n, 0, cols, {
-						V x = mul(exp4(sub(mul(load(pr + at, n), scale), max)), inverse);
-						store(pr + at, x, n);
-						store(dsr + at, mul(mul(x, sub(load(dsr + at, n), delta)), scale), n);
-					});
-					clear_row(pr + cols, keys - cols);
-					clear_row(dsr + cols, keys - cols);
-				}
-				product(dq + t * a.ld, a.ld, (Operand){ds, keys, 1}, (Operand){k, 1, a.ld}, rows, a.d, keys, 0, scratch());
-				columns(&a, dk, ds, q + t * a.ld, a.ld, rows, keys, old);
-				columns(&a, dv, p, dy + t * a.c, a.c, rows, keys, old);
-				old = keys;
-			}
-		}
-	}
+	Attention a = joined(arg + 10);
+	float *dqkv = out(arg, 0);
+	const float *qkv = in(arg, 6);
+	int c = a.heads * a.d;
+	Backward x = {dqkv, dqkv + c, dqkv + 2 * c, in(arg, 2), in(arg, 4), qkv, qkv + c, qkv + 2 * c, in(arg, 8)};
+	attend_backward(a, x, part, parts);
+}
+
+OP(grouped_attention_backward) {
+	Backward x = {out(arg, 0), out(arg, 2), out(arg, 4), in(arg, 6), in(arg, 8),
+	              in(arg, 10), in(arg, 12), in(arg, 14), in(arg, 16)};
+	attend_backward(separate(arg + 18), x, part, parts);
 }
 
 // ---- losses

@@ -116,6 +116,7 @@ INLINE V fma4(V a, V b, V c) {
 #define GELU_B ((float)(0.044715 * 1.5957691216057308))
 #define GELU_C ((float)(3 * 0.044715 * 1.5957691216057308))
 #define GELU_X 10.0f
+#define INV_SQRT_2PI 0.3989422804014327f
 
 INLINE V power2(V k) { return wasm_i32x4_shl(wasm_i32x4_add(k, wasm_i32x4_splat(127)), 23); }
 

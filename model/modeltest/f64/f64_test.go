@@ -64,6 +64,35 @@ func TestAgreesWithRef(t *testing.T) {
 			o.Attention(b[0], b[1], b[2], causal)
 			o.AttentionBackward(b[3], b[4], b[0], b[2], b[1], causal)
 		}},
+		{"grouped attention", []buffer{f(48), f(48), f(48), f(24), f(24), f(48), f(24), f(24), f(48)},
+			func(o kernel.Ops, b []kernel.Buffer) {
+				s := kernel.GroupedShape{B: 2, T: 3, H: 4, KV: 2, D: 2, Causal: true}
+				o.GroupedAttention(b[0], b[1], b[2], b[3], b[4], s)
+				o.GroupedAttentionBackward(b[5], b[6], b[7], b[8], b[0], b[2], b[3], b[4], b[1], s)
+			}},
+		{"attention with a past", []buffer{f(48), f(48), f(48), f(40), f(40)}, func(o kernel.Ops, b []kernel.Buffer) {
+			s := kernel.GroupedShape{B: 2, T: 3, Past: 2, H: 4, KV: 2, D: 2, Causal: true}
+			o.GroupedAttention(b[0], b[1], b[2], b[3], b[4], s)
+		}},
+		{"RoPE", []buffer{f(r * 8), f(r * 8), f(g * 4)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.RoPE(b[0], b[2], r, 2, 4, g, false)
+			o.RoPE(b[1], b[2], r, 2, 4, g, true)
+		}},
+		{"LayerNormWithEps", []buffer{f(r * c), f(r), f(r), f(r * c), f(c), f(c)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.LayerNormWithEps(b[0], b[1], b[2], b[3], b[4], b[5], r, c, 0.5)
+		}},
+		{"RMSNorm", []buffer{f(r * c), f(r), f(r * c), f(c), f(r * c), f(c)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.RMSNorm(b[0], b[1], b[2], b[3], r, c, 0.5)
+			o.RMSNormBackward(b[4], b[5], b[4], b[2], b[1], b[3], r, c)
+		}},
+		{"GELUErf", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.GELUErf(b[0], b[1])
+			o.GELUErfBackward(b[2], b[1], b[2])
+		}},
+		{"SwiGLU", []buffer{f(r), f(r), f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.SwiGLU(b[0], b[1], b[2])
+			o.SwiGLUBackward(b[3], b[4], b[1], b[2], b[3])
+		}},
 		{"Embedding", []buffer{f(r * c), f(k * c), {r, k + 2}, f(k * c)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.Embedding(b[0], b[1], b[2], r, c)
 			o.EmbeddingBackward(b[3], b[0], b[2], r, c)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"math/cmplx"
 
 	"shoal/kernel"
 	"shoal/kernel/ref"
@@ -105,6 +106,32 @@ func (ops) GELUBackward(dx, x, dy kernel.Buffer) {
 	})
 }
 
+func normalCDF(x float64) float64 { return math.Erfc(-x/math.Sqrt2) / 2 }
+
+func (ops) GELUErf(y, x kernel.Buffer) {
+	unary(y, x, func(x float64) float64 { return x * normalCDF(x) })
+}
+
+func (ops) GELUErfBackward(dx, x, dy kernel.Buffer) {
+	unaryBackward(dx, x, dy, func(x float64) float64 { return normalCDF(x) + x*math.Exp(-x*x/2)/math.Sqrt(2*math.Pi) })
+}
+
+func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
+
+func (ops) SwiGLU(y, gate, up kernel.Buffer) {
+	yy, u := floats(y), floats(up)
+	for i, g := range floats(gate) {
+		yy[i] = g * sigmoid(g) * u[i]
+	}
+}
+
+func (ops) SwiGLUBackward(dgate, dup, gate, up, dy kernel.Buffer) {
+	dg, du, u, d := floats(dgate), floats(dup), floats(up), floats(dy)
+	for i, g := range floats(gate) {
+		dg[i], du[i] = d[i]*u[i]*sigmoid(g)*(1+g*sigmoid(-g)), d[i]*g*sigmoid(g)
+	}
+}
+
 func (ops) ReLU(y, x kernel.Buffer) {
 	unary(y, x, func(x float64) float64 { return max(x, 0) })
 }
@@ -119,6 +146,14 @@ func (ops) ReLUBackward(dx, x, dy kernel.Buffer) {
 }
 
 func (ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int) {
+	layerNorm(y, mean, rstd, x, gamma, beta, rows, cols, kernel.LayerNormEps)
+}
+
+func (ops) LayerNormWithEps(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float32) {
+	layerNorm(y, mean, rstd, x, gamma, beta, rows, cols, float64(eps))
+}
+
+func layerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int, eps float64) {
 	yy, mu, rs, xx := floats(y), floats(mean), floats(rstd), floats(x)
 	g, b := floats(gamma), floats(beta)
 	for r := range rows {
@@ -130,7 +165,7 @@ func (ops) LayerNorm(y, mean, rstd, x, gamma, beta kernel.Buffer, rows, cols int
 		for _, e := range row {
 			s += (e - m) * (e - m) / float64(cols)
 		}
-		mu[r], rs[r] = m, 1/math.Sqrt(s+kernel.LayerNormEps)
+		mu[r], rs[r] = m, 1/math.Sqrt(s+eps)
 		for j, e := range row {
 			out[j] = (e-m)*rs[r]*g[j] + b[j]
 		}
@@ -155,6 +190,46 @@ func (ops) LayerNormBackward(dx, dgamma, dbeta, dy, x, mean, rstd, gamma kernel.
 		}
 		for j := range cols {
 			dxx[r*cols+j] = rs[r] * (dhat[j] - s - hat[j]*t)
+		}
+	}
+}
+
+func (ops) RMSNorm(y, rstd, x, gamma kernel.Buffer, rows, cols int, eps float32) {
+	yy, rs, g := floats(y), floats(rstd), floats(gamma)
+	for r := range rows {
+		row := floats(x)[r*cols:][:cols]
+		rs[r] = 1 / math.Sqrt(dot(row, row)/float64(cols)+float64(eps))
+		for j, e := range row {
+			yy[r*cols+j] = e * rs[r] * g[j]
+		}
+	}
+}
+
+func (ops) RMSNormBackward(dx, dgamma, dy, x, rstd, gamma kernel.Buffer, rows, cols int) {
+	dxx, dg, g := floats(dx), floats(dgamma), floats(gamma)
+	clear(dg)
+	for r, rs := range floats(rstd) {
+		row, d, drs := floats(x)[r*cols:][:cols], floats(dy)[r*cols:], 0.0
+		for j, e := range row {
+			dg[j] += d[j] * e * rs
+			drs += d[j] * e * g[j]
+		}
+		for j, e := range row {
+			dxx[r*cols+j] = d[j]*g[j]*rs - drs*rs*rs*rs*e/float64(cols)
+		}
+	}
+}
+
+func (ops) RoPE(x, table kernel.Buffer, rows, heads, d, period int, inverse bool) {
+	for h := range rows * heads {
+		head, angles := floats(x)[h*d:], floats(table)[h/heads%period*d:]
+		for i := range d / 2 {
+			turn := complex(angles[i], angles[d/2+i])
+			if inverse {
+				turn = cmplx.Conj(turn)
+			}
+			z := complex(head[i], head[d/2+i]) * turn
+			head[i], head[d/2+i] = real(z), imag(z)
 		}
 	}
 }

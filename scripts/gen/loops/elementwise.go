@@ -156,6 +156,79 @@ func (s *set) geluBackward() {
 	s.end()
 }
 
+// normalCDF returns the normal distribution function and exp(-x^2/2). It loads x whenever it needs it, to save
+// registers.
+func (s *set) normalCDF(x func() vector) (cdf, e vector) {
+	v := x()
+	e = s.expFalling(s.mul(s.mul(v, v), f(-0.5)), s.number(f(coeff.ExpMin)))
+	v = x()
+	abs := s.greater(v, s.negate(v))
+	t := s.div(s.constant(f(1)), s.plus(s.mul(abs, f(0.25)), f(1)))
+	q := s.mul(t, f(float64(coeff.NormalTail[0])))
+	for _, c := range coeff.NormalTail[1:] {
+		q = s.mul(s.plus(q, f(float64(c))), t)
+	}
+	tail := s.mul(q, e)
+	v = x()
+	for h := range tail { // one by one, as in exp
+		tail := tail[h : h+1]
+		cdf = append(cdf, s.where(v[h:h+1], above, s.constant(f(0)), s.sub(s.constant(f(1)), tail), tail)...)
+	}
+	return cdf, e
+}
+
+func (s *set) geluErf() {
+	p := s.begin("geluErf", "(y, x *float32, n int)", "y = x * cdf(x).", "y", "x", "n")
+	s.rowWide(p[2], 4, func(vectors int, m *mask) {
+		x := func() vector { return s.loads(vectors, s.at(p[1]), m) }
+		cdf, _ := s.normalCDF(x)
+		s.store(s.mul(x(), cdf), s.at(p[0]), m)
+	})
+	s.end()
+}
+
+func (s *set) geluErfBackward() {
+	p := s.begin("geluErfBackward", "(dx, x, dy *float32, n int)", "dx = dy * gelu'(x).", "dx", "x", "dy", "n")
+	s.rowWide(p[3], 4, func(vectors int, m *mask) {
+		x := func() vector { return s.loads(vectors, s.at(p[1]), m) }
+		cdf, e := s.normalCDF(x)
+		slope := s.plus(cdf, s.mul(s.mul(x(), e), f(coeff.InvSqrt2Pi)))
+		s.store(s.mul(s.loads(vectors, s.at(p[2]), m), slope), s.at(p[0]), m)
+	})
+	s.end()
+}
+
+func (s *set) swiGLU() {
+	p := s.begin("swiGLU", "(y, gate, up *float32, n int)", "y = silu(gate) * up.", "y", "gate", "up", "n")
+	y, gate, up := s.at(p[0]), s.at(p[1]), s.at(p[2])
+	lo, hi := s.limits()
+	s.rowWide(p[3], 4, func(vectors int, m *mask) {
+		e := s.plus(s.expOf(s.negate(s.loads(vectors, gate, m)), lo, hi), f(1))
+		s.store(s.mul(s.div(s.loads(vectors, gate, m), e), s.loads(vectors, up, m)), y, m)
+	})
+	s.end()
+}
+
+func (s *set) swiGLUBackward() {
+	p := s.begin("swiGLUBackward", "(dgate, dup, gate, up, dy *float32, n int)", "either output may be dy.",
+		"dgate", "dup", "gate", "up", "dy", "n")
+	dgate, dup, gate, up, dy := s.at(p[0]), s.at(p[1]), s.at(p[2]), s.at(p[3]), s.at(p[4])
+	lo, hi := s.limits()
+	one := s.number(f(1))
+	s.rowWide(p[5], 4, func(vectors int, m *mask) {
+		e := s.plus(s.expOf(s.negate(s.loads(vectors, gate, m)), lo, hi), f(1))
+		sigmoids := s.div(one(), e)
+		for h := range sigmoids {
+			sigmoid, d := sigmoids[h:h+1], s.loadPart(dy, m, h)
+			silu := s.mul(s.loadPart(gate, m, h), sigmoid)
+			slope := s.plus(sigmoid, s.mul(silu, s.sub(one(), sigmoid)))
+			s.storePart(s.mul(s.mul(d, s.loadPart(up, m, h)), slope), dgate, m, h)
+			s.storePart(s.mul(d, silu), dup, m, h)
+		}
+	})
+	s.end()
+}
+
 func (s *set) sumColumns() {
 	p := s.begin("sumColumns", "(t, x *float32, cols, stride, count int)",
 		"t[c] = x[c] + x[c+stride] + ..., count > 0 terms from 0.", "t", "x", "cols", "stride")

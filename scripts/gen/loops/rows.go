@@ -38,10 +38,31 @@ func (s *set) dotRows() {
 	s.end()
 }
 
+func (s *set) rope() {
+	p := s.begin("rope", "(x, angles *float32, heads, half int, sign float32)", "heads > 0 of 2*half elements.",
+		"x", "angles", "heads", "half")
+	low, cosines, heads, half := p[0], p[1], p[2], p[3]
+	high, sines, sign := GP64(), GP64(), s.param("sign")
+	LEAQ(Mem{Base: cosines, Index: half, Scale: 4}, sines)
+	s.times(heads, func() {
+		LEAQ(Mem{Base: low, Index: half, Scale: 4}, high)
+		s.row(half, func(m *mask) {
+			for h := range s.width(m) {
+				a, b := s.loadPart(s.at(low), m, h), s.loadPart(s.at(high), m, h)
+				cos, sin := s.loadPart(s.at(cosines), m, h), s.mul(s.loadPart(s.at(sines), m, h), sign)
+				s.storePart(s.sub(s.mul(a, cos), s.mul(b, sin)), s.at(low), m, h)
+				s.storePart(s.plus(s.mul(b, cos), s.mul(a, sin)), s.at(high), m, h)
+			}
+		})
+		LEAQ(Mem{Base: high, Index: half, Scale: 4}, low)
+	})
+	s.end()
+}
+
 // Each addition in a row's sum waits for the previous one, so layerNorm interleaves four rows. It prefetches the next
 // four.
 func (s *set) layerNorm() {
-	p := s.begin("layerNorm", "(y, mean, rstd, x, gamma, beta *float32, rows, cols int, n float32)",
+	p := s.begin("layerNorm", "(y, mean, rstd, x, gamma, beta *float32, rows, cols int, n, eps float32)",
 		"n is cols as a float; rows > 0.", "y", "mean", "rstd", "x", "gamma", "beta", "rows", "cols")
 	y, mean, rstd, x, gamma, beta, rows, cols := p[0], p[1], p[2], p[3], p[4], p[5], p[6], p[7]
 	mat := s.matrix(cols)
@@ -76,14 +97,7 @@ func (s *set) layerNorm() {
 		}, x, next)
 		var rss []vector
 		for i := range squares {
-			variance, rs := s.fold(squares[i], sum), XMM()
-			VDIVSS(paramAddr("n"), variance, variance)
-			VADDSS(f(layerNormEps), variance, variance)
-			VSQRTSS(variance, variance, variance)
-			VMOVSS(f(1), rs)
-			VDIVSS(variance, rs, rs)
-			VMOVSS(rs, Mem{Base: rstd, Disp: 4 * i})
-			rss = append(rss, s.spread(rs))
+			rss = append(rss, s.rstd(squares[i], Mem{Base: rstd, Disp: 4 * i}))
 		}
 		along(func(m *mask) {
 			for h := range s.width(m) {
@@ -97,6 +111,18 @@ func (s *set) layerNorm() {
 		s.forward(r, cols, mean, rstd, x, y)
 	})
 	s.end()
+}
+
+// rstd stores 1/sqrt(sum of squares/n + eps) and returns it in all lanes. n and eps are parameters of the function.
+func (s *set) rstd(squares vector, to Mem) vector {
+	variance, rs := s.fold(squares, sum), XMM()
+	VDIVSS(paramAddr("n"), variance, variance)
+	VADDSS(paramAddr("eps"), variance, variance)
+	VSQRTSS(variance, variance, variance)
+	VMOVSS(f(1), rs)
+	VDIVSS(variance, rs, rs)
+	VMOVSS(rs, to)
+	return s.spread(rs)
 }
 
 // matrix addresses up to four rows of cols elements at once.
@@ -192,8 +218,6 @@ func (s *set) forward(r int, cols, mean, rstd reg.GPVirtual, matrices ...reg.GPV
 		}
 	}
 }
-
-const layerNormEps = 1e-5
 
 // layerNormBackward handles several rows at a time, to hide the latency of each row's sums. If columns is set, it also
 // does the work of normColumns.

@@ -18,6 +18,10 @@ var (
 	FMIN    = Code{"FMIN", 0x4ea0f400, "S4"} // NaN if n or m is
 	FMAX    = Code{"FMAX", 0x4e20f400, "S4"} // NaN if n or m is
 	FNEG    = Code{"FNEG", 0x6ea0f800, ""}
+	FABS    = Code{"FABS", 0x4ea0f800, ""}
+	FCMGT0  = Code{"FCMGT $0,", 0x4ea0c800, ""} // all ones where n > 0
+	AND     = Code{"AND", 0x4e201c00, "S4"}
+	BIC     = Code{"BIC", 0x4e601c00, "S4"} // n and not m
 	FSQRT   = Code{"FSQRT", 0x6ea1f800, ""}
 	SCVTF   = Code{"SCVTF", 0x4e21d800, ""}  // to float32
 	FCVTNS  = Code{"FCVTNS", 0x4e21a800, ""} // to int32, nearest even; NaN gives 0

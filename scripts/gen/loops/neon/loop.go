@@ -60,6 +60,16 @@ func (l *loop) constant(x float64) vector {
 	return l.spread("R19")
 }
 
+// literal is like constant, but makes the vector anew in each iteration, so it takes no fixed register.
+func (l *loop) literal(x float32) vector {
+	v := l.fresh()[0]
+	l.body = append(l.body, instruction{[]value{v}, nil, func(r []int) {
+		l.f.Op("MOVD $%#08x, R19 // %g", math.Float32bits(x), x)
+		l.f.Op("VDUP R19, V%d.S4", r[0])
+	}})
+	return vector{v, v}
+}
+
 // integer returns a vector with n in all lanes.
 func (l *loop) integer(n int) vector {
 	l.f.Op("MOVD $%d, R19", n)
@@ -131,8 +141,28 @@ func (l *loop) store(v vector, reg string) {
 	}})
 }
 
-// end allocates registers and writes the loop. Register n holds the number of elements.
+// end writes the loop and returns. Register n holds the number of elements.
 func (l *loop) end(n string) {
+	l.repeat(n, 8)
+	l.f.Op("RET")
+}
+
+// endSum is like end for a row reduction. It adds up the terms in 16 lanes, and stores them at the address in to.
+func (l *loop) endSum(n, to string, term func() vector) {
+	first := l.fixed
+	for range 2 {
+		for _, v := range term() {
+			acc := int(l.integer(0)[0])
+			l.body = append(l.body, instruction{nil, []value{v}, func(r []int) { l.f.Vector(a64.FADD, acc, acc, r[0]) }})
+		}
+	}
+	l.repeat(n, 16)
+	l.f.Op("VST1 [V%d.S4, V%d.S4, V%d.S4, V%d.S4], (%s)", first, first+1, first+2, first+3, to)
+	l.f.Op("RET")
+}
+
+// repeat allocates registers and writes the loop, whose body handles step elements.
+func (l *loop) repeat(n string, step int) {
 	last := map[value]int{} // where each value is needed for the last time
 	for i, in := range l.body {
 		for _, v := range in.sources {
@@ -166,6 +196,5 @@ func (l *loop) end(n string) {
 		}
 		in.write(append(results, sources...))
 	}
-	l.f.CountDown(n, 8, "loop")
-	l.f.Op("RET")
+	l.f.CountDown(n, step, "loop")
 }

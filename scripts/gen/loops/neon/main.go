@@ -14,7 +14,10 @@ func main() {
 		log.Fatal("usage: neon FOLDER")
 	}
 	f := a64.New("loops_arm64", "cpu")
-	for _, write := range []func(*a64.File){add, scale, exp, gelu, geluBackward, quantize, adamW} {
+	for _, write := range []func(*a64.File){
+		add, scale, exp, gelu, geluBackward, geluErf, geluErfBackward, swiGLU, swiGLUBackward, rope,
+		rmsSquares, rmsScale, rmsProducts, rmsGradient, rmsColumns, quantize, adamW,
+	} {
 		write(f)
 	}
 	if err := f.Save(os.Args[1]); err != nil {

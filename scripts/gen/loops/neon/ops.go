@@ -14,6 +14,14 @@ func floats(names ...string) []a64.Param {
 	return append(p, a64.In("n", "int", ""))
 }
 
+// with appends float32 parameters with the given names to p.
+func with(p []a64.Param, names ...string) []a64.Param {
+	for _, name := range names {
+		p = append(p, a64.In(name, "float32", ""))
+	}
+	return p
+}
+
 func add(f *a64.File) {
 	l := begin(f, "add", "is addGeneric: y = a + b.", floats("y", "a", "b")...)
 	l.store(l.plus(l.take("R1"), l.take("R2")), "R0")
@@ -21,7 +29,7 @@ func add(f *a64.File) {
 }
 
 func scale(f *a64.File) {
-	l := begin(f, "scale", "is scaleGeneric: y = x * by.", append(floats("y", "x"), a64.In("by", "float32", ""))...)
+	l := begin(f, "scale", "is scaleGeneric: y = x * by.", with(floats("y", "x"), "by")...)
 	l.store(l.mul(l.take("R1"), all(0)), "R0")
 	l.end("R2")
 }
@@ -64,7 +72,7 @@ func (e *exponential) of(x vector) vector {
 func (e *exponential) pow2(k vector) vector { return e.do(a64.SHL23, e.do(a64.ADD, k, e.bias)) }
 
 func exp(f *a64.File) {
-	l := begin(f, "exp", "is expGeneric: e = exp(x - sub).", append(floats("e", "x"), a64.In("sub", "float32", ""))...)
+	l := begin(f, "exp", "is expGeneric: e = exp(x - sub).", with(floats("e", "x"), "sub")...)
 	e := newExponential(l)
 	l.store(e.of(l.sub(l.take("R1"), all(0))), "R0")
 	l.end("R2")
@@ -95,6 +103,61 @@ func geluBackward(f *a64.File) {
 	d := l.plus(e.one, l.mul(l.mul(x, l.mul(v, sigmoid)), slope))
 	l.store(l.mul(l.take("R2"), l.mul(sigmoid, d)), "R0")
 	l.end("R3")
+}
+
+// normalCDF returns the normal distribution function and exp(-x^2/2).
+func (e *exponential) normalCDF(x vector) (cdf, bell vector) {
+	bell = e.of(e.mul(e.mul(x, x), e.constant(-0.5)))
+	t := e.div(e.one, e.plus(e.mul(e.do(a64.FABS, x), e.constant(0.25)), e.one))
+	q := e.mul(t, e.literal(coeff.NormalTail[0]))
+	for _, c := range coeff.NormalTail[1:] {
+		q = e.mul(e.plus(q, e.literal(c)), t)
+	}
+	tail, positive := e.mul(q, bell), e.do(a64.FCMGT0, x)
+	return e.do(a64.ADD, e.do(a64.AND, e.sub(e.one, tail), positive), e.do(a64.BIC, tail, positive)), bell
+}
+
+func geluErf(f *a64.File) {
+	l := begin(f, "geluErf", "is geluErfGeneric: y = x * cdf(x).", floats("y", "x")...)
+	x := l.take("R1")
+	cdf, _ := newExponential(l).normalCDF(x)
+	l.store(l.mul(x, cdf), "R0")
+	l.end("R2")
+}
+
+func geluErfBackward(f *a64.File) {
+	l := begin(f, "geluErfBackward", "is geluErfBackwardGeneric: dx = dy * gelu'(x).", floats("dx", "x", "dy")...)
+	x := l.take("R1")
+	cdf, bell := newExponential(l).normalCDF(x)
+	l.store(l.mul(l.take("R2"), l.plus(cdf, l.mul(l.mul(x, bell), l.constant(coeff.InvSqrt2Pi)))), "R0")
+	l.end("R3")
+}
+
+func swiGLU(f *a64.File) {
+	l := begin(f, "swiGLU", "is swiGLUGeneric: y = silu(gate) * up.", floats("y", "gate", "up")...)
+	e, gate := newExponential(l), l.take("R1")
+	l.store(l.mul(l.div(gate, l.plus(e.one, e.of(l.do(a64.FNEG, gate)))), l.take("R2")), "R0")
+	l.end("R3")
+}
+
+func swiGLUBackward(f *a64.File) {
+	l := begin(f, "swiGLUBackward", "is swiGLUBackwardGeneric.", floats("dgate", "dup", "gate", "up", "dy")...)
+	e, gate := newExponential(l), l.take("R2")
+	sigmoid := l.div(e.one, l.plus(e.one, e.of(l.do(a64.FNEG, gate))))
+	silu, dy := l.mul(gate, sigmoid), l.take("R4")
+	slope := l.plus(sigmoid, l.mul(silu, l.sub(e.one, sigmoid)))
+	l.store(l.mul(l.mul(dy, l.take("R3")), slope), "R0")
+	l.store(l.mul(dy, silu), "R1")
+	l.end("R5")
+}
+
+func rope(f *a64.File) {
+	l := begin(f, "rope", "is ropeGeneric for the two halves of one head.",
+		with(floats("low", "high", "cos", "sin"), "sign")...)
+	a, b, cos, sin := l.load("R0"), l.load("R1"), l.take("R2"), l.mul(l.take("R3"), all(0))
+	l.store(l.sub(l.mul(a, cos), l.mul(b, sin)), "R0")
+	l.store(l.plus(l.mul(b, cos), l.mul(a, sin)), "R1")
+	l.end("R4")
 }
 
 func quantize(f *a64.File) {
