@@ -5,6 +5,9 @@ import "shoal/kernel"
 // multiplyGrain is how many multiply-adds a piece of a product should have: about 10 us of work.
 const multiplyGrain = 1 << 19
 
+// readCost is how many multiply-adds take as long as reading an element of B. It decides the time of few rows.
+const readCost = 8
+
 // matMul cuts C into a grid of pieces, one gemm call each.
 type matMul struct {
 	*ops
@@ -54,7 +57,7 @@ func (o *ops) grid(m, n, k int) (down, across int) {
 	if o.pool.Size() == 1 {
 		return
 	}
-	pieces := min(2*o.pool.Size(), m*n/max(multiplyGrain/max(k, 1), 1))
+	pieces := min(2*o.pool.Size(), max(m, readCost)*n/max(multiplyGrain/max(k, 1), 1))
 	for down*across < pieces {
 		switch tall := m / down; {
 		case tall >= n/across && tall >= 32:

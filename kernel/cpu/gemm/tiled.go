@@ -53,6 +53,10 @@ type operand struct {
 
 // run computes p; p.k must be at least 1.
 func (t *tileSet) run(p product, scratch *Scratch) {
+	if p.oneRow() {
+		t.row(p, scratch)
+		return
+	}
 	s := &scratch.tiled
 	s.b = grow(s.b, min(tiledKC, p.k)*min(tiledNC, p.n+2*t.vector))
 	blocks := (p.k + tiledKC - 1) / tiledKC

@@ -429,6 +429,16 @@ func copy16(dst *float32, dstStride int, src *float32, srcStride int, rows int, 
 //go:noescape
 func copy8(dst *float32, dstStride int, src *float32, srcStride int, rows int)
 
+// stripNN computes c (16*blocks) += a (8) * b (8, 16*blocks), by AVX2 and FMA. blocks must be at least 1.
+//
+//go:noescape
+func stripNN(c *float32, a *float32, b *float32, ldb int, blocks int)
+
+// stripNT computes c (8) += a (16*blocks) * b (8, 16*blocks)^T, by AVX2 and FMA. blocks must be at least 1.
+//
+//go:noescape
+func stripNT(c *float32, a *float32, b *float32, ldb int, blocks int)
+
 // spin512 does n times 24 fused multiply-adds of whole registers. n must be at least 1.
 func spin512(n int)
 

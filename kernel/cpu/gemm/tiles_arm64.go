@@ -79,6 +79,16 @@ func tile128x8x8(k int, a *float32, ars int, acs int, b *float32, brs int, c *fl
 //go:noescape
 func transpose8(dst *float32, dstStride int, src *float32, srcStride int, blocks int)
 
+// stripNN computes c (16*blocks) += a (8) * b (8, 16*blocks), by NEON. blocks must be at least 1.
+//
+//go:noescape
+func stripNN(c *float32, a *float32, b *float32, ldb int, blocks int)
+
+// stripNT computes c (8) += a (16*blocks) * b (8, 16*blocks)^T, by NEON. blocks must be at least 1.
+//
+//go:noescape
+func stripNT(c *float32, a *float32, b *float32, ldb int, blocks int)
+
 // spin128 does n times 24 fused multiply-adds of whole registers. n must be at least 1.
 //
 //go:noescape

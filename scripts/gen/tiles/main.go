@@ -44,6 +44,8 @@ func main() {
 	transpose8()
 	copy16()
 	copy8()
+	stripNN()
+	stripNT()
 	spin("spin512", wideRows512*2, func() reg.VecVirtual { return ZMM() }, func(v reg.VecVirtual) { VPXORD(v, v, v) })
 	spin("spin256", rows256*2, func() reg.VecVirtual { return YMM() }, func(v reg.VecVirtual) { VXORPS(v, v, v) })
 	Generate()
@@ -566,14 +568,7 @@ func transpose8() {
 	// 4x4 transpositions within the 128-bit lanes, in place: avo would take registers beyond the 16 that AVX2 has.
 	t0, t1, t2, t3 := YMM(), YMM(), YMM(), YMM()
 	for h := 0; h < 8; h += 4 {
-		VUNPCKLPS(half[h+1], half[h], t0)
-		VUNPCKHPS(half[h+1], half[h], t1)
-		VUNPCKLPS(half[h+3], half[h+2], t2)
-		VUNPCKHPS(half[h+3], half[h+2], t3)
-		VUNPCKLPD(t2, t0, half[h])
-		VUNPCKHPD(t2, t0, half[h+1])
-		VUNPCKLPD(t3, t1, half[h+2])
-		VUNPCKHPD(t3, t1, half[h+3])
+		transpose4(half[h:], t0, t1, t2, t3)
 	}
 	LEAQ(Mem{Base: dst, Index: dstStride, Scale: 4}, base4)
 	for i, to := range rows(dst, base4, dstStride, dst3) {
@@ -585,4 +580,16 @@ func transpose8() {
 	JNZ(LabelRef("block"))
 	VZEROUPPER()
 	RET()
+}
+
+// transpose4 transposes each 128-bit lane of v[0] to v[3] in place. It overwrites t0 to t3.
+func transpose4(v []reg.VecVirtual, t0, t1, t2, t3 reg.VecVirtual) {
+	VUNPCKLPS(v[1], v[0], t0)
+	VUNPCKHPS(v[1], v[0], t1)
+	VUNPCKLPS(v[3], v[2], t2)
+	VUNPCKHPS(v[3], v[2], t3)
+	VUNPCKLPD(t2, t0, v[0])
+	VUNPCKHPD(t2, t0, v[1])
+	VUNPCKLPD(t3, t1, v[2])
+	VUNPCKHPD(t3, t1, v[3])
 }

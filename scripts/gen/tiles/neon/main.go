@@ -29,6 +29,8 @@ func main() {
 		w.tile(rows, 2)
 	}
 	w.transpose8()
+	w.stripNN()
+	w.stripNT()
 	w.spin()
 	if err := w.Save(os.Args[1]); err != nil {
 		log.Fatal(err)
