@@ -88,14 +88,14 @@ func printKernels(w io.Writer, r *kernelbench.Result) error {
 		what = "whole device: fastest product"
 	}
 	fmt.Fprintf(&b, "%s, %s %.0f GFLOP/s, a copy %.0f GB/s\n\n", r.Backend, what, r.Peak, r.Copy)
-	fmt.Fprintf(&b, "%-19s %-19s %11s %11s %14s\n", "op", "shape", "us per call", "GFLOP/s", "share of peak")
+	fmt.Fprintf(&b, "%-24s %-19s %11s %8s %14s\n", "op", "shape", "us per call", "GFLOP/s", "share of peak")
 	copied := false
 	for _, o := range r.Ops {
 		if o.GFLOPS == 0 && !copied {
 			copied = true
-			fmt.Fprintf(&b, "\n%-19s %-19s %11s %11s %14s\n", "op", "shape", "us per call", "GB/s", "share of copy")
+			fmt.Fprintf(&b, "\n%-24s %-19s %11s %8s %14s\n", "op", "shape", "us per call", "GB/s", "share of copy")
 		}
-		fmt.Fprintf(&b, "%-19s %-19s %11.1f %11.1f %13.0f%%\n", o.Op, o.Shape, o.Micros, o.GFLOPS+o.GBS, 100*o.Share)
+		fmt.Fprintf(&b, "%-24s %-19s %11.1f %8.1f %13.0f%%\n", o.Op, o.Shape, o.Micros, o.GFLOPS+o.GBS, 100*o.Share)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -114,6 +114,9 @@ func (s *Sizes) Ops() []Op {
 	}
 	for _, a := range s.Attention {
 		list = append(list, attention(a)...)
+		if a.Causal {
+			list = append(list, groupedAttention(a.Grouped())...)
+		}
 	}
 	list = append(list, rowOps(s.Rows, s.Width, s.Vocab)...)
 	return append(list, elementOps(s.Elements)...)
@@ -160,6 +163,46 @@ func attention(s kernel.AttentionShape) []Op {
 	}
 }
 
+// groupedAttention returns both passes of causal attention, with three query heads per key head if s allows.
+func groupedAttention(s kernel.GroupedShape) []Op {
+	if s.H%3 == 0 {
+		s.KV = s.H / 3
+	}
+	rows := s.B * s.T
+	n, kv := rows*s.H*s.D, rows*s.KV*s.D
+	product, shape := float64(n)*float64(s.T), fmt.Sprintf("%dx%dx%d/%dx%d", s.B, s.T, s.H, s.KV, s.D)
+	pass := func(backward bool) func(d *device) func() {
+		return func(d *device) func() {
+			y, stats := d.zeros(kernel.F32, n), d.zeros(kernel.F32, 2*rows*s.H)
+			q, k, v := d.floats(n), d.floats(kv), d.floats(kv)
+			forward := func() { d.GroupedAttention(y, stats, q, k, v, s) }
+			if !backward {
+				return forward
+			}
+			forward()
+			dq, dk, dv, dy := d.zeros(kernel.F32, n), d.zeros(kernel.F32, kv), d.zeros(kernel.F32, kv), d.floats(n)
+			return func() { d.GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats, s) }
+		}
+	}
+	return []Op{
+		{"GroupedAttention", shape, 2 * product, 0, pass(false)},
+		{"GroupedAttentionBackward", shape, 5 * product, 0, pass(true)},
+	}
+}
+
+// rope uses true rotations, so that the values keep their size from call to call.
+func rope(rows, cols int) Op {
+	const width = 64
+	heads := max(cols/width, 1)
+	n := rows * heads * width
+	return Op{"RoPE", fmt.Sprintf("%dx%dx%d", rows, heads, width), 0, 8 * float64(n), func(d *device) func() {
+		x, table, angles := d.floats(n), d.alloc(kernel.F32, rows*width), make([]float32, rows*width)
+		ref.RoPETable(angles, ref.RoPEFrequencies(width, 1e4), 0)
+		d.Upload(table, kernel.Bytes(angles))
+		return func() { d.RoPE(x, table, rows, heads, width, rows, false) }
+	}}
+}
+
 // softmax returns the softmax passes inside kernel/cpu's attention, for (rows, cols) scores.
 func softmax(rows, cols int) []Op {
 	n, room, shape := rows*cols, cpu.SoftmaxLen(rows, cols), fmt.Sprintf("%dx%d", rows, cols)
@@ -194,6 +237,16 @@ func rowOps(rows, width, vocab int) []Op {
 			dgamma, dbeta, dy := d.zeros(kernel.F32, width), d.zeros(kernel.F32, width), d.floats(n)
 			return func() { d.LayerNormBackward(y, dgamma, dbeta, dy, x, mean, rstd, gamma, rows, width) }
 		}},
+		{"RMSNorm", shape, 0, 8 * float64(n), func(d *device) func() {
+			y, rstd, x, gamma := d.zeros(kernel.F32, n), d.zeros(kernel.F32, rows), d.floats(n), d.floats(width)
+			return func() { d.RMSNorm(y, rstd, x, gamma, rows, width, 1e-5) }
+		}},
+		{"RMSNormBackward", shape, 0, 12 * float64(n), func(d *device) func() {
+			dx, dgamma := d.zeros(kernel.F32, n), d.zeros(kernel.F32, width)
+			dy, x, rstd, gamma := d.floats(n), d.floats(n), d.floats(rows), d.floats(width)
+			return func() { d.RMSNormBackward(dx, dgamma, dy, x, rstd, gamma, rows, width) }
+		}},
+		rope(rows, width),
 		{"AddRows", shape, 0, 8 * float64(n), func(d *device) func() {
 			y, x, table := d.zeros(kernel.F32, n), d.floats(n), d.floats(width)
 			return func() { d.AddRows(y, x, table, rows, width, 1) }
@@ -233,6 +286,23 @@ func elementOps(elements int) []Op {
 		through("GELUBackward", 12, func(d *device) func() {
 			dx, x, dy := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
 			return func() { d.GELUBackward(dx, x, dy) }
+		}),
+		through("GELUErf", 8, func(d *device) func() {
+			y, x := d.zeros(f32, elements), d.floats(elements)
+			return func() { d.GELUErf(y, x) }
+		}),
+		through("GELUErfBackward", 12, func(d *device) func() {
+			dx, x, dy := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
+			return func() { d.GELUErfBackward(dx, x, dy) }
+		}),
+		through("SwiGLU", 12, func(d *device) func() {
+			y, gate, up := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
+			return func() { d.SwiGLU(y, gate, up) }
+		}),
+		through("SwiGLUBackward", 20, func(d *device) func() {
+			dgate, dup := d.zeros(f32, elements), d.zeros(f32, elements)
+			gate, up, dy := d.floats(elements), d.floats(elements), d.floats(elements)
+			return func() { d.SwiGLUBackward(dgate, dup, gate, up, dy) }
 		}),
 		through("ReLU", 8, func(d *device) func() {
 			y, x := d.zeros(f32, elements), d.floats(elements)
