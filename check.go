@@ -104,15 +104,18 @@ func CheckModel(run RunFile) error {
 // CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
 // an error if the run can't train on them.
 func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
-	t, err := task.New(ctx, run, task.Inputs{})
+	t, err := task.New(ctx, run, new(Config).session().Inputs())
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
-	if t.Manifest == nil { // the data is generated
-		return nil, nil
+	if t.Manifest != nil { // the data is not generated
+		notes = t.DataSummary()
 	}
-	return t.DataSummary(), nil
+	if t.Origin != nil {
+		notes = append(notes, t.ParentSummary(), t.StepsSummary())
+	}
+	return notes, nil
 }
 
 // CheckOut checks before training that the run's model can be written to dir, which must exist.

@@ -24,6 +24,9 @@ type Config struct {
 	// of data, as in "text:corpus.txt". The files' contents must be the same on every peer. If Files is empty, the
 	// starting peer uses the run file's data.path, and a joining peer fetches the data from the others.
 	Files string
+	// From is this machine's copy of the model that the run starts from: a model folder or a checkpoint. If it is empty,
+	// the starting peer uses the run file's model.from, and a joining peer fetches its part from the others.
+	From string
 	// Cache is the folder for fetched data, or "none" to keep it in memory only. Empty means shoal/chunks under
 	// os.UserCacheDir.
 	Cache string
@@ -116,7 +119,7 @@ type Config struct {
 func (c *Config) session() *session.Config {
 	s := &session.Config{
 		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
-		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers,
+		From: c.From, Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,

@@ -71,6 +71,11 @@ type Plan struct {
 	RunTraffic  int64   `json:"run_traffic_bytes"` // with the first step's retry and the evaluation
 	Packed      float64 `json:"packed_share"`      // fraction left after packing; 1 if nothing is packed
 
+	// The model that the run starts from, which each joining peer fetches its part of before the first step.
+	Parent          string  `json:"parent,omitempty"`
+	DownloadBytes   int64   `json:"download_bytes,omitempty"`   // maximum over the peers
+	DownloadSeconds float64 `json:"download_seconds,omitempty"` // for all of them; 0 if the network is left out
+
 	Backend          string   `json:"backend"`
 	Cores            int      `json:"cores"`
 	ComputeSeconds   float64  `json:"compute_seconds"` // per step, without waiting for the network
@@ -97,7 +102,7 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	t, err := task.New(ctx, *cfg.RunFile, task.Inputs{Files: cfg.Files})
+	t, err := task.New(ctx, *cfg.RunFile, (&Config{Files: cfg.Files}).session().Inputs())
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
@@ -129,6 +134,12 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if cfg.Link > 0 {
 		transfer, step := predict.OnLink(t, cfg.predict(), views, f, r)
 		p.NetworkSeconds, p.StepSeconds = &transfer, step
+	}
+	if p.DownloadBytes, err = t.DownloadBytes(views); err != nil {
+		return nil, err
+	}
+	if t.Origin != nil {
+		p.Parent, p.DownloadSeconds = t.Origin.Name, predict.Download(cfg.predict(), p.DownloadBytes)
 	}
 	p.SamplesPerSecond = float64(len(t.Order(0))) / p.StepSeconds
 	if p.AloneSamplesPerSecond, err = predict.Alone(ctx, t, *cfg.predict()); err != nil {

@@ -17,6 +17,8 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/session"
+	"shoal/internal/setting"
+	"shoal/internal/task"
 	"shoal/report"
 	"shoal/runfile"
 )
@@ -42,8 +44,24 @@ type Dataset = fsdp.Dataset
 type RunFile = runfile.Run
 
 // ParseRunFile parses a run file (YAML). Missing keys get their defaults. An unknown key or an invalid value is an
-// error that names the key.
-func ParseRunFile(text []byte) (RunFile, error) { return runfile.Parse(text) }
+// error that names the key. If the file has model.from, the missing keys come from [FineTune].
+func ParseRunFile(text []byte) (RunFile, error) {
+	d := runfile.Read(text)
+	if err := FineTune(context.Background(), d); err != nil {
+		return RunFile{}, err
+	}
+	return d.Run()
+}
+
+// FineTune prepares a draft whose model.from is set, and leaves any other alone. It takes the architecture from that
+// model, and replaces the defaults with those for a short fine-tuning run (see docs/run-file.md). It may read the data.
+// Call it after setting all keys; the draft's Run method then reports any that contradict the model.
+func FineTune(ctx context.Context, d *runfile.Draft) error {
+	if err := task.FineTune(ctx, d); err != nil {
+		return setting.Wrap(ctx, err)
+	}
+	return nil
+}
 
 // Report is the result of a run. See package [report] and docs/report.md for its fields.
 type Report = report.Report

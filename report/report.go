@@ -26,6 +26,7 @@ type Report struct {
 	Reduce            string            `json:"reduce"` // precision.reduce of the run file
 	Exact             bool              `json:"exact"`  // precision.exact of the run file
 	ModelParameters   int64             `json:"model_parameters"`
+	Parent            *Parent           `json:"parent"` // nil if the run started from scratch
 	Steps             int               `json:"steps"`
 	ResumedStep       int               `json:"resumed_step"` // step of the checkpoint resumed from; 0 for a new run
 	Loss              Losses            `json:"loss"`         // mean loss of each step's global batch
@@ -75,6 +76,12 @@ type Eval struct {
 	Loss     Number  `json:"loss"`     // mean per label
 }
 
+// Parent names the model that a run started from.
+type Parent struct {
+	Name string `json:"name"`
+	Hash string `json:"hash"` // of its files, in hex
+}
+
 // Peer describes one member's part in the run.
 type Peer struct {
 	Rank       int    `json:"rank"`
@@ -103,6 +110,7 @@ type Peer struct {
 	ControlReceived  int64 `json:"control_bytes_received"`
 	PayloadRawBytes  int64 `json:"payload_raw_bytes"`  // tensors sent, before packing
 	PayloadWireBytes int64 `json:"payload_wire_bytes"` // tensors sent, after packing
+	ParentBytes      int64 `json:"parent_bytes"`       // fetched of the parent; not part of BytesReceived
 
 	// Work and time.
 	Samples       int64   `json:"samples"`

@@ -172,6 +172,7 @@ type Node struct {
 	known          atomic.Pointer[roster]
 	doing          atomic.Pointer[phase]
 	untimed        atomic.Uint64 // see Untimed
+	heard          sync.Map      // the peers passed to Heard since the last tick
 	sent, received atomic.Int64  // bytes of control streams
 
 	mu       sync.Mutex
@@ -416,6 +417,9 @@ func (n *Node) SetPhase(name string, unit int) { n.doing.Store(&phase{name, unit
 // Untimed reports progress on work outside the steps, such as the evaluation. Such work has no deadline as long as
 // Untimed is called regularly. The call is cheap.
 func (n *Node) Untimed() { n.untimed.Add(1) }
+
+// Heard reports that bytes have arrived from a peer on a stream of the caller's, as a sign of life. The call is cheap.
+func (n *Node) Heard(peer string) { n.heard.LoadOrStore(peer, true) }
 
 // Leave asks the others to take over this member's ranges and continue without it. They show the reason to their users.
 // Leave returns at once; wait on Left for the result.

@@ -54,6 +54,11 @@ func (n *Node) tick(since time.Duration) {
 	for _, id := range n.exchange.heard() {
 		n.core.Alive(id)
 	}
+	for _, m := range n.core.Members() {
+		if _, ok := n.heard.LoadAndDelete(m.Peer); ok {
+			n.core.Alive(m.ID)
+		}
+	}
 	doing := n.doing.Load()
 	fence, ids := n.exchange.waiting(doing.reducing())
 	n.core.SetWaiting(fence, doing.name, doing.unit, ids)

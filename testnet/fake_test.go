@@ -120,7 +120,7 @@ func (f *fake) id() string { return "fake-" + strconv.Itoa(os.Getpid()) }
 
 // train commits each step when it is due. A late joiner starts at the current step.
 func (f *fake) train(run *runfile.Run, began time.Time, step int, wrong string) {
-	batch, err := batches(context.Background(), run)
+	batch, err := batches(context.Background(), run, "")
 	if err != nil {
 		panic(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"shoal/internal/data"
 	"shoal/internal/median"
-	"shoal/internal/source"
+	"shoal/internal/task"
 	"shoal/report"
 	"shoal/runfile"
 )
@@ -146,24 +146,13 @@ func tally(peers []*peerState) map[int]*stepTally {
 }
 
 // batches returns a function that gives the number of samples in each step (from 1) of a run.
-func batches(ctx context.Context, r *runfile.Run) (func(step int) int64, error) {
-	n := r.Data.Samples
-	if r.Data.Files() {
-		files, err := source.Open(ctx,
-			source.Files{Kind: r.Data.Source, Paths: r.Data.Paths(), Width: r.Data.Width, Vocab: r.Model.Vocab,
-				Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes})
-		if err != nil {
-			return nil, fmt.Errorf("testnet: %w", err)
-		}
-		defer files.Close()
-		train, _, err := data.Open(ctx, files.Manifest(), files,
-			data.Shape{Image: r.Model.Image, Channels: r.Model.Channels, Classes: r.Model.Classes,
-				Context: r.Model.Context, Vocab: r.Model.Vocab, Width: r.Data.Width, Eval: r.Data.Eval})
-		if err != nil {
-			return nil, fmt.Errorf("testnet: %w", err)
-		}
-		n = train.Len()
+func batches(ctx context.Context, r *runfile.Run, checkpoints string) (func(step int) int64, error) {
+	t, err := task.New(ctx, *r, task.Inputs{DataOnly: true, Resume: checkpoints})
+	if err != nil {
+		return nil, fmt.Errorf("testnet: %w", err)
 	}
+	defer t.Close()
+	n := t.Data.Len()
 	return func(step int) int64 {
 		epoch := data.StepsPerEpoch(n, r.Train.Batch)
 		if epoch == 0 {

@@ -142,7 +142,7 @@ func TestResultsAfterResume(t *testing.T) {
 func TestBatches(t *testing.T) {
 	run := runfile.Default()
 	run.Data.Samples, run.Train.Batch = 70, 32
-	want, err := batches(t.Context(), &run)
+	want, err := batches(t.Context(), &run, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -118,7 +118,8 @@ func (n *network) join() (*peerState, error) {
 	args := []string{"join", by.link}
 	if n.cfg.browser(len(n.peers)) {
 		args[0] = "tab"
-	} else if d := n.cfg.RunFile.Data; d.Source == "images" { // decoding images is slow, so only the first peer does it
+	} else if d := n.cfg.RunFile.Data; d.Source == "images" || n.cfg.RunFile.Model.From != "" {
+		// Decoding images and tokenizing are slow, so only the first peer does them.
 		args = append(args, "--cache", filepath.Join(filepath.Dir(n.file), "chunks"))
 	} else {
 		for _, path := range d.Paths() {

@@ -91,7 +91,7 @@ func launch(ctx context.Context, cfg Config, drive func(context.Context, *networ
 	}
 	n.reportLost()
 	if len(n.injections) > 0 {
-		want, err := batches(ctx, cfg.RunFile)
+		want, err := batches(ctx, cfg.RunFile, cfg.Checkpoint)
 		if err != nil {
 			return nil, err
 		}
@@ -137,6 +137,12 @@ func (c *Config) prepare(file string) error {
 		}
 	}
 	run.Data.Path = strings.Join(paths, "\n")
+	if run.Model.From != "" {
+		var err error
+		if run.Model.From, err = filepath.Abs(run.Model.From); err != nil {
+			return fmt.Errorf("testnet: %w", err)
+		}
+	}
 	c.RunFile = &run
 	if c.Verbose != nil {
 		c.Verbose = &lockedWriter{w: c.Verbose}

@@ -25,6 +25,8 @@ var flagAdvice = strings.NewReplacer(
 	setting.OtherImages, "use --data to train on other images",
 	setting.OmitFiles, "leave out --data",
 	setting.JoinWithFiles, "can run shoal join LINK --data ",
+	setting.OmitFrom, "leave out --from",
+	setting.JoinWithFrom, "can run shoal join LINK --from ",
 	setting.AllowOtherData, "add --other-data",
 	setting.NameLink, "as in --link 100Mbit",
 	setting.ShowLogs, "--verbose shows where",

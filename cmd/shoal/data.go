@@ -102,9 +102,9 @@ func takesMoreData(cmd *cobra.Command, args []string) error {
 	return takes(0, "")(cmd, args)
 }
 
-// takesRunFile requires a run file unless --data is given, in which case the other settings keep their defaults.
+// takesRunFile requires a run file unless --data or --from is given. The other settings then keep their defaults.
 func takesRunFile(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 && cmd.Flags().Changed("data") {
+	if len(args) == 0 && (cmd.Flags().Changed("data") || cmd.Flags().Changed("from")) {
 		return nil
 	}
 	return takes(1, "a run file (`shoal init` prints one) or --data")(cmd, args)

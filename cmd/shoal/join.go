@@ -10,7 +10,7 @@ import (
 func (a *app) joinCommand() *cobra.Command {
 	n := nodeFlags{page: noPage}
 	var files []string
-	var cache string
+	var cache, from string
 	cmd := &cobra.Command{
 		Use:        "join LINK | RUN-ID.SECRET --via ADDRESS | --lan NAME",
 		SuggestFor: []string{"connect", "attach", "worker", "client"},
@@ -34,7 +34,7 @@ func (a *app) joinCommand() *cobra.Command {
 					return wrongInput{errors.New("the link is empty, copy the one that `shoal up` printed")}
 				}
 			}
-			cfg.Files, cfg.Cache = strings.Join(files, "\n"), cache
+			cfg.Files, cfg.From, cfg.Cache = strings.Join(files, "\n"), from, cache
 			n.resumeCommand = resumeCommand(cmd, nil, nil)
 			return a.node(cmd.Context(), &n, cfg)
 		},
@@ -46,6 +46,8 @@ func (a *app) joinCommand() *cobra.Command {
 		"`address` of a peer to ask for the run RUN-ID.SECRET, host:port or multiaddr; it may belong to any run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` of the run on the local network, instead of a link")
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: fetch them from other members)")
+	cmd.Flags().StringVar(&from, "from", "",
+		"`folder` with a copy of the model that the run starts from (default: fetch it from other members)")
 	cmd.Flags().StringVar(&cache, "cache", "",
 		"`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
 	return cmd

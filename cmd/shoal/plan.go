@@ -50,6 +50,7 @@ func (a *app) planCommand() *cobra.Command {
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	o = &overrides{cmd: cmd}
 	overrideData(o)
+	overrideFrom(o)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		for name, n := range map[string]int{"peers": cfg.Peers, "here": cfg.Here} {
 			if n <= 0 { // the library would treat 0 as 1
@@ -75,8 +76,12 @@ func (a *app) planCommand() *cobra.Command {
 // printPlan prints p in a table of at most 80 columns.
 func printPlan(w io.Writer, p *shoal.Plan) error {
 	var b strings.Builder
+	name := p.Name
+	if p.Parent != "" {
+		name += ", from " + p.Parent
+	}
 	fmt.Fprintf(&b, "%s\n%s\n%s, %s, %s\n\n",
-		p.Name, p.Model, p.Strategy, counted(p.Backups, "backup"), counted(p.Peers, "peer"))
+		name, p.Model, p.Strategy, counted(p.Backups, "backup"), counted(p.Peers, "peer"))
 	row := func(name, value, note string) {
 		fmt.Fprintln(&b, strings.TrimRight(fmt.Sprintf("%-23s %14s  %s", name, value, note), " "))
 	}
@@ -89,6 +94,12 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		fits = "THIS IS TOO LITTLE"
 	}
 	row("memory offered", report.Bytes(p.LimitBytes), fits)
+	if p.DownloadBytes > 0 {
+		row("download", report.Bytes(p.DownloadBytes), "of the model, once per joining peer")
+	}
+	if p.DownloadSeconds > 0 {
+		row("download time", seconds(p.DownloadSeconds), "at most, before the first step")
+	}
 	row("received in a step", report.Bytes(p.StepTraffic), "per peer, unpacked; each sends as much")
 	row("received in the run", report.Bytes(p.RunTraffic), "with retry and evaluation")
 	row("packed to", fmt.Sprintf("%.0f%%", 100*p.Packed), "wire.packing: "+p.Packing)

@@ -63,6 +63,9 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 	if e := r.Eval; e != nil {
 		fmt.Fprintf(&b, "accuracy    %.2f%% on held-out samples, loss %.4f\n", 100*e.Accuracy, float64(e.Loss))
 	}
+	if p := r.Parent; p != nil {
+		fmt.Fprintf(&b, "parent      %s (hash %.12s)\n", p.Name, p.Hash)
+	}
 	if r.ResumedStep > 0 {
 		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples count from there\n",
 			r.ResumedStep)

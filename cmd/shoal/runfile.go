@@ -24,9 +24,11 @@ func (a *app) initCommand() *cobra.Command {
 		SuggestFor: []string{"config", "new", "template"},
 		Short:      "Print a run file with a comment on every key",
 		Long: "Print a run file with a comment on every key. Use it as it is, or edit it first.\n" +
-			"With --data, the run file is set up to train on that data.",
+			"With --data, the run file is set up to train on that data. With --from, it\n" +
+			"fine-tunes that model instead of starting from scratch.",
 		Example: "  shoal init > run.yaml\n" +
 			"  shoal init --data my.txt > run.yaml\n" +
+			"  shoal init --from smol --data chat:examples/log.jsonl > tune.yaml\n" +
 			"  shoal init --model gpt > run.yaml     # pass --data to up or testnet later",
 		Args: takes(0, ""),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,11 +46,11 @@ func (a *app) initCommand() *cobra.Command {
 					return wrongInput{fmt.Errorf("--data: %w", err)}
 				}
 			}
-			r.Data.Path = strings.Join(paths, "\n")
+			r.Data.Path, r.Model.From = strings.Join(paths, "\n"), absolute(r.Model.From)
 			if r.Data.Source != "digits" {
 				r.Name = nameFor(&r.Data)
 			}
-			if len(paths) > 0 {
+			if len(paths) > 0 || r.Model.From != "" && !r.Data.Files() {
 				notes, err := shoal.CheckData(cmd.Context(), *r)
 				if err != nil {
 					return err
@@ -162,7 +164,7 @@ func (f faultyFile) list() string {
 
 // overrides holds the flags that override keys of the run file.
 type overrides struct {
-	set  []func(*runfile.Draft) // one per flag, except --data
+	set  []func(*runfile.Draft) // one per flag, except --data and --from
 	data *[]string              // the values of --data; nil if the command has no such flag
 	cmd  *cobra.Command
 }
@@ -178,10 +180,17 @@ func override[T any](o *overrides, name, key, help string, register func(name st
 	})
 }
 
+// overrideFrom adds the flag that sets model.from.
+func overrideFrom(o *overrides) {
+	o.cmd.Flags().String("from", "", "`folder` of the model to start from, overriding model.from: "+
+		"a Hugging Face model, or a model or checkpoint that shoal wrote")
+}
+
 func addOverrides(cmd *cobra.Command) *overrides {
 	o, f := &overrides{cmd: cmd}, cmd.Flags()
 	overrideData(o)
-	override(o, "model", "model.type", "override model.`type`: vit or gpt", f.String)
+	override(o, "model", "model.type", "override model.`type`: vit, hf-vit, gpt, llama, qwen2 or qwen3", f.String)
+	overrideFrom(o)
 	override(o, "steps", "train.steps", "override train.steps; also caps train.warmup", f.Int)
 	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)
 	override(o, "seed", "train.seed", "override train.seed", f.Uint64)
@@ -195,6 +204,12 @@ func addOverrides(cmd *cobra.Command) *overrides {
 
 // apply applies the flags to d, which was read from path, and returns the validated run file.
 func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error) {
+	if from := o.cmd.Flag("from"); from != nil && from.Changed { // first, because it affects how data is read
+		if from.Value.String() == "" {
+			return nil, wrongInput{errors.New("--from: the folder's name is empty, give one or leave the flag out")}
+		}
+		d.Set("model.from", from.Value)
+	}
 	if o.data != nil {
 		if err := setData(o.cmd.Context(), d, *o.data); err != nil {
 			return nil, err
@@ -208,6 +223,12 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	}
 	for _, set := range o.set {
 		set(d)
+	}
+	if err := shoal.FineTune(o.cmd.Context(), d); err != nil {
+		return nil, err
+	}
+	if data := d.Data(); d.From() != "" && data.Path != "" {
+		d.DefaultName(nameFor(&data))
 	}
 	r, err := d.Run()
 	var faults runfile.Faults

@@ -79,7 +79,8 @@ func (a *app) testnetCommand() *cobra.Command {
 		}
 		start := testnet.Run
 		if f.Changed("soak") {
-			for _, name := range []string{"run", "steps", "kill", "stop", "leave", "join", "checkpoint", "out", "browsers"} {
+			for _, name := range []string{"run", "steps", "kill", "stop", "leave", "join", "checkpoint", "out",
+				"browsers", "from"} {
 				if f.Changed(name) {
 					return wrongInput{fmt.Errorf("--%s: can't be combined with --soak", name)}
 				}

@@ -24,6 +24,7 @@ func (a *app) upCommand() *cobra.Command {
 			"  shoal up run.yaml --peers 2 --listen :4001 --announce example.org:4001\n" +
 			"  shoal up run.yaml --report my-report/ --out my-model/\n" +
 			"  shoal up run.yaml --checkpoint kept/ --resume\n" +
+			"  shoal up --from my-model/ --data more.txt\n" +
 			"  shoal init | shoal up -",
 		Args: takesRunFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,6 +58,7 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().Lookup("out").Usage += ", or none (default: a new folder named after the run)"
 	o = &overrides{cmd: cmd}
 	overrideData(o)
+	overrideFrom(o)
 	cmd.Flags().StringSliceVar(&n.via, "via", nil,
 		"`address` of a peer, in any run, through which others can find this run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` that lets anyone on the local network find and join this run")

@@ -30,7 +30,8 @@ var ErrPartial = errors.New("it was not finished")
 // OtherRunError says that a folder has the checkpoints of another run.
 type OtherRunError struct {
 	Dir     string
-	RunFile string // the other run's run file, if known
+	RunFile string       // the other run's run file, if known
+	Parent  *data.Parent // the model that it started from, or nil
 }
 
 func (e *OtherRunError) Error() string {
@@ -51,7 +52,7 @@ func Claim(dir string, run Run) error {
 			return fmt.Errorf("%s can't be read, so the checkpoints in %s can't be identified: %w", path, dir, err)
 		}
 		if owner.Task != run.Task {
-			return &OtherRunError{dir, owner.RunFile}
+			return &OtherRunError{dir, owner.RunFile, owner.Parent}
 		}
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
@@ -66,7 +67,7 @@ func Claim(dir string, run Run) error {
 			return fmt.Errorf("%s is there, but not %s: give this run its own folder", e.Path, path)
 		}
 		if e.Manifest.Task != run.Task {
-			return &OtherRunError{dir, e.Manifest.RunFile}
+			return &OtherRunError{dir, e.Manifest.RunFile, e.Manifest.Parent}
 		}
 	}
 	if text, err = json.Marshal(run); err != nil {

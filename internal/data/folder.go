@@ -34,6 +34,19 @@ type Parent struct {
 // Hash returns the Merkle root over the parent's files.
 func (p *Parent) Hash() string { return p.Files.root().String() }
 
+// Compare describes the first difference between other's files and p's for the user, or returns "" if there is none.
+func (p *Parent) Compare(other *Parent) string {
+	for _, f := range slices.Concat(p.Files.Files, other.Files.Files) {
+		switch {
+		case other.Files.index(f.Name) < 0:
+			return fmt.Sprintf("it lacks %.100s", f.Name)
+		case p.Files.index(f.Name) < 0:
+			return fmt.Sprintf("it has an extra %.100s", f.Name)
+		}
+	}
+	return p.Files.Compare(other.Files)
+}
+
 // Weights reports whether f holds or lists a model's tensors. The other files of a model folder are small.
 func (f File) Weights() bool { return strings.Contains(f.Name, ".safetensors") }
 

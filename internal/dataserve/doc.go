@@ -1,4 +1,4 @@
-// Package dataserve transfers the chunks of a data set to peers that don't have its files.
+// Package dataserve transfers the chunks of a data set or a model to peers that don't have its files.
 //
 // A Fetcher is a data.ChunkSource. It requests chunks from other members, and tries another member when one fails. It
 // verifies each chunk against the run's Merkle root and caches it in memory and on disk. It prefetches chunks in the

@@ -23,6 +23,8 @@ type Config struct {
 	// Peers returns the peers to fetch from, which may change over time. It is called often, and must neither block nor
 	// call the Fetcher.
 	Peers func() []Peer
+	// Heard, if set, is called whenever bytes arrive from a peer. It must not block.
+	Heard func(peer string)
 
 	Folder string // folder of the disk cache; "" means no disk cache
 	Disk   int64  // size of the disk cache in bytes; default 4 GiB
@@ -73,6 +75,7 @@ func (c *Config) validate() error {
 // Fetcher fetches the chunks of a data set from other peers. It is safe for concurrent use.
 type Fetcher struct {
 	cfg            Config
+	protocol       string
 	total          int // chunks
 	manifest       *data.Manifest
 	memory         *memory
@@ -113,7 +116,7 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Fetcher{cfg: cfg, total: total, change: make(chan struct{}),
+	f := &Fetcher{cfg: cfg, protocol: protocolFor(id), total: total, change: make(chan struct{}),
 		holders: map[string]*holder{}, calls: map[int]*call{}}
 	if cfg.Folder != "" {
 		if f.disk, err = openDisk(cfg.Folder, cfg.Disk, cfg.Log); err != nil {
@@ -125,9 +128,7 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 		f.Close()
 		return nil, err
 	}
-	// Never evict a file's first chunk. It holds the header, which a newcomer needs when this peer may be the only
-	// member that it knows.
-	f.memory = newMemory(cfg.Memory, func(i int) bool { _, offset, _ := f.manifest.Place(i); return offset == 0 })
+	f.memory = memoryFor(f.manifest, cfg.Memory)
 	for range parallel {
 		f.tasks.Go(f.prefetch)
 	}

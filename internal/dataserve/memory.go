@@ -3,6 +3,8 @@ package dataserve
 import (
 	"container/list"
 	"sync"
+
+	"shoal/internal/data"
 )
 
 // memory is an LRU cache of chunks. Chunks are immutable, so a reader can keep using one after it is evicted.
@@ -22,6 +24,28 @@ type cell struct {
 
 func newMemory(limit int, keep func(i int) bool) *memory {
 	return &memory{limit: limit, keep: keep, order: list.New(), cells: map[int]*list.Element{}}
+}
+
+// modelMemory is the most chunks of a model's weights that are cached in memory. They are read only once.
+const modelMemory = 16
+
+// memoryFor returns the cache for a manifest's chunks. It never evicts what a newcomer needs, because this peer may be
+// the only member that it knows: each file's header, and a model's small files.
+func memoryFor(m *data.Manifest, limit int) *memory {
+	model := m.Kind == data.ModelKind
+	keep := func(i int) bool {
+		file, offset, _ := m.Place(i)
+		return offset == 0 || model && !m.Files[file].Weights()
+	}
+	if model {
+		limit = min(limit, modelMemory)
+		for i := range m.Leaves {
+			if keep(i) {
+				limit++
+			}
+		}
+	}
+	return newMemory(limit, keep)
 }
 
 // get returns a chunk and marks it as used. It returns nil if the chunk is not cached.

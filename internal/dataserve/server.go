@@ -63,20 +63,20 @@ type Server struct {
 	total   int
 }
 
-// Serve starts serving streams of Protocol.
+// Serve starts serving streams of Protocol or ModelProtocol.
 func Serve(cfg ServerConfig) *Server {
 	s := &Server{cfg: cfg, sending: make(chan []byte, maxSending), streams: map[string]int{}}
 	for range maxSending {
 		s.sending <- nil // allocated on first use
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	cfg.Transport.Handle(Protocol, s.handle)
+	cfg.Transport.Handle(protocolFor(cfg.Manifest.Identity), s.handle)
 	return s
 }
 
 // Close ends all streams and waits for their handlers. It may be called twice.
 func (s *Server) Close() {
-	s.cfg.Transport.Handle(Protocol, nil)
+	s.cfg.Transport.Handle(protocolFor(s.cfg.Manifest.Identity), nil)
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()

@@ -57,11 +57,14 @@ func (f *Fetcher) open(ctx context.Context, h *holder, addrs []string) (*stream,
 	}
 	dialling, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
-	conn, err := f.cfg.Transport.Open(dialling, h.ID, addrs, Protocol)
+	conn, err := f.cfg.Transport.Open(dialling, h.ID, addrs, f.protocol)
 	if err != nil {
 		return nil, err
 	}
 	conn = counted{conn, &f.sent, &f.received}
+	if f.cfg.Heard != nil {
+		conn = watched{conn, func() { f.cfg.Heard(h.ID) }}
+	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	err = f.greet(h, conn, b)
 	if !stop() || err != nil {
@@ -72,6 +75,20 @@ func (f *Fetcher) open(ctx context.Context, h *holder, addrs []string) (*stream,
 		return nil, err
 	}
 	return &stream{conn: conn}, nil
+}
+
+// watched is a stream that calls heard whenever bytes arrive.
+type watched struct {
+	net.Conn
+	heard func()
+}
+
+func (w watched) Read(p []byte) (int, error) {
+	n, err := w.Conn.Read(p)
+	if n > 0 {
+		w.heard()
+	}
+	return n, err
 }
 
 func (f *Fetcher) greet(h *holder, conn net.Conn, hello []byte) error {

@@ -22,6 +22,8 @@ const (
 	// Protocol is the protocol id of chunk streams, and Version is the version in their hello.
 	Protocol = "/shoal/1/chunks"
 	Version  = 1
+	// ModelProtocol is the same protocol for the files of the model that a run starts from.
+	ModelProtocol = "/shoal/1/model"
 
 	maxText   = 128     // bytes of a run id and of a secret
 	maxReason = 512     // bytes of a refusal
@@ -31,6 +33,14 @@ const (
 	frameSize = 12 // bytes in a request, or in a reply's header
 	magic     = "SHOD"
 )
+
+// protocolFor returns the protocol id of the streams that carry these files.
+func protocolFor(id data.Identity) string {
+	if id.Kind == data.ModelKind {
+		return ModelProtocol
+	}
+	return Protocol
+}
 
 // kind is the type of a request or a reply.
 type kind uint8

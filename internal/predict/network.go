@@ -11,6 +11,15 @@ func OnLink(t *task.Task, cfg *Config, views []fsdp.View, f task.Forecast, r Reh
 	return n.bytes / framing, n.step(r)
 }
 
+// Download returns how many seconds the first peer takes to send each of the others the given bytes, or 0 if the
+// network is left out. It is an upper bound, because the others also fetch from each other.
+func Download(cfg *Config, bytes int64) float64 {
+	if cfg.Link == 0 {
+		return 0
+	}
+	return framing * bitsPerByte * float64(bytes) * float64(cfg.Peers-1) / cfg.Link
+}
+
 // networkTimes holds the network times of a step, in seconds.
 type networkTimes struct {
 	bytes float64 // to send all bytes back to back

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,9 +119,13 @@ func (s *session) claimCheckpoints(dir string) error {
 		return setting.Invalid("checkpoint", err)
 	}
 	err = checkpoint.Claim(dir, s.task.CheckpointRun(s.runID))
+	if err == nil {
+		err = s.saveParent(dir)
+	}
 	var other *checkpoint.OtherRunError
 	if errors.As(err, &other) {
-		key, files := s.task.RunFileDiff(other.RunFile), s.task.DataDiff(checkpoint.DataOf(dir))
+		key := cmp.Or(s.task.RunFileDiff(other.RunFile), s.task.ParentDiff(other.Parent))
+		files := s.task.DataDiff(checkpoint.DataOf(dir))
 		if err = fmt.Errorf("%w%s", err, key); key == "" && files != "" {
 			err = fmt.Errorf("%s has this run's checkpoints from before %s: "+
 				"restore the old data to resume from them, or give another folder for a new run", dir, files)

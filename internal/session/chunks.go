@@ -25,6 +25,7 @@ const noCache = "none"
 type chunkService struct {
 	node   atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
 	server *dataserve.Server          // nil if there are no files
+	parent *dataserve.Server          // nil if the run starts from no model
 }
 
 // fetcher returns a function that fetches chunks from the peer in link and, after admission, from all members.
@@ -34,8 +35,8 @@ func (s *session) fetcher(link peer.Link) task.Fetch {
 		if err != nil {
 			return nil, err
 		}
-		return dataserve.Open(ctx, dataserve.Config{Transport: s.host, Run: link.Run, Secret: link.Secret,
-			Folder: folder, Log: s.cfg.Log,
+		return dataserve.Open(ctx, dataserve.Config{Transport: s.transport(), Run: link.Run, Secret: link.Secret,
+			Folder: folder, Log: s.cfg.Log, Heard: s.heard,
 			Peers: func() []dataserve.Peer {
 				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
 				if node := s.chunks.node.Load(); node != nil {
@@ -47,6 +48,13 @@ func (s *session) fetcher(link peer.Link) task.Fetch {
 				}
 				return list
 			}}, id)
+	}
+}
+
+// heard counts the bytes of a chunk as a sign of life. On a slow link, the sender's heartbeats queue behind them.
+func (s *session) heard(peer string) {
+	if node := s.chunks.node.Load(); node != nil {
+		node.Heard(peer)
 	}
 }
 
@@ -78,14 +86,18 @@ func cacheFolder(setting string, log *slog.Logger) (string, error) {
 // onDataMissing tells the user that this peer is waiting for data that no member has. A nil error means that the wait
 // is over.
 func (s *session) onDataMissing(why error) {
+	s.onMissing(why, "the data is available",
+		"the run's data: a peer that has the files "+setting.JoinWithFiles+s.task.Run.Data.Source+":PATH")
+}
+
+func (s *session) onMissing(why error, found, wanted string) {
 	if why == nil {
 		s.live.setDataWait("")
-		s.notice("the data is available, the run continues")
+		s.notice("%s, the run continues", found)
 		return
 	}
 	s.cfg.Log.Warn("no member serves the next chunk", "err", why)
-	text := fmt.Sprintf("waiting for somebody who has the run's data: a peer that has the files %s:PATH",
-		setting.JoinWithFiles+s.task.Run.Data.Source)
+	text := "waiting for somebody who has " + wanted
 	s.live.setDataWait(text)
 	s.notice("%s", text)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/modeldir"
 	"shoal/internal/task"
 	"shoal/model"
 	"shoal/runfile"
@@ -18,6 +19,7 @@ type Config struct {
 	Model        model.Model
 	Data, Eval   fsdp.Dataset
 	Files, Cache string
+	From         string
 
 	Link, LAN, Identity   string
 	Via, Listen, Announce []string
@@ -74,7 +76,8 @@ const (
 
 // Inputs returns the fields that a task is built from.
 func (c *Config) Inputs() task.Inputs {
-	return task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, OnNotice: c.OnNotice}
+	return task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, From: c.From,
+		OnNotice: c.OnNotice, Export: modeldir.Export}
 }
 
 // Hardware returns the fields that select the device.

@@ -28,6 +28,7 @@
 //	pause.go       stopping with a checkpoint
 //	keep.go        which peer keeps the trained model
 //	chunks.go      serving and fetching the training data
+//	parent.go      serving and fetching the model that the run starts from
 //	history.go     past losses and views, which late joiners fetch
 //
 // Information for the caller:

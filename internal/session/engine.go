@@ -38,7 +38,7 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	cfg.ActivationBudget = s.activationLimit(&cfg)
 	cfg.Progress = s.progress()
 	cfg.Computed = s.live.computed
-	return fsdp.NewEngine(cfg)
+	return s.startEngine(ctx, cfg)
 }
 
 // loadHistory loads the history that precedes this peer's first step, from other members or from the checkpoint.

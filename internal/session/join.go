@@ -60,6 +60,9 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
 		return start, err
 	}
+	if err := s.prepareParent(); err != nil {
+		return start, err
+	}
 	s.tellData()
 	if err := s.adaptDevice(); err != nil {
 		return start, err
@@ -95,6 +98,7 @@ func (s *session) enter(ctx context.Context, start entry) (err error) {
 	}
 	s.serveChunks(s.link)
 	s.startLive()
+	s.serveParent()
 	if f := s.task.Fetched; f != nil {
 		f.Persist(s.onDataMissing)
 	}

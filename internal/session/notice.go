@@ -9,6 +9,8 @@ import (
 // notice sends the user one line of text.
 func (s *session) notice(format string, args ...any) {
 	if s.cfg.OnNotice != nil {
+		s.noticing.Lock()
+		defer s.noticing.Unlock()
 		s.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
 	}
 }

@@ -70,6 +70,7 @@ func (s *session) reportRow(res *fsdp.Result) []byte {
 		BytesSent:     traffic.BytesSent + traffic.ControlSent + chunksSent,
 		BytesReceived: traffic.BytesReceived + traffic.ControlReceived + chunksReceived,
 		ControlSent:   traffic.ControlSent, ControlReceived: traffic.ControlReceived,
+		ParentBytes:     s.parentBytes(),
 		PayloadRawBytes: traffic.PayloadRaw, PayloadWireBytes: traffic.PayloadWire,
 		Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
 		FirstMS: report.InMillis(res.First), Steps: res.Steps,
@@ -103,6 +104,7 @@ func (s *session) report(res *fsdp.Result) *report.Report {
 		row.PeerID, row.Kind, row.Backend = text.Line(row.PeerID), text.Line(row.Kind), text.Line(row.Backend)
 		r.Peers = append(r.Peers, row)
 	}
+	r.Parent = s.reportParent()
 	r.ModelParameters = int64(s.task.Layout().Parameters())
 	if res.Wall > 0 {
 		r.SamplesPerSecond = float64(max(0, res.RunSamples-res.Missed)) / res.Wall.Seconds()

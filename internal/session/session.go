@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,7 @@ type session struct {
 	missing    error                  // why this peer lacks that checkpoint; it then joins after the start
 	history    history
 	live       *Live
+	noticing   sync.Mutex // held during Config.OnNotice
 
 	pause       context.Context // cancelled to request a pause
 	pauseNow    func()
@@ -138,12 +140,15 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	}
 	in := cfg.Inputs()
 	if cfg.Resume {
-		in.Original = checkpoint.DataOf(cfg.Checkpoint)
+		in.Original, in.Resume = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint
 	}
 	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
 		return err
 	}
 	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
+	if err := s.prepareParent(); err != nil {
+		return err
+	}
 	s.tellData()
 	s.runID = s.task.NewRunID()
 	if err := s.openCheckpoints(ctx); err != nil {
@@ -169,6 +174,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 func (s *session) close() {
 	if s.chunks.server != nil {
 		s.chunks.server.Close()
+	}
+	if s.chunks.parent != nil {
+		s.chunks.parent.Close()
 	}
 	if s.host != nil {
 		s.host.Close()

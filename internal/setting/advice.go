@@ -21,6 +21,8 @@ const (
 	OtherImages    = "use data.path or Config.Files to train on other images"
 	OmitFiles      = "leave Config.Files empty"
 	JoinWithFiles  = "can join with Config.Files set to "
+	OmitFrom       = "leave Config.From empty"
+	JoinWithFrom   = "can join with Config.From set to "
 	AllowOtherData = "set Trained.OtherData"
 	NameLink       = "in PlanConfig.Link"
 	ShowLogs       = "Config.Verbose shows where"

@@ -51,3 +51,14 @@ func (t *Task) DataDiff(began *data.Identity) string {
 	}
 	return what + " changed (same size, different contents)"
 }
+
+// ParentDiff returns a remark if another run started from another model than this one, and "" otherwise.
+func (t *Task) ParentDiff(theirs *data.Parent) string {
+	switch {
+	case theirs == nil && t.Origin != nil:
+		return " (theirs started from scratch)"
+	case theirs != nil && (t.Origin == nil || theirs.Hash() != t.Origin.Hash()):
+		return fmt.Sprintf(" (theirs started from %.100s, with the hash %.12s)", theirs.Name, theirs.Hash())
+	}
+	return ""
+}

@@ -20,14 +20,26 @@ type description struct {
 	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
 	Resume  *ResumePoint   `json:"resume,omitempty"`
 	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
+
+	Parent *sharedParent `json:"parent,omitempty"`
+}
+
+// sharedParent describes the model that the run starts from.
+type sharedParent struct {
+	data.Parent
+	Served data.Identity `json:"served"` // the files that can be fetched; a resumed run may lack the weights
 }
 
 // Describe encodes what other peers need to build the same task. from is the checkpoint that the run resumes from, or
 // nil.
 func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
 	run := t.Run.WithoutPaths()
+	var parent *sharedParent
+	if t.Origin != nil {
+		parent = &sharedParent{*t.Origin, t.ParentChunks.Manifest().Identity}
+	}
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
-		Resume: from, Kept: t.Kept})
+		Parent: parent, Resume: from, Kept: t.Kept})
 }
 
 // ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
@@ -46,7 +58,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
 		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }
 	}
-	in.Original = d.Data
+	in.Original, in.joined, in.fetch = d.Data, &d, fetch
 	t, err := newWithFetch(ctx, run, in, others)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,9 @@
 //	settings.go     the train, mesh, precision and wire keys as settings for the engine, the device and the log
 //	model.go        the model keys: building the network
 //	data.go         the data keys: opening the samples; files.go reads local files, fetch.go gets them from peers
+//	parent.go       model.from: opening the model that the run starts from; weights.go reads its weights
+//	pixels.go       the scale on which a pretrained model takes its images
+//	finetune.go     the defaults of a run that starts from a model
 //	description.go  the description from which a joining peer builds the same task
 //	checkpoint.go   whether a checkpoint belongs to this task
 //	hardware.go     what a peer computes with; device.go opens it

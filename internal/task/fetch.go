@@ -10,7 +10,7 @@ import (
 	"shoal/internal/dataserve"
 )
 
-// Fetch opens a fetcher that gets the data set with the given identity from other members.
+// Fetch opens a fetcher that gets the data set or model with the given identity from other members.
 type Fetch func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error)
 
 // openFetcher is a Fetch that is bound to one data set.
@@ -62,6 +62,9 @@ func (t *Task) BeginAttempt(ctx context.Context) {
 func (t *Task) UpcomingChunks(step, rank int, work []int64) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		samples := func(set fsdp.Dataset, list []int) bool {
+			if n, ok := set.(*normalized); ok {
+				set = n.Dataset
+			}
 			s, ok := set.(data.Samples)
 			if !ok {
 				return true

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"shoal/fsdp"
+	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
 	"shoal/model"
@@ -21,8 +22,6 @@ import (
 type Task struct {
 	Run         runfile.Run
 	Model       model.Model
-	Parent      fs.FS        // the files of the model that the run starts from, each an io.ReaderAt; or nil
-	Origin      *data.Parent // identifies that model; nil without one
 	Data, Eval  fsdp.Dataset
 	Chunks      data.ChunkSource       // the files' contents: a *data.Local or *dataserve.Fetcher; nil without files
 	Fetched     *attemptChunks         // wraps Chunks during training; nil if the files are local
@@ -36,14 +35,21 @@ type Task struct {
 	resultHash  string                 // the same without settings that don't affect the result
 	Resume      *ResumePoint           // nil if the run starts from scratch
 	Kept        bool                   // the peer that started the run wants the model to be kept
+
+	// The model that the run starts from. All are zero without one, except as set by Inputs.Parent.
+	Origin        *data.Parent // identifies it
+	Parent        fs.FS        // its files, each an io.ReaderAt
+	ParentChunks  ParentChunks // their contents
+	exported      string       // the temporary folder that they are in, if it is a checkpoint
+	newClassifier bool         // its classes are not the data's
 }
 
-// Inputs is what a peer supplies besides the run file. The first five fields are those of shoal.Config.
+// Inputs is what a peer supplies besides the run file. The first six fields are those of shoal.Config.
 type Inputs struct {
-	Model      model.Model
-	Data, Eval fsdp.Dataset
-	Files      string
-	OnNotice   func(text string)
+	Model       model.Model
+	Data, Eval  fsdp.Dataset
+	Files, From string
+	OnNotice    func(text string)
 
 	// Original identifies the data that the run started with or the model was trained on. It is nil if unknown.
 	Original *data.Identity
@@ -51,6 +57,15 @@ type Inputs struct {
 	EvalOnly bool
 	// Parent is the folder of the model that is evaluated. It becomes Task.Parent, for its tokenizer.
 	Parent fs.FS
+	// Resume is the folder of checkpoints that the run resumes from, if it does.
+	Resume string
+	// DataOnly is set to look at the samples without training. The parent's weights are then not read.
+	DataOnly bool
+	// Export is modeldir.Export, which this package can't import. It is needed to start from a checkpoint.
+	Export func(ctx context.Context, e checkpoint.Entry, out string) error
+
+	joined *description // the run that this peer joins; nil if it starts one
+	fetch  Fetch        // gets that run's files; may be nil
 }
 
 // New builds the model and opens the data of a run. The data can be read until ctx ends.
@@ -60,6 +75,9 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (*Task, error) {
 
 // newWithFetch is like New, but uses fetch, if it isn't nil, for files that aren't on this machine.
 func newWithFetch(ctx context.Context, run runfile.Run, in Inputs, fetch openFetcher) (_ *Task, err error) {
+	if in.joined == nil && in.From != "" {
+		run.Model.From = in.From
+	}
 	if err := run.Validate(); err != nil {
 		return nil, err
 	}
@@ -90,7 +108,7 @@ func newWithFetch(ctx context.Context, run runfile.Run, in Inputs, fetch openFet
 	return t, nil
 }
 
-// hash returns a fingerprint of a run file's text, a model and the task's data.
+// hash returns a fingerprint of a run file's text, a model, and the task's data and parent.
 func (t *Task) hash(run string, m model.Model) string {
 	h := sha256.New()
 	h.Write([]byte(run))
@@ -101,6 +119,9 @@ func (t *Task) hash(run string, m model.Model) string {
 	}
 	if id := t.Identity(); id != nil {
 		fmt.Fprintf(h, ", %v", id)
+	}
+	if t.Origin != nil {
+		fmt.Fprintf(h, ", from %s", t.Origin.Hash())
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
@@ -115,10 +136,16 @@ func (t *Task) build(ctx context.Context, in Inputs, fetch openFetcher) (err err
 	if t.Model, err = BuildModel(m); err != nil {
 		return err
 	}
-	if t.Parent = in.Parent; m.From != "" {
-		t.Parent = os.DirFS(m.From)
+	if err := t.openParent(ctx, &in); err != nil {
+		return err
 	}
-	return t.openData(ctx, in, fetch)
+	if err := t.openData(ctx, in, fetch); err != nil {
+		return err
+	}
+	if err := t.normalizePixels(); err != nil || in.DataOnly {
+		return err
+	}
+	return t.checkWeights()
 }
 
 // NewRunID returns a random id, so that two runs of the same run file never mix.
@@ -141,16 +168,21 @@ func (t *Task) Microbatches() int {
 	return (len(t.Order(0)) + size - 1) / size
 }
 
-// Close closes the data. No samples may be read afterwards. t may be nil.
+// Close closes the data and the parent. No samples may be read afterwards. t may be nil.
 func (t *Task) Close() {
 	if t == nil {
 		return
 	}
-	switch c := t.Chunks.(type) {
-	case *data.Local:
-		c.Close()
-	case *dataserve.Fetcher:
-		c.Close()
+	for _, chunks := range []data.ChunkSource{t.Chunks, t.ParentChunks} {
+		switch c := chunks.(type) {
+		case *data.Local:
+			c.Close()
+		case *dataserve.Fetcher:
+			c.Close()
+		}
+	}
+	if t.exported != "" {
+		os.RemoveAll(t.exported)
 	}
 }
 

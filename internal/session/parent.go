@@ -1,0 +1,158 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"shoal/fsdp"
+	"shoal/internal/checkpoint"
+	"shoal/internal/dataserve"
+	"shoal/internal/pretrained"
+	"shoal/internal/setting"
+	"shoal/internal/text"
+	"shoal/report"
+)
+
+// transferEvery is the time between two notices about a transfer of the parent.
+const transferEvery = 10 * time.Second
+
+// prepareParent names the model that the run starts from. A daemon also fetches its small files now, because it may
+// have to save them when the peers that have them are gone.
+func (s *session) prepareParent() error {
+	if s.task.Origin == nil {
+		return nil
+	}
+	if sameFolder(s.cfg.Out, s.cfg.From) || sameFolder(s.cfg.Out, s.task.Run.Model.From) {
+		return setting.Invalid("out", fmt.Errorf("%s is the model that the run starts from: give another folder", s.cfg.Out))
+	}
+	s.notice("%s", s.task.ParentSummary())
+	if kind != "daemon" {
+		return nil
+	}
+	_, err := pretrained.Companions(s.task.Parent)
+	return err
+}
+
+func sameFolder(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
+}
+
+// saveParent stores the parent's small files in a folder of checkpoints.
+func (s *session) saveParent(dir string) error {
+	if s.task.Origin == nil {
+		return nil
+	}
+	files, err := pretrained.Companions(s.task.Parent)
+	if err != nil {
+		return err
+	}
+	return checkpoint.SaveParent(dir, files)
+}
+
+// serveParent starts serving the chunks of the parent that this peer has.
+func (s *session) serveParent() {
+	chunks := s.task.ParentChunks
+	if chunks == nil {
+		return
+	}
+	store := dataserve.Whole(chunks)
+	if f, ok := chunks.(*dataserve.Fetcher); ok {
+		store = f.Held()
+		f.Persist(s.onParentMissing)
+	}
+	s.chunks.parent = dataserve.Serve(dataserve.ServerConfig{Transport: s.host, Run: s.link.Run, Secret: s.link.Secret,
+		Manifest: chunks.Manifest(), Store: &upload{Store: store, session: s}, Log: s.cfg.Log})
+}
+
+// upload is a Store that tells the user how much it has served, since the first step waits for that.
+type upload struct {
+	dataserve.Store
+	session *session
+
+	mu    sync.Mutex
+	bytes int64
+	told  time.Time
+}
+
+func (u *upload) Chunk(ctx context.Context, i int) ([]byte, error) {
+	b, err := u.Store.Chunk(ctx, i)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.bytes += int64(len(b))
+	if u.told.IsZero() || u.session.view.Load() == nil {
+		u.told = time.Now()
+	} else if time.Since(u.told) >= transferEvery {
+		u.told = time.Now()
+		u.session.notice("sending the model to other peers: %s so far", report.Bytes(u.bytes))
+	}
+	return b, err
+}
+
+// onParentMissing is onDataMissing for the parent.
+func (s *session) onParentMissing(why error) {
+	s.onMissing(why, "the model is available",
+		"the model that the run starts from: a peer that has it "+setting.JoinWithFrom+"DIR")
+}
+
+// startEngine creates the engine, with the parent's weights if this peer has ranges to initialize. A peer that resumes
+// or joins late reads none, and so fetches none.
+func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
+	if s.task.Origin == nil {
+		return fsdp.NewEngine(cfg)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	member := s.node.Context()
+	defer context.AfterFunc(member, func() { cancel(context.Cause(member)) })()
+	var weights *pretrained.Weights
+	defer func() {
+		if weights != nil {
+			weights.Close()
+		}
+	}()
+	cfg.Initial = func(name string, first int, dst []float32) (err error) {
+		if weights == nil {
+			if weights, err = s.task.OpenWeights(ctx, cfg.Start.View, s.downloadProgress()); err != nil {
+				return err
+			}
+		}
+		return weights.Read(name, first, dst)
+	}
+	return fsdp.NewEngine(cfg)
+}
+
+// downloadProgress returns a function that tells the user, and the members that wait, that the download advances.
+func (s *session) downloadProgress() func(done, total int64) {
+	var told time.Time
+	return func(done, total int64) {
+		s.node.Untimed()
+		if done == total {
+			s.notice("this peer has its part of the model: %s", report.Bytes(total))
+		} else if time.Since(told) >= transferEvery {
+			told = time.Now()
+			s.notice("fetching this peer's part of the model: %d%% of %s", 100*done/total, report.Bytes(total))
+		}
+	}
+}
+
+// parentBytes returns how many bytes of the parent this peer has received.
+func (s *session) parentBytes() int64 {
+	if f, ok := s.task.ParentChunks.(*dataserve.Fetcher); ok {
+		return f.Stats().Received
+	}
+	return 0
+}
+
+// reportParent returns the parent as the report names it, or nil.
+func (s *session) reportParent() *report.Parent {
+	p := s.task.Origin
+	if p == nil {
+		return nil
+	}
+	return &report.Parent{Name: text.Line(p.Name), Hash: p.Hash()}
+}

@@ -1,0 +1,146 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/model"
+	"shoal/runfile"
+)
+
+const (
+	textContext    = 256        // tokens per sample of running text
+	maxChatContext = 2048       // longer chats need a model.context in the run file
+	smallModel     = 10_000_000 // parameters up to which the usual batch and evaluation take seconds on a CPU
+	assumedSamples = 400        // if the data is not named yet
+)
+
+// FineTune implements shoal.FineTune. Faults in the draft are left for Draft.Run to report.
+func FineTune(ctx context.Context, d *runfile.Draft) error {
+	if d.From() == "" {
+		return nil
+	}
+	base, err := FindBase(d.From())
+	if err != nil {
+		return err
+	}
+	d.Set("model.from", base.Path) // a folder's newest checkpoint may change
+	d.Inherit(base.Model)
+	if d.Data().Source == "chat" {
+		d.Default("model.context", min(maxChatContext, base.Model.Positions))
+	} else {
+		d.Default("model.context", cmp.Or(base.Model.Context, min(textContext, base.Model.Positions)))
+	}
+	d.Default("train.lr", tuningRate(base.Model.Dim))
+	d.Default("train.weight_decay", 0)
+	// With bf16, the run would evaluate rounded parameters but export exact ones.
+	d.Default("precision.params", "fp32")
+	if d.Data().Eval > 0 {
+		d.Default("train.eval_every", 1) // until the steps are known; train.keep may need one
+	}
+	run, err := d.Run()
+	if err != nil {
+		return nil
+	}
+	if err := fitBatch(d, run); err != nil {
+		return err
+	}
+	if err := fitToData(ctx, d, run); err != nil {
+		return err
+	}
+	if run, err = d.Run(); err == nil {
+		fitToSteps(d, run)
+	}
+	return nil
+}
+
+// tuningRate returns a learning rate with one digit. The rate that AdamW tolerates falls with the model's width: this
+// gives 1e-4 for a width of 576, and 1e-5 for 4096.
+func tuningRate(dim int) string { return strconv.FormatFloat(min(1e-3, 0.06/float64(dim)), 'e', 0, 64) }
+
+// fitBatch keeps steps and evaluations short, with enough microbatches for four peers.
+func fitBatch(d *runfile.Draft, run runfile.Run) error {
+	m, err := BuildModel(run.Model)
+	if err != nil {
+		return err
+	}
+	if run.Data.Source != "chat" && fsdp.NewLayout(m, nil).Parameters() <= smallModel {
+		return nil
+	}
+	microbatch := 1
+	if run.Model.Vision() { // an image has one label, and a text has many
+		microbatch = 2
+	}
+	d.Default("train.microbatch", microbatch)
+	d.Default("train.batch", 4*microbatch)
+	d.Default("data.eval", 16*microbatch)
+	return nil
+}
+
+// fitToData chooses the steps and a chat's context. It reads the data only if one of them is missing.
+func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) error {
+	d.Default("train.steps", tuningSteps(assumedSamples))
+	measure := run.Data.Source == "chat" && !d.Has("model.context")
+	if d.Has("train.steps") && !measure || run.Data.Files() && run.Data.Path == "" {
+		return nil
+	}
+	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short for them
+	t, err := New(ctx, run, Inputs{DataOnly: true})
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	d.Default("train.steps", tuningSteps(t.Data.Len()))
+	if t.Eval == nil {
+		d.Default("train.eval_every", 0)
+	}
+	if !measure {
+		return nil
+	}
+	longest, err := longestSample(t.Data, t.Eval)
+	d.Default("model.context", min(run.Model.Context, (longest/16+1)*16))
+	return err
+}
+
+// tuningSteps grows with the root of the number of samples, so that a first run stays short: 30 steps for 400 samples,
+// and 150 for 10,000.
+func tuningSteps(samples int) int { return 10 * int(math.Ceil(math.Sqrt(float64(samples))/7)) }
+
+// longestSample returns the most tokens that a sample has. A set may be nil.
+func longestSample(sets ...fsdp.Dataset) (longest int, err error) {
+	var b model.Batch
+	for _, set := range slices.DeleteFunc(sets, func(s fsdp.Dataset) bool { return s == nil }) {
+		for i := range set.Len() {
+			if err := set.Read([]int{i}, &b); err != nil {
+				return 0, err
+			}
+			if len(b.Lengths) == 0 {
+				return len(b.Tokens), nil
+			}
+			longest = max(longest, int(b.Lengths[0]))
+		}
+	}
+	return longest, nil
+}
+
+// fitToSteps chooses the warmup and the evaluations.
+func fitToSteps(d *runfile.Draft, run runfile.Run) {
+	steps := run.Train.Steps
+	d.Default("train.warmup", min(100, (steps+9)/10))
+	if run.Train.EvalEvery > 0 {
+		d.Default("train.eval_every", max(min(10, (steps+1)/2), steps/10))
+	}
+}
+
+// StepsSummary returns a line for the user that compares the run's length with the data's.
+func (t *Task) StepsSummary() string {
+	train := t.Run.Train
+	return fmt.Sprintf("train.steps is %d; one pass over the data takes %s",
+		train.Steps, grouped(int64(data.StepsPerEpoch(t.Data.Len(), train.Batch))))
+}

@@ -1,0 +1,198 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/data"
+	"shoal/internal/pretrained"
+	"shoal/internal/setting"
+	"shoal/internal/text"
+	"shoal/runfile"
+)
+
+// ParentChunks holds the files of the model that a run starts from: a *data.Local or a *dataserve.Fetcher.
+type ParentChunks interface {
+	data.ChunkSource
+	Manifest() *data.Manifest
+}
+
+// A Base is a model on this machine that a run can start from.
+type Base struct {
+	Path  string // its folder; for a checkpoint, the folder of one step
+	Name  string
+	Model runfile.Model
+
+	checkpoint *checkpoint.Entry // nil for a model folder
+}
+
+// FindBase reads the architecture of the model folder or checkpoint at path.
+func FindBase(path string) (*Base, error) {
+	folder, err := pretrained.Dir(path)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Lstat(filepath.Join(path, pretrained.ConfigFile)); err != nil {
+		if e, err := checkpoint.Find(path); err != nil {
+			return nil, err
+		} else if e != nil {
+			return checkpointBase(e)
+		}
+	}
+	m, err := pretrained.Architecture(folder)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return &Base{Path: path, Name: folderName(path), Model: m}, nil
+}
+
+func checkpointBase(e *checkpoint.Entry) (*Base, error) {
+	run, err := runfile.Parse([]byte(e.Manifest.RunFile))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", e.Path, err)
+	}
+	if run.Model.Type == runfile.Custom {
+		return nil, fmt.Errorf("%s holds a Go program's own model: only that program can train it", e.Path)
+	}
+	name := fmt.Sprintf("%s at step %d", run.Name, e.Step)
+	return &Base{Path: e.Path, Name: name, Model: run.Model.Resolved(), checkpoint: e}, nil
+}
+
+// folderName names a model without revealing its path. Hugging Face's cache has models--OWNER--NAME/snapshots/COMMIT.
+func folderName(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	name := filepath.Base(path)
+	if repo, ok := strings.CutPrefix(filepath.Base(filepath.Join(path, "..", "..")), "models--"); ok {
+		name = strings.Replace(repo, "--", "/", 1)
+	}
+	return text.Line(name)
+}
+
+// openParent opens the files of the model that the run starts from, if there is one.
+func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
+	switch {
+	case in.joined != nil:
+		err = t.joinParent(ctx, in)
+	case t.Run.Model.From != "":
+		err = t.openBase(ctx, t.Run.Model.From, in)
+	case in.Resume != "":
+		err = t.openSavedParent(ctx, in.Resume)
+	}
+	if t.Parent = in.Parent; err == nil && t.ParentChunks != nil {
+		t.Parent = data.Folder(ctx, t.ParentChunks.Manifest(), t.ParentChunks)
+	}
+	return err
+}
+
+// openBase hashes the model at path. A checkpoint is exported first, so that peers only ever share model folders.
+func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
+	base, err := FindBase(path)
+	if err != nil {
+		return err
+	}
+	if err := t.Run.Model.CheckParent(base.Model); err != nil && in.joined == nil { // joiners compare the files
+		return err
+	}
+	dir := base.Path
+	if base.checkpoint != nil {
+		if in.DataOnly {
+			return t.openSavedParent(ctx, filepath.Dir(dir))
+		}
+		if dir, err = os.MkdirTemp("", "shoal-parent-"); err != nil {
+			return err
+		}
+		t.exported = dir
+		defer os.RemoveAll(dir) // open files stay readable; on Windows, Close removes them
+		if err := in.Export(ctx, *base.checkpoint, dir); err != nil {
+			return fmt.Errorf("copy the model of %s to a temporary folder: %v", base.Path, err)
+		}
+	}
+	names, err := pretrained.Files(os.DirFS(dir))
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if in.DataOnly {
+		names = slices.DeleteFunc(names, func(name string) bool { return data.File{Name: name}.Weights() })
+	}
+	files, err := data.OpenModel(ctx, dir, names)
+	if err != nil {
+		return err
+	}
+	t.ParentChunks, t.Origin = files, &data.Parent{Name: base.Name, Files: files.Manifest().Identity}
+	return nil
+}
+
+// openSavedParent takes the parent from the checkpoints in dir. They lack its weights, which a resume doesn't read.
+func (t *Task) openSavedParent(ctx context.Context, dir string) error {
+	entries, _ := checkpoint.List(dir) // claiming the folder reports any error
+	for _, e := range entries {
+		if e.Err == nil && e.Manifest.Parent != nil {
+			files, err := e.OpenParent(ctx)
+			if err == nil {
+				t.ParentChunks, t.Origin = files, e.Manifest.Parent
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// joinParent opens this peer's copy of the parent, or starts fetching it.
+func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
+	parent := in.joined.Parent
+	switch {
+	case parent == nil && in.From != "":
+		return setting.Invalid("from", errors.New("this run doesn't start from a model: "+setting.OmitFrom))
+	case parent == nil:
+		return nil
+	case in.From != "" && parent.Files.Compare(parent.Served) == "":
+		if err := t.openBase(ctx, in.From, in); err != nil {
+			return setting.Invalid("from", err)
+		}
+		if differs := parent.Compare(t.Origin); differs != "" {
+			return setting.Invalid("from", fmt.Errorf("%s is not the model that the run starts from: %s: %s to fetch it",
+				in.From, differs, setting.OmitFrom))
+		}
+	case in.fetch == nil || parent.Served.Kind != data.ModelKind:
+		return errors.New("the model that the run starts from can't be fetched")
+	default:
+		files, err := in.fetch(ctx, parent.Served)
+		if err != nil {
+			return err
+		}
+		t.ParentChunks = files
+	}
+	t.Origin = &parent.Parent
+	return nil
+}
+
+// checkWeights finds a damaged parent before the run starts.
+func (t *Task) checkWeights() error {
+	if t.Run.Model.From == "" {
+		return nil
+	}
+	w, err := t.weightsIn(t.Parent)
+	if err != nil {
+		return fmt.Errorf("%s: %w", t.Run.Model.From, err)
+	}
+	t.newClassifier = w.NewClassifier
+	w.Close()
+	return nil
+}
+
+// ParentSummary returns a line for the user that names the parent. The task must have one.
+func (t *Task) ParentSummary() string {
+	line := fmt.Sprintf("starting from %.100s (hash %.12s): %s", t.Origin.Name, t.Origin.Hash(), ModelInWords(t.Run))
+	if t.newClassifier {
+		line += fmt.Sprintf(", with a new classifier for %d classes", t.Run.Model.Classes)
+	}
+	return line
+}

@@ -1,0 +1,36 @@
+package task
+
+import (
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/pretrained"
+	"shoal/model"
+)
+
+// normalizePixels gives an hf-vit its images on the scale that Hugging Face's image processor would.
+func (t *Task) normalizePixels() error {
+	if t.Run.Model.Type != "hf-vit" {
+		return nil
+	}
+	mean, std, err := pretrained.Normalization(t.Parent, t.Run.Model.Channels)
+	if err != nil {
+		return err
+	}
+	if t.Data = (&normalized{t.Data, mean, std}); t.Eval != nil {
+		t.Eval = &normalized{t.Eval, mean, std}
+	}
+	return nil
+}
+
+type normalized struct {
+	fsdp.Dataset
+	mean, std []float32 // by channel
+}
+
+func (n *normalized) Read(indices []int, b *model.Batch) error {
+	if err := n.Dataset.Read(indices, b); err != nil {
+		return err
+	}
+	data.Normalize(b.Floats, n.Spec().Floats/len(n.mean), n.mean, n.std)
+	return nil
+}

@@ -1,0 +1,122 @@
+package task
+
+import (
+	"context"
+	"io/fs"
+	"slices"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/dataserve"
+	"shoal/internal/pretrained"
+)
+
+// chunksAhead is how many of the parent's chunks are requested before they are read.
+const chunksAhead = 6
+
+func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
+	return pretrained.Open(folder, t.Model, pretrained.Options{Classes: t.Classes})
+}
+
+// OpenWeights opens the parent's weights, which can be read until ctx ends. If they come from other peers, it fetches
+// ahead what the member with view v holds, and calls progress as the bytes are read.
+func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
+	progress func(done, total int64)) (*pretrained.Weights, error) {
+	m := t.ParentChunks.Manifest()
+	f, fetched := t.ParentChunks.(*dataserve.Fetcher)
+	if !fetched {
+		return t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
+	}
+	d := &download{Fetcher: f, progress: progress}
+	w, err := t.weightsIn(data.Folder(ctx, m, d))
+	if err != nil {
+		return nil, err
+	}
+	d.left = t.heldChunks(w, v)
+	d.total = chunkBytes(m, d.left)
+	return w, nil
+}
+
+// DownloadBytes returns the most that a joining member fetches of the parent, given the first view of each member.
+func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
+	if t.Origin == nil || len(views) == 1 {
+		return 0, nil
+	}
+	w, err := t.weightsIn(t.Parent)
+	if err != nil {
+		return 0, err
+	}
+	defer w.Close()
+	for _, v := range views[1:] {
+		most = max(most, chunkBytes(t.ParentChunks.Manifest(), t.heldChunks(w, &v)))
+	}
+	for _, f := range t.Origin.Files.Files {
+		if !f.Weights() {
+			most += f.Size
+		}
+	}
+	return most, nil
+}
+
+// heldChunks returns the parent's chunks that the member with view v reads, in order of first use.
+func (t *Task) heldChunks(w *pretrained.Weights, v *fsdp.View) (list []int) {
+	layout, seen := t.Layout(), map[int]bool{}
+	for _, r := range heldRanges(layout, v) {
+		for _, s := range layout.Units[r.Unit].Spans {
+			first, end := max(r.Off, s.Off), min(r.Off+r.N, s.Off+s.N)
+			if first >= end {
+				continue
+			}
+			for _, i := range t.ParentChunks.Manifest().ChunksOf(w.Locate(s.Param.Name, first-s.Off, end-first)) {
+				if !seen[i] {
+					seen[i], list = true, append(list, i)
+				}
+			}
+		}
+	}
+	return list
+}
+
+// heldRanges returns a member's ranges in the order that the engine initializes them: in each unit, first those that
+// it owns, then those that it backs up.
+func heldRanges(layout *fsdp.Layout, v *fsdp.View) []fsdp.Range {
+	groups := make([][]fsdp.Range, 2*len(layout.Units))
+	for i, r := range layout.Ranges {
+		if v.Owner[i] == v.Rank {
+			groups[2*r.Unit] = append(groups[2*r.Unit], r)
+		} else if slices.Contains(v.Backups[i], v.Rank) {
+			groups[2*r.Unit+1] = append(groups[2*r.Unit+1], r)
+		}
+	}
+	return slices.Concat(groups...)
+}
+
+func chunkBytes(m *data.Manifest, chunks []int) (sum int64) {
+	for _, i := range chunks {
+		_, _, n := m.Place(i)
+		sum += int64(n)
+	}
+	return sum
+}
+
+// download is a Fetcher for one reader, whose chunks are known in advance.
+type download struct {
+	*dataserve.Fetcher
+	left        []int // the chunks that have not been read yet
+	done, total int64 // bytes
+	progress    func(done, total int64)
+}
+
+func (d *download) Chunk(ctx context.Context, i int) ([]byte, error) {
+	at := slices.Index(d.left, i)
+	if at < 0 {
+		return d.Fetcher.Chunk(ctx, i)
+	}
+	d.Follow(slices.Values(d.left[at:min(len(d.left), at+chunksAhead)]))
+	b, err := d.Fetcher.Chunk(ctx, i)
+	if err == nil {
+		d.left, d.done = slices.Delete(d.left, at, at+1), d.done+int64(len(b))
+		d.progress(d.done, d.total)
+	}
+	return b, err
+}
