@@ -119,8 +119,8 @@ func Floats(t testing.TB, dev kernel.Device, b kernel.Buffer) []float32 {
 	return v
 }
 
-// Near checks that got is within tol of want, relative to want's norm.
-func Near(t testing.TB, what string, got, want []float32, tol float64) {
+// Near checks that got is within tol of want, relative to want's norm. It returns that relative error.
+func Near(t testing.TB, what string, got, want []float32, tol float64) float64 {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("%s: %d elements, want %d", what, len(got), len(want))
@@ -131,9 +131,11 @@ func Near(t testing.TB, what string, got, want []float32, tol float64) {
 		diff += d * d
 		norm += float64(want[i]) * float64(want[i])
 	}
-	if rel := math.Sqrt(diff / norm); !(rel <= tol) {
+	rel := math.Sqrt(diff / norm)
+	if !(rel <= tol) {
 		t.Errorf("%s: relative error %.2g, want at most %.2g", what, rel, tol)
 	}
+	return rel
 }
 
 // Like checks one step against the golden: the loss to a relative 1e-4, and the gradient norm to 1e-3.

@@ -1,16 +1,16 @@
 package gpt
 
 import (
+	"cmp"
 	"fmt"
 
-	"shoal/model"
 	"shoal/model/internal/nn"
 )
 
 // Config is the shape of a language model. Every field except Positions must be given.
 type Config struct {
 	Vocab   int // size of the vocabulary: 256 for bytes; at most 2^24
-	Context int // tokens per sample, and how far a token looks back; at most 65536
+	Context int // tokens per sample; at most 65536
 	Dim     int // width of a token's vector, a multiple of Heads; at most 65536
 	Depth   int // blocks; at most 1024
 	Heads   int // attention heads per block
@@ -20,55 +20,36 @@ type Config struct {
 	Positions int
 }
 
-func (c Config) block() nn.Block {
-	return nn.Block{Tokens: c.Context, Dim: c.Dim, Heads: c.Heads, Causal: true, Conv1D: true}
-}
-
-func (c Config) hidden() int { return nn.HiddenRatio * c.Dim }
+func (c Config) hidden() int    { return nn.HiddenRatio * c.Dim }
+func (c Config) positions() int { return cmp.Or(c.Positions, c.Context) }
 
 // validate returns an error that names the first invalid setting and its allowed values.
 func (c Config) validate() error {
-	for _, k := range []struct {
-		name     string
-		val, max int
-	}{
-		{"vocab", c.Vocab, 1 << 24},
-		{"context", c.Context, 1 << 16},
-		{"dim", c.Dim, 1 << 16},
-		{"depth", c.Depth, 1 << 10},
-		{"heads", c.Heads, 1 << 16},
-	} {
-		if k.val < 1 || k.val > k.max {
-			return fmt.Errorf("gpt: %s is %d: must be from 1 to %d", k.name, k.val, k.max)
-		}
+	if err := cmp.Or(
+		nn.InRange("vocab", c.Vocab, 1, 1<<24),
+		nn.InRange("context", c.Context, 1, 1<<16),
+		nn.InRange("dim", c.Dim, 1, 1<<16),
+		nn.InRange("depth", c.Depth, 1, 1<<10),
+		nn.InRange("heads", c.Heads, 1, 1<<16),
+		nn.InRange("positions", c.positions(), c.Context, 1<<16),
+	); err != nil {
+		return err
 	}
-	if c.Dim%c.Heads != 0 {
-		return fmt.Errorf("gpt: heads is %d: must divide dim, which is %d", c.Heads, c.Dim)
-	}
-	return c.checkSize()
-}
-
-// checkSize keeps the products below model.MaxElements. The caps above keep them below 2^63.
-func (c Config) checkSize() error {
 	dim, ctx, vocab := int64(c.Dim), int64(c.Context), int64(c.Vocab)
-	if n := dim * (vocab + ctx + 2); n > model.MaxElements {
-		return fmt.Errorf("gpt: dim, vocab and context give a root unit of %d parameters: must be at most %d",
-			n, model.MaxElements)
-	}
-	if n := dim * (12*dim + 13); n > model.MaxElements {
-		return fmt.Errorf("gpt: dim is %d: a block would have %d parameters, must be at most %d", c.Dim, n, model.MaxElements)
-	}
-	if n := ctx * dim * nn.HiddenRatio; n > model.MaxElements {
-		return fmt.Errorf("gpt: dim and context give %d activations in a block for one sample: must be at most %d",
-			n, model.MaxElements)
-	}
-	if n := ctx * vocab; n > model.MaxElements {
-		return fmt.Errorf("gpt: context and vocab give %d logits for one sample: must be at most %d", n, model.MaxElements)
-	}
-	return nil
+	return cmp.Or(
+		nn.Divides("heads", c.Heads, "dim", c.Dim),
+		nn.Fits("dim, vocab and positions give a root unit of %d parameters", dim*(vocab+int64(c.positions())+2)),
+		nn.Fits(fmt.Sprintf("dim is %d: a block would have %%d parameters", dim), dim*(12*dim+13)),
+		nn.Fits("dim and context give %d activations in a block for one sample", ctx*dim*nn.HiddenRatio),
+		nn.Fits("context and vocab give %d logits for one sample", ctx*vocab),
+	)
 }
 
 // String lists all settings.
 func (c Config) String() string {
-	return fmt.Sprintf("vocab %d context %d dim %d depth %d heads %d", c.Vocab, c.Context, c.Dim, c.Depth, c.Heads)
+	s := fmt.Sprintf("vocab %d context %d dim %d depth %d heads %d", c.Vocab, c.Context, c.Dim, c.Depth, c.Heads)
+	if c.positions() != c.Context {
+		s += fmt.Sprintf(" positions %d", c.Positions)
+	}
+	return s
 }

@@ -2,9 +2,6 @@
 // embeddings, pre-norm blocks, a final norm, and a head that shares its matrix with the token embedding. Parameters
 // have the same names and shapes as in Hugging Face's GPT-2, so transformers can load a run's output.
 //
-// It is a model.Model: unit 0 holds embeddings and final norm, each further unit one block. Its goldens come from
-// PyTorch, see scripts/goldens.
-//
-// In shape comments, B is the batch, T the tokens per sample (Context), C the width (Dim), H the heads and V the
-// vocabulary.
+// It is a model.LanguageModel: unit 0 holds embeddings and final norm, each further unit one block. Its goldens come
+// from PyTorch, see scripts/goldens.
 package gpt

@@ -56,22 +56,7 @@ func TestGoldenLossAndGradients(t *testing.T) {
 
 func TestGoldenLogits(t *testing.T) {
 	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *gpt.Model, dev kernel.Device) {
-		r := g.Start(t, dev, m)
-		in := model.UploadBatch(dev, o.samples(0, g.Batch))
-		var x kernel.Buffer
-		for i, s := range m.Stages() {
-			p := make([]kernel.Buffer, len(s.Params))
-			for k, n := range s.Params {
-				p[k] = r.Param(n)
-			}
-			c := model.NewCtx(dev, in)
-			if i == len(m.Stages())-1 {
-				x = m.Logits(c, p, x)
-			} else {
-				x = s.Layer.Forward(c, p, x)
-			}
-			c.EndCall()
-		}
+		x := golden.Logits(dev, m, g.Start(t, dev, m), o.samples(0, g.Batch))
 		golden.Near(t, "logits", golden.Floats(t, dev, x), g.Values["logits"], tolerance)
 	})
 }

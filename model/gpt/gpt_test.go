@@ -20,6 +20,7 @@ func with(change func(*gpt.Config)) gpt.Config {
 func TestGradients(t *testing.T) {
 	for _, c := range []gpt.Config{
 		small,
+		with(func(c *gpt.Config) { c.Positions = 6 }),
 		{Vocab: 3, Context: 7, Dim: 6, Depth: 2, Heads: 3},
 		{Vocab: 2, Context: 1, Dim: 7, Depth: 1, Heads: 1}, // nothing to look back at
 		{Vocab: 9, Context: 3, Dim: 5, Depth: 2, Heads: 5}, // heads of one element
@@ -44,6 +45,7 @@ func TestConfigErrors(t *testing.T) {
 		{"negative depth", with(func(c *gpt.Config) { c.Depth = -1 }), "depth is -1"},
 		{"context", with(func(c *gpt.Config) { c.Context = 1<<16 + 1 }), "must be from 1 to 65536"},
 		{"heads", with(func(c *gpt.Config) { c.Heads = 4 }), "heads is 4: must divide dim, which is 6"},
+		{"positions", with(func(c *gpt.Config) { c.Positions = 3 }), "positions is 3: must be from 4 to 65536"},
 		{"root", with(func(c *gpt.Config) { c.Dim, c.Vocab = 1<<12, 1<<24 }), "a root unit of"},
 		{"block", with(func(c *gpt.Config) { c.Dim = 1 << 14 }), "dim is 16384: a block would have"},
 		{"activations", with(func(c *gpt.Config) { c.Context, c.Dim = 1<<16, 1<<13 }), "activations in a block"},

@@ -3,66 +3,69 @@ package gpt
 import (
 	"shoal/kernel"
 	"shoal/model"
+	"shoal/model/internal/nn"
 )
 
-// embed turns tokens (B, T) into vectors (B, T, C): the token's plus the position's.
-// Parameters: wte.weight (V, C), wpe.weight (T, C).
-type embed struct{ Config }
+// embed turns each token into a vector: the token's plus the position's.
+type embed struct {
+	Config
+	wte, wpe int // indices into p and dp
+}
+
+func (c Config) embeddings() model.Param { return nn.Embeddings("wte.weight", c.Vocab, c.Dim) }
+
+func (c Config) embed(ps *nn.Params) model.Layer {
+	wte := c.embeddings()
+	return embed{c, ps.Add(wte), ps.Add(nn.Learned("wpe.weight", wte.Init.A, c.positions(), c.Dim))}
+}
 
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
-	rows := c.N * l.Context
+	rows := c.Tokens.Len
 	y := c.Out(rows * l.Dim)
-	c.Embedding(y, p[0], c.Tokens, rows, l.Dim)
-	c.AddRows(y, y, p[1], rows, l.Dim, l.Context)
+	c.Embedding(y, p[l.wte], c.Tokens, rows, l.Dim)
+	nn.EachSpan(c, rows, func(s nn.Span) {
+		c.AddRows(s.Of(y, l.Dim), s.Of(y, l.Dim), p[l.wpe].Slice(c.Past*l.Dim, s.T*l.Dim), s.B*s.T, l.Dim, s.T)
+	})
 	return y
 }
 
 func (l embed) Backward(c *model.Ctx, _, dp []kernel.Buffer, _, dy kernel.Buffer) kernel.Buffer {
-	rows := c.N * l.Context
-	c.EmbeddingBackward(dp[0], dy, c.Tokens, rows, l.Dim)
-	c.SumRows(dp[1], dy, rows, l.Dim, l.Context)
+	rows := c.Tokens.Len
+	c.EmbeddingBackward(dp[l.wte], dy, c.Tokens, rows, l.Dim)
+	c.Zero(dp[l.wpe])
+	nn.EachSpan(c, rows, func(s nn.Span) {
+		sum, n := dp[l.wpe].Slice(0, s.T*l.Dim), s.T*l.Dim
+		for i := range s.B {
+			c.Add(sum, sum, s.Of(dy, l.Dim).Slice(i*n, n))
+		}
+	})
 	return kernel.Buffer{}
 }
 
-// head turns vectors (B, T, C) into one loss per token: final norm, product with the token embeddings, cross-entropy.
-// Parameters: wte.weight (V, C), ln_f.weight (C), ln_f.bias (C).
-type head struct{ Config }
-
-// What head keeps for its backward pass.
-const (
-	headMean    = iota // (B*T)
-	headRstd           // (B*T)
-	headDlogits        // (B, T, V)
-)
-
-func (l head) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
-	rows := c.N * l.Context
-	mean, rstd, logits := c.Keep(rows), c.Keep(rows), c.Keep(rows*l.Vocab)
-	l.logits(c, logits, mean, rstd, p, x)
-	c.Predict(logits, rows, l.Vocab)
-
-	loss := c.Out(rows)
-	c.CrossEntropy(loss, logits, logits, c.Labels, rows, l.Vocab)
-	return loss
+func (c Config) block(ps *nn.Params) model.Layer {
+	inner := func(name string, out int) nn.Linears {
+		return nn.Linears{ps.Linear(name, nn.Linear{In: c.Dim, Out: out, Conv1D: true}, nn.Xavier(c.Dim, out))}
+	}
+	residual := func(name string, in int) nn.Linear {
+		return ps.Linear(name, nn.Linear{In: in, Out: c.Dim, Conv1D: true}, nn.Residual(in, c.Dim, c.Depth))
+	}
+	return nn.Block{
+		Tokens: c.Context,
+		Norm1:  ps.LayerNorm("ln_1", c.Dim, kernel.LayerNormEps),
+		Attention: nn.Attention{Heads: c.Heads, KVHeads: c.Heads, HeadDim: c.Dim / c.Heads, Causal: true,
+			QKV: inner("attn.c_attn", 3*c.Dim), Out: residual("attn.c_proj", c.Dim)},
+		Norm2: ps.LayerNorm("ln_2", c.Dim, kernel.LayerNormEps),
+		MLP:   nn.MLP{Up: inner("mlp.c_fc", c.hidden()), Activation: nn.GELU, Down: residual("mlp.c_proj", c.hidden())},
+	}
 }
 
-func (l head) logits(c *model.Ctx, y, mean, rstd kernel.Buffer, p []kernel.Buffer, x kernel.Buffer) {
-	rows := c.N * l.Context
-	normed := c.Temp(rows * l.Dim)
-	c.LayerNorm(normed, mean, rstd, x, p[1], p[2], rows, l.Dim)
-	c.MatMul(kernel.NT, y, normed, p[0], rows, l.Vocab, l.Dim, false)
+// head gives nn.Output the type name and settings that model.Describe has to print for stored runs to match.
+type head struct {
+	Config
+	nn.Output
 }
 
-func (l head) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, _ kernel.Buffer) kernel.Buffer {
-	rows := c.N * l.Context
-	mean, rstd, dlogits := c.Kept(headMean), c.Kept(headRstd), c.Kept(headDlogits)
-
-	normed := c.Temp(rows * l.Dim)
-	c.LayerNorm(normed, mean, rstd, x, p[1], p[2], rows, l.Dim)
-	c.MatMul(kernel.TN, dp[0], dlogits, normed, l.Vocab, l.Dim, rows, false)
-
-	dx := c.Out(rows * l.Dim)
-	c.MatMul(kernel.NN, dx, dlogits, p[0], rows, l.Dim, l.Vocab, false)
-	c.LayerNormBackward(dx, dp[1], dp[2], dx, x, mean, rstd, p[1], rows, l.Dim)
-	return dx
+func (c Config) head(ps *nn.Params) model.Layer {
+	return head{c, nn.Output{Vocab: c.Vocab, Weight: ps.Add(c.embeddings()),
+		Norm: ps.LayerNorm("ln_f", c.Dim, kernel.LayerNormEps)}}
 }

@@ -6,7 +6,6 @@ import (
 	"shoal/internal/golden"
 	"shoal/kernel"
 	"shoal/model"
-	"shoal/model/modeltest"
 	"shoal/model/vit"
 )
 
@@ -62,35 +61,9 @@ func TestGoldenLossAndGradients(t *testing.T) {
 
 func TestGoldenLogits(t *testing.T) {
 	eachGolden(t, func(t *testing.T, g *golden.File, o *own, m *vit.Model, dev kernel.Device, batch batches) {
-		got := logits(m, g.Start(t, dev, m), dev, model.UploadBatch(dev, batch(0)))
+		got := golden.Logits(dev, m, g.Start(t, dev, m), batch(0))
 		golden.Near(t, "logits", golden.Floats(t, dev, got), g.Values["logits"], tolerance)
 	})
-}
-
-// logits runs all stages and returns the logits that the head passed to Predict.
-func logits(m *vit.Model, r *modeltest.Runner, dev kernel.Device, in model.DeviceBatch) kernel.Buffer {
-	spy := &predictSpy{Device: dev}
-	var x kernel.Buffer
-	for _, s := range m.Stages() {
-		p := make([]kernel.Buffer, len(s.Params))
-		for i, n := range s.Params {
-			p[i] = r.Param(n)
-		}
-		x = s.Layer.Forward(model.NewCtx(spy, in), p, x)
-	}
-	return spy.logits
-}
-
-// predictSpy copies what Argmax sees.
-type predictSpy struct {
-	kernel.Device
-	logits kernel.Buffer
-}
-
-func (s *predictSpy) Argmax(idx, x kernel.Buffer, rows, cols int) {
-	s.logits = s.Alloc(kernel.Other, kernel.F32, rows*cols)
-	s.Copy(s.logits, x)
-	s.Device.Argmax(idx, x, rows, cols)
 }
 
 func TestGoldenAdamW(t *testing.T) {

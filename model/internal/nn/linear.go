@@ -10,29 +10,84 @@ import (
 type Linear struct {
 	In, Out int
 	Conv1D  bool
+	NoBias  bool
+
+	weight, bias int // indices into p and dp
+}
+
+// Linear declares l's parameters. The weight starts with standard deviation std.
+func (ps *Params) Linear(name string, l Linear, std float32) Linear {
+	rows, cols := l.Out, l.In
+	if l.Conv1D {
+		rows, cols = cols, rows
+	}
+	l.weight = ps.Add(Matrix(name+".weight", rows, cols, std))
+	if !l.NoBias {
+		l.bias = ps.Add(bias(name+".bias", l.Out))
+	}
+	return l
 }
 
 // Forward writes y (rows, Out) from x (rows, In).
-func (l Linear) Forward(c *model.Ctx, y, x, w, b kernel.Buffer, rows int) {
+func (l Linear) Forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer) {
+	rows, t := x.Len/l.In, kernel.NT
 	if l.Conv1D {
-		c.MatMul(kernel.NN, y, x, w, rows, l.Out, l.In, false)
-	} else {
-		c.MatMul(kernel.NT, y, x, w, rows, l.Out, l.In, false)
+		t = kernel.NN
 	}
-	c.AddRows(y, y, b, rows, l.Out, 1)
+	c.MatMul(t, y, x, p[l.weight], rows, l.Out, l.In, false)
+	if !l.NoBias {
+		c.AddRows(y, y, p[l.bias], rows, l.Out, 1)
+	}
 }
 
-// Backward writes dw, db (Out), and dx (rows, In) unless it is the zero Buffer. dx may alias x, which is read first.
-func (l Linear) Backward(c *model.Ctx, dx, dw, db, dy, x, w kernel.Buffer, rows int) {
-	back := kernel.NN // dy (rows, Out) * W (Out, In)
+// Backward writes the parameters' gradients, and dx unless it is the zero Buffer. dx may be x, which is read first.
+func (l Linear) Backward(c *model.Ctx, p, dp []kernel.Buffer, dx, dy, x kernel.Buffer) {
+	l.backward(c, p, dp, dx, dy, x, false)
+}
+
+// backward is Backward, but adds to dx if accumulate is set.
+func (l Linear) backward(c *model.Ctx, p, dp []kernel.Buffer, dx, dy, x kernel.Buffer, accumulate bool) {
+	rows, back := x.Len/l.In, kernel.NN // dy (rows, Out) * W (Out, In)
 	if l.Conv1D {
 		back = kernel.NT
-		c.MatMul(kernel.TN, dw, x, dy, l.In, l.Out, rows, false)
+		c.MatMul(kernel.TN, dp[l.weight], x, dy, l.In, l.Out, rows, false)
 	} else {
-		c.MatMul(kernel.TN, dw, dy, x, l.Out, l.In, rows, false)
+		c.MatMul(kernel.TN, dp[l.weight], dy, x, l.Out, l.In, rows, false)
 	}
-	c.SumRows(db, dy, rows, l.Out, 1)
+	if !l.NoBias {
+		c.SumRows(dp[l.bias], dy, rows, l.Out, 1)
+	}
 	if !dx.None() {
-		c.MatMul(back, dx, dy, w, rows, l.In, l.Out, false)
+		c.MatMul(back, dx, dy, p[l.weight], rows, l.In, l.Out, accumulate)
+	}
+}
+
+// Linears are linear layers with a common input. Their outputs share a buffer, one whole matrix after another.
+type Linears []Linear
+
+// width returns the number of outputs per row, over all layers.
+func (ls Linears) width() int {
+	n := 0
+	for _, l := range ls {
+		n += l.Out
+	}
+	return n
+}
+
+// part returns layer i's part of y.
+func (ls Linears) part(y kernel.Buffer, i int) kernel.Buffer {
+	rows := y.Len / ls.width()
+	return y.Slice(rows*ls[:i].width(), rows*ls[i].Out)
+}
+
+func (ls Linears) forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer) {
+	for i, l := range ls {
+		l.Forward(c, p, ls.part(y, i), x)
+	}
+}
+
+func (ls Linears) backward(c *model.Ctx, p, dp []kernel.Buffer, dx, dy, x kernel.Buffer) {
+	for i, l := range ls {
+		l.backward(c, p, dp, dx, ls.part(dy, i), x, i > 0)
 	}
 }

@@ -1,0 +1,49 @@
+package nn
+
+import (
+	"shoal/kernel"
+	"shoal/model"
+)
+
+// HiddenRatio is the default width of an MLP, divided by the width of a token.
+const HiddenRatio = 4
+
+// Activation is the nonlinear function of an MLP.
+type Activation uint8
+
+const (
+	GELU    Activation = iota // approximated with tanh
+	GELUErf                   // exact
+	SwiGLU                    // silu(gate) * up
+)
+
+// MLP computes Down(Activation(Up(x))).
+type MLP struct {
+	Up         Linears // one layer, or gate and up for SwiGLU
+	Activation Activation
+	Down       Linear
+}
+
+// activate writes y from x, the output of Up.
+func (l MLP) activate(c *model.Ctx, y, x kernel.Buffer) {
+	switch l.Activation {
+	case GELU:
+		c.GELU(y, x)
+	case GELUErf:
+		c.GELUErf(y, x)
+	case SwiGLU:
+		c.SwiGLU(y, l.Up.part(x, 0), l.Up.part(x, 1))
+	}
+}
+
+// activateBackward fills d with the gradient of x. Before the call, d starts with the gradient of y.
+func (l MLP) activateBackward(c *model.Ctx, d, x kernel.Buffer) {
+	switch dy := l.Up.part(d, 0); l.Activation {
+	case GELU:
+		c.GELUBackward(d, x, dy)
+	case GELUErf:
+		c.GELUErfBackward(d, x, dy)
+	case SwiGLU:
+		c.SwiGLUBackward(dy, l.Up.part(d, 1), l.Up.part(x, 0), l.Up.part(x, 1), dy)
+	}
+}
