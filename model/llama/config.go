@@ -1,8 +1,15 @@
 package llama
 
+import (
+	"cmp"
+	"fmt"
+
+	"shoal/model/internal/nn"
+)
+
 // Config is the shape of a model. The first five fields must be given. For the others, zero means the default.
 type Config struct {
-	Vocab   int // size of the vocabulary; at most 2^24
+	Vocab   int // size of the vocabulary; at most 2^22
 	Context int // tokens per sample; at most 65536
 	Dim     int // width of a token's vector; at most 65536
 	Depth   int // blocks; at most 1024
@@ -10,8 +17,8 @@ type Config struct {
 
 	KVHeads   int // key and value heads per block, a divisor of Heads; default Heads
 	HeadDim   int // width of a head, an even number; default Dim/Heads
-	Hidden    int // width of the MLP; default 8/3 of Dim, rounded up to a multiple of 16
-	Positions int // length of the longest text that the model can generate; from Context (the default) to 2^19
+	Hidden    int // width of the MLP; default 4*Dim
+	Positions int // length of the longest text that the model can generate; from Context (the default) to 2^24
 
 	NormEps     float64 // added to the mean square in every norm; default 1e-6
 	RopeTheta   float64 // base of the rotary frequencies; default 10000
@@ -22,13 +29,66 @@ type Config struct {
 	QKNorm  bool // each head's queries and keys are normalized, as in Qwen3
 }
 
-// RopeScaling lowers the rotary frequencies, so that a model can read longer texts than it was first trained on.
-type RopeScaling struct {
-	Type   string  // "" for none, "linear" or "llama3"
-	Factor float64 // divides the frequencies; at least 1
+func (c Config) withDefaults() Config {
+	c.KVHeads = cmp.Or(c.KVHeads, c.Heads)
+	if c.Heads > 0 && c.Dim%c.Heads == 0 {
+		c.HeadDim = cmp.Or(c.HeadDim, c.Dim/c.Heads)
+	}
+	c.Hidden = cmp.Or(c.Hidden, nn.HiddenRatio*c.Dim)
+	c.Positions = cmp.Or(c.Positions, c.Context)
+	c.NormEps = cmp.Or(c.NormEps, 1e-6)
+	c.RopeTheta = cmp.Or(c.RopeTheta, 10000)
+	return c
+}
 
-	// "llama3" divides only the frequencies that make fewer than LowFreqFactor turns in OriginalPositions. It keeps
-	// those that make more than HighFreqFactor turns, and interpolates between the two.
-	LowFreqFactor, HighFreqFactor float64
-	OriginalPositions             int
+// validate returns an error that names the first invalid setting and its allowed values.
+func (c Config) validate() error {
+	if err := cmp.Or(
+		nn.InRange("vocab", c.Vocab, 1, 1<<22),
+		nn.InRange("context", c.Context, 1, 1<<16),
+		nn.InRange("dim", c.Dim, 1, 1<<16),
+		nn.InRange("depth", c.Depth, 1, 1<<10),
+		nn.InRange("heads", c.Heads, 1, 1<<16),
+		nn.InRange("kv_heads", c.KVHeads, 1, c.Heads),
+		nn.InRange("hidden", c.Hidden, 1, 1<<20),
+		nn.InRange("positions", c.Positions, c.Context, 1<<24),
+		nn.InRange("norm_eps", c.NormEps, 1e-30, 1),
+		nn.InRange("rope_theta", c.RopeTheta, 1, 1e30),
+		c.RopeScaling.validate(),
+	); err != nil {
+		return err
+	}
+	return cmp.Or(c.checkHeads(), c.checkSize())
+}
+
+func (c Config) checkHeads() error {
+	switch {
+	case c.HeadDim == 0:
+		return nn.Divides("heads", c.Heads, "dim", c.Dim)
+	case c.HeadDim%2 != 0:
+		return fmt.Errorf("head_dim (by default dim / heads) is %d: must be even", c.HeadDim)
+	}
+	return cmp.Or(nn.InRange("head_dim", c.HeadDim, 2, 1<<16), nn.Divides("kv_heads", c.KVHeads, "heads", c.Heads))
+}
+
+func (c Config) checkSize() error {
+	dim, hidden, embeddings := int64(c.Dim), int64(c.Hidden), int64(c.Vocab)
+	q, kv := int64(c.Heads)*int64(c.HeadDim), int64(c.KVHeads)*int64(c.HeadDim)
+	if c.Untied {
+		embeddings *= 2
+	}
+	return cmp.Or(
+		nn.Fits("dim and vocab give a root unit of %d parameters", dim*(embeddings+1)),
+		nn.Fits("dim, heads and hidden give a block with %d weights", dim*(2*q+2*kv+3*hidden+2)),
+		nn.Fits("context, heads and hidden give %d activations in a block for one sample",
+			int64(c.Context)*max(2*hidden, q+2*kv+max(q, dim))),
+	)
+}
+
+// String lists the settings that affect training, for model.Describe.
+func (c Config) String() string {
+	return fmt.Sprintf("vocab %d context %d dim %d depth %d heads %d kv_heads %d head_dim %d hidden %d "+
+		"norm_eps %v rope_theta %v rope_scaling %v untied %v qkv_bias %v qk_norm %v",
+		c.Vocab, c.Context, c.Dim, c.Depth, c.Heads, c.KVHeads, c.HeadDim, c.Hidden,
+		c.NormEps, c.RopeTheta, c.RopeScaling, c.Untied, c.QKVBias, c.QKNorm)
 }

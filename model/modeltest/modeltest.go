@@ -22,7 +22,7 @@ type Config struct {
 	Samples int          // samples in the drawn batch; default 3
 	Classes int          // labels are drawn from 0..Classes-1, one is -1 (ignored); default 2
 	Vocab   int          // tokens are drawn from 0..Vocab-1; default 2
-	Batch   *model.Batch // replaces the random batch; not yet encoded
+	Batch   *model.Batch // replaces the random batch; not yet encoded, and its Lengths are not used
 	Seed    uint64       // seed for the parameters and the batch
 }
 
@@ -33,6 +33,7 @@ type Config struct {
 //     an ignored label;
 //   - Backward writes every gradient, leaves its inputs alone, and agrees with central differences in float64 to 1e-5,
 //     for sampled elements of each parameter and for one random direction through all of its elements;
+//   - a model.LanguageModel gives the same losses and gradients with Batch.Lengths as with padding;
 //   - no memory leaks, and float32 (kernel/ref) agrees with float64 to 1e-3.
 //
 // Parameters are random and ignore their Init, because zeros and ones would hide bugs.
@@ -64,6 +65,9 @@ func check(m model.Model, cfg Config) error {
 		return err
 	}
 	if err := checkDifferences(m, params, b, exact, rng); err != nil {
+		return err
+	}
+	if err := checkLengths(m, params, b); err != nil {
 		return err
 	}
 	single, err := evaluate(ref.New(), m, params, b)
@@ -250,7 +254,7 @@ func checkLosses(m model.Model, params map[string][]float32, b *model.Batch, who
 		}
 		for i, l := range got.losses {
 			want := whole.losses[k*s.Labels+i]
-			if math.Abs(l-want) > 1e-9*max(1, math.Abs(want)) {
+			if !almostEqual(l, want) {
 				return fmt.Errorf("modeltest: sample %d has loss %g alone but %g in a batch of %d: layers must not mix samples",
 					k, l, want, b.N)
 			}

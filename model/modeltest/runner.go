@@ -115,7 +115,7 @@ func (r *Runner) stageForward(i int, in model.DeviceBatch, x kernel.Buffer) (*mo
 }
 
 func (r *Runner) checkForward(i int, c *model.Ctx, in model.DeviceBatch, y kernel.Buffer, before, after []byte) error {
-	labels := in.N * r.m.Sample().Labels
+	labels := in.Labels.Len
 	switch last := i == len(r.m.Stages())-1; {
 	case !bytes.Equal(before, after):
 		return fmt.Errorf("changed a parameter, its input or the batch: it must leave them alone")
