@@ -8,6 +8,7 @@ import (
 
 	"shoal/kernel"
 	"shoal/kernel/host"
+	"shoal/kernel/internal/arena"
 )
 
 // ErrMemory means that the browser refused the memory that New asked for, or that Alloc found no room in it.
@@ -34,7 +35,7 @@ type Device struct {
 	kernel.Checked
 	kernel.Cancellation
 	meter   kernel.Meter
-	arena   arena
+	arena   arena.Arena
 	queue   *queue
 	err     error // the first fault
 	closed  bool
@@ -51,7 +52,7 @@ type memory struct {
 	class  kernel.Class
 	t      kernel.DType
 	n      int
-	span   span
+	span   arena.Span
 }
 
 func (m *memory) DType() kernel.DType { return m.t }
@@ -64,7 +65,7 @@ func address(b kernel.Buffer) uint32 {
 		return 0
 	}
 	m := b.Mem.(*memory)
-	return uint32(m.span.at + int64(b.Off*m.t.Size()))
+	return uint32(m.span.At + int64(b.Off*m.t.Size()))
 }
 
 // New starts the compute workers through globalThis.shoalCompute (see the package comment), allocates their memory and
@@ -93,7 +94,7 @@ func New(o Options) (*Device, error) {
 		return nil, fmt.Errorf("wasm: %d compute workers with %d bytes of memory: %w", o.Workers, o.Bytes, err)
 	}
 	d := &Device{
-		arena:   newArena(int64(compute.Get("arena").Int()), o.Bytes),
+		arena:   arena.New(int64(compute.Get("arena").Int()), o.Bytes),
 		kind:    compute.Get("kind").String(),
 		workers: compute.Get("workers").Int(),
 		shared:  compute.Get("shared").Bool(),
@@ -161,13 +162,13 @@ func (d *Device) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 		d.Fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: not possible (closed: %v)", n, t, c, d.closed))
 		return kernel.Buffer{}
 	}
-	s, ok := span{}, false
+	s, ok := arena.Span{}, false
 	if n <= mostBytes {
-		s, ok = d.arena.take(int64(n) * int64(t.Size()))
+		s, ok = d.arena.Take(int64(n) * int64(t.Size()))
 	}
 	if !ok {
 		d.Fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use",
-			n, t, c, ErrMemory, d.arena.used, d.arena.size))
+			n, t, c, ErrMemory, d.arena.Used(), d.arena.Size()))
 		return kernel.Buffer{}
 	}
 	m := &memory{device: d, class: c, t: t, n: n, span: s}
@@ -187,7 +188,7 @@ func (d *Device) Free(b kernel.Buffer) {
 		return
 	}
 	d.meter.Add(m.class, -m.size())
-	d.arena.give(m.span)
+	d.arena.Give(m.span)
 	m.n = -1
 }
 
@@ -246,6 +247,6 @@ func (d *Device) Close() error {
 	for c := kernel.Class(0); c < kernel.NumClasses; c++ {
 		d.meter.Add(c, -d.meter.Live(c))
 	}
-	d.arena = arena{}
+	d.arena = arena.Arena{}
 	return d.queue.close()
 }

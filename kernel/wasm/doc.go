@@ -15,5 +15,5 @@
 //	import {openCompute} from "/kernel/web/compute.mjs";
 //	globalThis.shoalCompute = openCompute;
 //
-// and Files must be served under /kernel/. The memory has a fixed size, and arena.go allocates from it.
+// and Files must be served under /kernel/. The memory has a fixed size, and an arena allocates from it.
 package wasm

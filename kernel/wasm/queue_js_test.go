@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"shoal/kernel"
+	"shoal/kernel/internal/arena"
 )
 
 // each runs f for every kind of device available here.
@@ -167,7 +168,7 @@ func TestFull(t *testing.T) {
 	d := open(t, Options{Bytes: 1 << 20})
 	defer d.Close()
 	for range 3 {
-		b := d.Alloc(kernel.Other, kernel.F32, 1<<18-2*align)
+		b := d.Alloc(kernel.Other, kernel.F32, 1<<18-2*arena.Align)
 		d.Zero(b)
 		d.Free(b)
 	}
@@ -231,7 +232,7 @@ func TestOpenAndClose(t *testing.T) {
 	const mib = 64
 	one := func() {
 		d := open(t, Options{Workers: 2, Bytes: mib << 20})
-		b := d.Alloc(kernel.Other, kernel.F32, mib<<18-2*align)
+		b := d.Alloc(kernel.Other, kernel.F32, mib<<18-2*arena.Align)
 		d.Zero(b)
 		if err := d.Sync(); err != nil {
 			t.Fatal(err)
@@ -308,12 +309,12 @@ func TestFlat(t *testing.T) {
 		for range 20 {
 			step()
 		}
-		before, holes := measure().values, len(d.arena.holes)
+		before, holes := measure().values, d.arena.Holes()
 		for range 200 {
 			step()
 		}
-		if after := measure().values; after > before+5 || len(d.arena.holes) != holes {
-			t.Errorf("%d values of JavaScript and %d holes, then %d and %d", before, holes, after, len(d.arena.holes))
+		if after := measure().values; after > before+5 || d.arena.Holes() != holes {
+			t.Errorf("%d values of JavaScript and %d holes, then %d and %d", before, holes, after, d.arena.Holes())
 		}
 	})
 }
