@@ -5,6 +5,7 @@ package host
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"shoal/kernel"
@@ -13,9 +14,12 @@ import (
 // ErrClosed is the error that a device reports after Close.
 var ErrClosed = errors.New("kernel: the device is closed")
 
-// spare is how far used plus cached memory may exceed the peak use. Above this limit the whole cache is dropped, so
-// obsolete sizes don't stay forever.
-const spare = 64 << 20
+const (
+	// spare is how far the pools may grow beyond the peak use before they drop empty segments.
+	spare = 64 << 20
+	// Buffers share segments that grow with their pool, between these sizes.
+	minSegment, maxSegment = 64 << 10, 32 << 20
+)
 
 // Heap implements the memory methods of kernel.Device and kernel.Host. Ops compute before they return, so nothing here
 // ever waits.
@@ -32,10 +36,9 @@ type Heap struct {
 	err    error
 	closed bool
 	poison bool
-	f32    pool[float32]
-	i32    pool[int32]
-	u16    pool[uint16]
-	unused []*memory // headers of freed allocations
+	// state has a segment for each buffer that outlives a step, so that none of them pins the memory around it.
+	state, work pool
+	unused      []*memory // headers of freed allocations
 }
 
 // New returns an empty heap. With poison, new float memory holds NaN, which exposes reads of uninitialised memory.
@@ -53,7 +56,7 @@ type memory struct {
 	i32        []int32
 	u16        []uint16
 
-	shared bool // the elements belong to the caller of Share
+	block block // zero if there are no elements, or they belong to the caller of Share
 }
 
 func (m *memory) DType() kernel.DType { return m.t }
@@ -115,11 +118,11 @@ func (h *Heap) fail(err error) {
 func (h *Heap) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closed || n < 0 || c >= kernel.NumClasses || t > kernel.I32 {
+	if h.closed || n < 0 || n > math.MaxInt/4 || c >= kernel.NumClasses || t > kernel.I32 {
 		h.fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: not possible (closed: %v)", n, t, c, h.closed))
 		return kernel.Buffer{}
 	}
-	if !h.room(n * t.Size()) {
+	if h.Limit > 0 && int64(h.used+n*t.Size()) > h.Limit {
 		h.fail(fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %w: %d of %d bytes are in use",
 			n, t, c, kernel.ErrMemory, h.used, h.Limit))
 		return kernel.Buffer{}
@@ -136,15 +139,33 @@ func (h *Heap) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	return m.buffer()
 }
 
-// room reports whether size more bytes fit within the limit. It drops the cache if necessary.
-func (h *Heap) room(size int) bool {
-	if h.Limit == 0 {
-		return true
+// take returns memory for a buffer of class c.
+func (h *Heap) take(c kernel.Class, size int) block {
+	p := &h.work
+	switch c {
+	case kernel.Parameters, kernel.Gradients, kernel.Optimizer, kernel.Backups:
+		p = &h.state
 	}
-	if int64(h.used+h.kept()+size) > h.Limit {
-		h.trim()
+	b, ok := p.take(size, p == &h.state)
+	if !ok {
+		h.grow(p, size)
+		b, _ = p.take(size, p == &h.state)
 	}
-	return int64(h.used+size) <= h.Limit
+	return b
+}
+
+// grow adds a segment of at least size bytes to p. It drops empty segments if the heap would get too large.
+func (h *Heap) grow(p *pool, size int) {
+	total, shared := max(h.most, h.used+size)+spare, min(max(p.size/2, minSegment), maxSegment)
+	if h.Limit > 0 {
+		total, shared = int(min(int64(total), h.Limit)), int(min(int64(shared), h.Limit/256))
+	}
+	if p == &h.work {
+		size *= max(1, shared/size) // more buffers of this size are likely to follow
+	}
+	h.state.shrink(total - size - h.work.size)
+	h.work.shrink(total - size - h.state.size)
+	p.grow(size)
 }
 
 // fill allocates the elements. A length that the runtime refuses is an error, not a panic.
@@ -154,18 +175,27 @@ func (m *memory) fill() (err error) {
 			err = fmt.Errorf("kernel: Alloc of %d elements of %v for %v: %v", m.n, m.t, m.class, r)
 		}
 	}()
-	switch m.t {
-	case kernel.F32:
-		m.f32 = m.heap.f32.get(m.n)
-		if m.heap.poison {
-			fillNaN(m.f32)
-		}
-	case kernel.I32:
-		m.i32 = m.heap.i32.get(m.n)
-	case kernel.BF16:
-		m.u16 = m.heap.u16.get(m.n)
+	if m.n == 0 {
+		return nil
+	}
+	m.block = m.heap.take(m.class, m.size())
+	m.view(m.block.segment.data[m.block.span.At:][:m.size()])
+	if m.heap.poison {
+		fillNaN(m.f32)
 	}
 	return nil
+}
+
+// view makes x the elements of m.
+func (m *memory) view(x []byte) {
+	switch m.t {
+	case kernel.F32:
+		m.f32 = kernel.View[float32](x)
+	case kernel.I32:
+		m.i32 = kernel.View[int32](x)
+	case kernel.BF16:
+		m.u16 = kernel.View[uint16](x)
+	}
 }
 
 // Free implements kernel.Device. Freeing twice, or freeing a window or another device's buffer, is a fault.
@@ -181,15 +211,10 @@ func (h *Heap) Free(b kernel.Buffer) {
 			b.Off, b.Len))
 		return
 	}
-	if !m.shared {
+	if m.block.segment != nil {
 		h.meter.Add(m.class, -int64(m.size()))
 		h.used -= m.size()
-		h.f32.put(m.f32)
-		h.i32.put(m.i32)
-		h.u16.put(m.u16)
-		if h.used+h.kept() > h.most+spare {
-			h.trim()
-		}
+		m.block.segment.Give(m.block.span)
 	}
 	*m = memory{heap: h, generation: m.generation + 1}
 	h.unused = append(h.unused, m)
@@ -204,31 +229,18 @@ func (h *Heap) Share(t kernel.DType, x []byte) kernel.Buffer {
 		return kernel.Buffer{}
 	}
 	m := h.header()
-	m.t, m.n, m.shared = t, len(x)/t.Size(), true
-	switch t {
-	case kernel.F32:
-		m.f32 = kernel.View[float32](x)
-	case kernel.I32:
-		m.i32 = kernel.View[int32](x)
-	case kernel.BF16:
-		m.u16 = kernel.View[uint16](x)
-	}
+	m.t, m.n = t, len(x)/t.Size()
+	m.view(x)
 	return m.buffer()
 }
-
-// kept returns the size of the cache of freed memory, in bytes.
-func (h *Heap) kept() int { return h.f32.bytes + h.i32.bytes + h.u16.bytes }
 
 // Trim implements kernel.Device.
 func (h *Heap) Trim() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.trim()
-}
-
-func (h *Heap) trim() {
-	h.f32, h.i32, h.u16, h.most = pool[float32]{}, pool[int32]{}, pool[uint16]{}, h.used
-	h.unused = nil
+	h.state.shrink(0)
+	h.work.shrink(0)
+	h.most, h.unused = h.used, nil
 }
 
 // Upload implements kernel.Device.
@@ -266,7 +278,7 @@ func (h *Heap) Close() error {
 	}
 	h.Fail(ErrClosed)
 	h.closed = true
-	h.f32, h.i32, h.u16 = pool[float32]{}, pool[int32]{}, pool[uint16]{}
+	h.state, h.work = pool{}, pool{}
 	for c := kernel.Class(0); c < kernel.NumClasses; c++ {
 		h.meter.Add(c, -h.meter.Live(c))
 	}

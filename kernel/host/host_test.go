@@ -3,6 +3,8 @@ package host
 import (
 	"errors"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"shoal/kernel"
@@ -50,11 +52,59 @@ func TestPoolReusesAndStaysBounded(t *testing.T) {
 		}
 	}
 	h.Trim()
-	if h.kept() != 0 || len(h.f32.free) != 0 {
-		t.Errorf("after Trim %d bytes of %d lengths are kept", h.kept(), len(h.f32.free))
+	if h.kept() != 0 {
+		t.Errorf("after Trim %d bytes are kept", h.kept())
 	}
 	if err := h.Sync(); err != nil {
 		t.Error(err)
+	}
+}
+
+// kept returns the bytes that the pools hold for reuse.
+func (h *Heap) kept() (n int) {
+	for _, s := range slices.Concat(h.state.segments, h.work.segments) {
+		n += int(s.Size() - s.Used())
+	}
+	return n
+}
+
+// The samples of a language model differ in length, so hardly a size comes twice.
+func TestChangingSizesReuseMemory(t *testing.T) {
+	h, r := New(false), rand.New(rand.NewPCG(1, 2))
+	alloc := func(n int) kernel.Buffer { return h.Alloc(kernel.Activations, kernel.F32, n) }
+	seen, taken := map[*segment]bool{}, 0
+	for range 300 {
+		rows := 100 + r.IntN(400)
+		var kept []kernel.Buffer
+		for range 30 {
+			temp := alloc(rows * 1536)
+			kept = append(kept, alloc(rows), alloc(rows*576), alloc(rows*1536))
+			h.Free(temp)
+		}
+		for _, b := range append(kept, alloc(7<<20), alloc(rows*6000)) { // the head's gradient and logits
+			if s := b.Mem.(*memory).block.segment; !seen[s] {
+				seen[s], taken = true, taken+len(s.data)
+			}
+			h.Free(b)
+		}
+	}
+	if taken > h.most+spare {
+		t.Errorf("all steps together took %d MiB from Go, for a peak use of %d MiB", taken>>20, h.most>>20)
+	}
+}
+
+// Shards change their size with each view. The old ones must not pile up, or be pinned by smaller ones.
+func TestOldShardsAreDropped(t *testing.T) {
+	h := New(false)
+	for i := range 10 {
+		h.Free(h.Alloc(kernel.Optimizer, kernel.F32, 4<<20-1000*i))
+		h.Alloc(kernel.Parameters, kernel.F32, 16)
+	}
+	if h.kept() > h.most+spare {
+		t.Errorf("%d bytes are kept for a peak use of %d", h.kept(), h.most)
+	}
+	if h.Trim(); h.kept() != 0 {
+		t.Errorf("after Trim %d bytes are kept", h.kept())
 	}
 }
 

@@ -2,38 +2,61 @@ package host
 
 import (
 	"math"
-	"unsafe"
+	"slices"
+
+	"shoal/kernel/internal/arena"
 )
 
-// pool keeps freed slices by length: a training step asks for the same lengths again and again.
-type pool[T float32 | int32 | uint16] struct {
-	free  map[int][][]T
-	bytes int
+// pool takes segments of memory from Go's heap and keeps them, so that training steps make no garbage. Buffers of any
+// length and type can follow each other in a segment.
+type pool struct {
+	// Oldest first. A step that repeats the requests of the one before it then finds room in the same places.
+	segments []*segment
+	size     int // bytes in all segments
 }
 
-func (p *pool[T]) get(n int) []T {
-	l := p.free[n]
-	if len(l) == 0 {
-		return make([]T, n)
-	}
-	s := l[len(l)-1]
-	p.free[n] = l[:len(l)-1]
-	p.bytes -= size(s)
-	return s
+type segment struct {
+	arena.Arena
+	data []byte
 }
 
-func (p *pool[T]) put(s []T) {
-	if len(s) == 0 {
-		return
-	}
-	if p.free == nil {
-		p.free = map[int][][]T{}
-	}
-	p.bytes += size(s)
-	p.free[len(s)] = append(p.free[len(s)], s)
+// block is the part of a segment that a buffer occupies.
+type block struct {
+	segment *segment
+	span    arena.Span
 }
 
-func size[T float32 | int32 | uint16](s []T) int { return len(s) * int(unsafe.Sizeof(s[0])) }
+// take finds room for size bytes. With whole, it accepts only a segment that they fill.
+func (p *pool) take(size int, whole bool) (block, bool) {
+	for _, s := range p.segments {
+		if whole && s.Size() != arena.RoundUp(int64(size)) {
+			continue
+		}
+		if span, ok := s.Take(int64(size)); ok {
+			return block{s, span}, true
+		}
+	}
+	return block{}, false
+}
+
+// grow adds a segment.
+func (p *pool) grow(size int) {
+	data := make([]byte, arena.RoundUp(int64(size)))
+	preferHugePages(data)
+	p.segments = append(p.segments, &segment{arena.New(0, int64(len(data))), data})
+	p.size += len(data)
+}
+
+// shrink drops empty segments until the pool has at most size bytes, or none is left to drop.
+func (p *pool) shrink(size int) {
+	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool {
+		drop := p.size > size && s.Used() == 0
+		if drop {
+			p.size -= len(s.data)
+		}
+		return drop
+	})
+}
 
 func fillNaN(s []float32) {
 	nan := float32(math.NaN())
