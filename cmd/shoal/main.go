@@ -41,6 +41,9 @@ func main() {
 	if limit := sysinfo.GoLimit(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
 	}
+	if os.Getenv("GOGC") == "" {
+		sysinfo.LimitGarbage()
+	}
 	signs := make(chan struct{}, 1)
 	ctx, cancel := context.WithCancelCause(context.WithValue(context.Background(), signsKey{}, signs))
 	signals := make(chan os.Signal, 2)
