@@ -44,8 +44,9 @@ func hashInner(l, r [sha256.Size]byte) [sha256.Size]byte {
 	return sha256.Sum256(b[:])
 }
 
-// cover returns the fewest nodes that cover leaves [lo, hi) of a tree with n leaves. data starts at leaf lo.
-func cover(lo, hi, n int, data []byte) []Node {
+// cover returns the fewest nodes that cover leaves [lo, hi) of a tree with n leaves. data(i) returns leaf lo+i, and is
+// called for each leaf in order.
+func cover(lo, hi, n int, data func(leaf int) []byte) []Node {
 	var list []Node
 	for at := lo; at < hi; {
 		level := 0
@@ -60,9 +61,9 @@ func cover(lo, hi, n int, data []byte) []Node {
 }
 
 // subtree returns the hash of a node, given the index of its first leaf and its level. data holds n leaves.
-func subtree(at, level, n int, data []byte) [sha256.Size]byte {
+func subtree(at, level, n int, data func(leaf int) []byte) [sha256.Size]byte {
 	if level == 0 {
-		return hashLeaf(data[at*Granule*4 : min(len(data), (at+1)*Granule*4)])
+		return hashLeaf(data(at))
 	}
 	half := 1 << (level - 1)
 	l := subtree(at, level-1, n, data)
@@ -92,15 +93,27 @@ func (e *Engine) hashVector(dev kernel.Device, v vector) (list []Node) {
 	for _, r := range own.runs {
 		lo, hi := max(r.off, v.off), min(r.off+r.n, v.off+v.n)
 		if lo < hi {
-			data := e.spare.take(4 * (hi - lo))
-			if dev.Download(data, own.p.Slice(at+lo-r.off, hi-lo)) == nil { // Sync reports any error
-				list = append(list, cover((lo-v.off)/Granule, leaves(hi-v.off), leaves(v.n), data)...)
-			}
-			e.spare.give(data)
+			list = append(list, e.hashRun(dev, own.p.Slice(at+lo-r.off, hi-lo), lo-v.off, leaves(v.n))...)
 		}
 		at += r.n
 	}
 	return list
+}
+
+// hashPiece is the number of elements that are downloaded at once. A whole vector may be a third of the model.
+const hashPiece = 256 * Granule
+
+// hashRun returns the nodes that cover p, which starts at element first of a vector with n leaves.
+func (e *Engine) hashRun(dev kernel.Device, p kernel.Buffer, first, n int) []Node {
+	piece := e.spare.take(4 * min(p.Len, hashPiece))
+	defer e.spare.give(piece)
+	return cover(first/Granule, leaves(first+p.Len), n, func(leaf int) []byte {
+		at := leaf * Granule
+		if size := min(hashPiece, p.Len-at); at%hashPiece == 0 {
+			_ = dev.Download(piece[:4*size], p.Slice(at, size)) // Sync reports any error
+		}
+		return piece[4*(at%hashPiece):][:4*min(Granule, p.Len-at)]
+	})
 }
 
 // A Hash is a state hash. In text and in JSON it is 64 hexadecimal digits.

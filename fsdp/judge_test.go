@@ -292,7 +292,7 @@ func TestWhoIsWaitedFor(t *testing.T) {
 	waits("checkpoint", func(r int, m *ready) {
 		m.absent, m.Saved, m.Cover = r == 1, &savedPart{}, make([][]Node, len(m.Counts))
 		for i, v := range c.d.Layout.vectors() {
-			m.Cover[i] = cover(0, leaves(v.n), leaves(v.n), make([]byte, 4*v.n))
+			m.Cover[i] = cover(0, leaves(v.n), leaves(v.n), leavesOf(make([]byte, 4*v.n)))
 		}
 	})
 	c.play(rollCall-2, absent)

@@ -180,7 +180,7 @@ func TestHashTree(t *testing.T) {
 				for part := r; part < 2*members; part += members { // two stretches each
 					lo, hi := leaves(n)*part/(2*members)*Granule, min(n, leaves(n)*(part+1)/(2*members)*Granule)
 					if lo < hi {
-						c[0] = append(c[0], cover(lo/Granule, leaves(hi), leaves(n), data[4*lo:4*hi])...)
+						c[0] = append(c[0], cover(lo/Granule, leaves(hi), leaves(n), leavesOf(data[4*lo:4*hi]))...)
 					}
 				}
 				if len(c[0]) > 4*10 {
