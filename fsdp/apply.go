@@ -69,6 +69,7 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 		e.res.hashed(o.Step, h)
 	}
 	e.cover, e.audit, e.saved, e.unreported = nil, nil, nil, o.Kind == EntryCommit
+	e.recordEvaluation(o)
 	e.checking = len(o.Notes.Claims) > 0
 	e.pausing = e.pausing || o.Kind != EntryDone && o.MemberRows != nil
 	switch o.Kind {
@@ -78,7 +79,11 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 			return false, err
 		}
 	case EntryRetry:
-		e.res.Retries++
+		if !o.Evaluated() {
+			e.res.Retries++
+		} else if e.cfg.Hyper.KeepBest && o.Best.after(o.Step) {
+			e.keepBest()
+		}
 	case EntryDone:
 		e.res.StateHash, e.res.EvalLoss = o.StateHash, o.EvalLoss
 		e.res.EvalCount, e.res.Correct, e.res.MemberRows = o.EvalCount, o.Correct, o.MemberRows
@@ -174,7 +179,7 @@ func (e *Engine) describeState() error {
 	e.cover, e.audit, e.saved = nil, nil, nil
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step
 	save := e.saveDue() && !resumed
-	if save || resumed || e.step == e.cfg.Hyper.Steps || e.step > 0 && e.hashDue(e.step) {
+	if save || resumed || !e.trains() || e.hashDue(e.step) {
 		var err error
 		if e.cover, err = e.hashOwned(); err != nil {
 			return err
@@ -193,5 +198,5 @@ func (e *Engine) describeState() error {
 
 // hashDue reports whether the state hash is recorded after this many steps.
 func (e *Engine) hashDue(step int) bool {
-	return e.cfg.Hyper.HashEvery > 0 && step%e.cfg.Hyper.HashEvery == 0
+	return step > 0 && e.cfg.Hyper.HashEvery > 0 && step%e.cfg.Hyper.HashEvery == 0
 }

@@ -89,6 +89,9 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	if a.fills, err = e.place.wanted(e.fills); err != nil {
 		return nil, err
 	}
+	if e.evaluates() {
+		a.fills = nil // only a Commit makes a fill count
+	}
 	for _, u := range e.units {
 		e.clear(u.own.acc) // backup sums need no clearing: they are overwritten
 	}

@@ -22,7 +22,7 @@ func (e *Engine) makeAudit() error {
 	largest := 0
 	for k, r := range e.layout.Ranges {
 		if len(e.place.Backups[k]) > 0 && e.place.holds(k, e.rank) {
-			held, largest = append(held, k), max(largest, stateBytes(r)/4)
+			held, largest = append(held, k), max(largest, e.stateBytes(r)/4)
 		}
 	}
 	sums := make([][sha256.Size]byte, len(held))
@@ -42,14 +42,9 @@ func (e *Engine) auditRange(dev kernel.Device, k int) [sha256.Size]byte {
 	if e.place.Owner[k] != e.rank {
 		h = u.backup
 	}
-	at, _ := h.find(r.Off)
-	data := e.spare.take(stateBytes(r))
+	data := e.spare.take(e.stateBytes(r))
 	defer e.spare.give(data)
-	_ = dev.Download(data[:4*r.N], h.p.Slice(at, r.N))
-	if !r.Frozen {
-		_ = dev.Download(data[4*r.N:8*r.N], h.m.Slice(at, r.N))
-		_ = dev.Download(data[8*r.N:], h.v.Slice(at, r.N))
-	}
+	_ = e.downloadRange(dev, data, h, r)
 	return sha256.Sum256(data)
 }
 

@@ -22,6 +22,8 @@ type Position struct {
 	Bad       int      `json:"bad"`        // steps skipped since the last update
 	Exponents []int16  `json:"exponents"`  // for the next step's sums, ordered by tensor name
 	StateHash string   `json:"state_hash"` // hash of the parameters
+
+	Best *Evaluation `json:"best,omitempty"` // the step that BestParams are from; see Outcome.Best
 }
 
 // SavedFile is a file of a checkpoint.
@@ -52,10 +54,27 @@ type Saved struct {
 type State uint8
 
 const (
-	Params State = iota // float32 master parameters
-	AdamM               // AdamW's mean gradient; not for frozen parameters
-	AdamV               // AdamW's mean squared gradient; not for frozen parameters
+	Params     State = iota // float32 master parameters
+	AdamM                   // AdamW's mean gradient; not for frozen parameters
+	AdamV                   // AdamW's mean squared gradient; not for frozen parameters
+	BestParams              // Params at the best step; only with Hyper.KeepBest, and not for frozen parameters
 )
+
+var allStates = []State{Params, AdamM, AdamV, BestParams}
+
+// states lists the values that are held for a frozen or a trained element.
+func (h *Hyper) states(frozen bool) []State {
+	switch {
+	case frozen:
+		return allStates[:AdamM]
+	case h.KeepBest:
+		return allStates
+	}
+	return allStates[:BestParams]
+}
+
+// StateBytes returns the bytes that are held for each trained parameter, not counting its gradient.
+func (h *Hyper) StateBytes() int64 { return 4 * int64(len(h.states(false))) }
 
 // Piece is a part of a tensor: N elements, starting at First.
 type Piece struct {
@@ -71,7 +90,7 @@ type UnitPart struct {
 	dev        kernel.Device
 	progressed func() // called after each chunk
 	chunk      []byte
-	at         [][3]kernel.Buffer // buffers, indexed by piece and State
+	at         [][]kernel.Buffer // buffers, indexed by piece and State
 }
 
 // Part is one member's part of a checkpoint. It is valid only during Saver.Save.
@@ -79,9 +98,10 @@ type Part struct {
 	Step, Rank int
 	Units      []UnitPart // only the units that have something to save
 
-	History    bool       // this is the one member that also saves Losses and StepHashes
-	Losses     []float64  // for all steps so far
-	StepHashes []StepHash // recorded so far
+	History     bool       // this is the one member that also saves the fields below
+	Losses      []float64  // for all steps so far
+	StepHashes  []StepHash // recorded so far
+	Evaluations []Evaluation
 }
 
 // Saver stores this member's parts of checkpoints. The engine's goroutine calls it between two steps.
@@ -99,8 +119,9 @@ type Resume struct {
 	// Read fills dst with a tensor's values, starting at element first.
 	Read func(s State, name string, first int, dst []float32) error
 
-	Losses     []float64  // losses of the earlier steps, for the Result
-	StepHashes []StepHash // hashes of the earlier steps, for the Result
+	Losses      []float64    // losses of the earlier steps, for the Result
+	StepHashes  []StepHash   // hashes of the earlier steps, for the Result
+	Evaluations []Evaluation // evaluations of the earlier steps, for the Result
 }
 
 // check returns an error unless p fits the settings h and a model of n tensors.
@@ -148,7 +169,8 @@ func (e *Engine) save() {
 	}
 	e.at(PhaseCheckpoint, -1)
 	defer e.endSpan(e.startSpan(TraceSave, 0))
-	p := &Part{Step: e.step, Rank: e.rank, History: e.rank == first, Losses: e.res.Losses, StepHashes: e.res.StepHashes}
+	p := &Part{Step: e.step, Rank: e.rank, History: e.rank == first,
+		Losses: e.res.Losses, StepHashes: e.res.StepHashes, Evaluations: e.res.Evaluations}
 	largest := 0
 	for i, u := range e.units {
 		part := e.unitPart(i, u)
@@ -180,9 +202,9 @@ func (e *Engine) unitPart(i int, u *unit) UnitPart {
 	part := UnitPart{Unit: i, dev: e.dev, progressed: e.peers.Untimed}
 	add := func(h *holding, s Span, off, n, at int) {
 		part.Pieces = append(part.Pieces, Piece{Name: s.Param.Name, First: off - s.Off, N: n, Frozen: s.Frozen})
-		b := [3]kernel.Buffer{h.p.Slice(at, n)}
-		if !s.Frozen {
-			b[AdamM], b[AdamV] = h.m.Slice(at, n), h.v.Slice(at, n)
+		var b []kernel.Buffer
+		for _, state := range e.cfg.Hyper.states(s.Frozen) {
+			b = append(b, h.state(state).Slice(at, n))
 		}
 		part.at = append(part.at, b)
 	}
@@ -204,6 +226,9 @@ func (e *Engine) unitPart(i int, u *unit) UnitPart {
 // saveChunk is the number of elements downloaded at a time for saving. It is small compared with the memory for
 // training, yet large enough for efficient writes.
 const saveChunk = 1 << 16
+
+// States lists the values that piece i has.
+func (p *UnitPart) States(i int) []State { return slices.Clone(allStates[:len(p.at[i])]) }
 
 // Values calls f with the values of piece i as little-endian float32, one chunk at a time. first is the chunk's offset
 // in the tensor. data is valid only during the call.
@@ -283,10 +308,10 @@ func (d *Decider) saved(p Position, members []ready) *Saved {
 	return s
 }
 
-// loadState reads a holding's AdamW state from Config.Resume.
+// loadState reads a holding's state other than Params from Config.Resume.
 func (e *Engine) loadState(u *unit, h *holding) (err error) {
 	chunk := make([]float32, min(h.trained, saveChunk))
-	for s, to := range map[State]kernel.Buffer{AdamM: h.m, AdamV: h.v} {
+	for _, s := range e.cfg.Hyper.states(false)[AdamM:] {
 		h.each(&u.UnitLayout, func(sp Span, off, n, at int) {
 			if sp.Frozen {
 				return
@@ -294,7 +319,7 @@ func (e *Engine) loadState(u *unit, h *holding) (err error) {
 			for done := 0; done < n && err == nil; done += len(chunk) {
 				c := chunk[:min(len(chunk), n-done)]
 				err = e.cfg.Resume.Read(s, sp.Param.Name, off-sp.Off+done, c)
-				e.dev.Upload(to.Slice(at+done, len(c)), kernel.Bytes(c))
+				e.dev.Upload(h.state(s).Slice(at+done, len(c)), kernel.Bytes(c))
 			}
 		})
 	}

@@ -17,6 +17,7 @@ type memory struct {
 	values   map[int]map[string][]float32 // by step, then State and tensor
 	losses   map[int][]float64
 	hashes   map[int][]StepHash
+	evals    map[int][]Evaluation
 	finished map[int]*Saved
 	fails    func(p *Part) error // nil: never
 	forget   bool                // keeps no values
@@ -24,7 +25,7 @@ type memory struct {
 
 func newMemory() *memory {
 	return &memory{values: map[int]map[string][]float32{}, losses: map[int][]float64{},
-		hashes: map[int][]StepHash{}, finished: map[int]*Saved{}}
+		hashes: map[int][]StepHash{}, evals: map[int][]Evaluation{}, finished: map[int]*Saved{}}
 }
 
 func (m *memory) Save(p *Part) ([]SavedFile, error) {
@@ -41,10 +42,7 @@ func (m *memory) Save(p *Part) ([]SavedFile, error) {
 	for i := range p.Units {
 		u := &p.Units[i]
 		for j, piece := range u.Pieces {
-			for s := Params; s <= AdamV; s++ {
-				if piece.Frozen && s != Params {
-					continue
-				}
+			for _, s := range u.States(j) {
 				err := u.Values(j, s, func(first int, data []byte) error {
 					if !m.forget {
 						m.keep(p.Step, fmt.Sprint(s, piece.Name), first, kernel.Floats(data))
@@ -58,6 +56,9 @@ func (m *memory) Save(p *Part) ([]SavedFile, error) {
 		}
 	}
 	m.losses[p.Step], m.hashes[p.Step] = slices.Clone(p.Losses), slices.Clone(p.StepHashes)
+	if p.History {
+		m.evals[p.Step] = slices.Clone(p.Evaluations)
+	}
 	return []SavedFile{{Name: fmt.Sprint(p.Rank)}}, nil
 }
 
@@ -78,6 +79,7 @@ func (m *memory) Finish(s *Saved) {
 
 func (m *memory) resume(step int) *Resume {
 	return &Resume{Position: m.finished[step].Position, Losses: m.losses[step], StepHashes: m.hashes[step],
+		Evaluations: m.evals[step],
 		Read: func(s State, name string, first int, dst []float32) error {
 			have := m.values[step][fmt.Sprint(s, name)]
 			if first+len(dst) > len(have) {

@@ -97,7 +97,7 @@ type EntryKind uint8
 
 const (
 	EntryCommit EntryKind = iota + 1 // the step is final: update
-	EntryRetry                       // the same step again, with other exponents
+	EntryRetry                       // the same step again, with other exponents or after an evaluation
 	EntryDone                        // the run is over
 	EntryView                        // the same step again, in another view
 	EntryLate                        // the same step again, with the work dealt differently
@@ -139,7 +139,7 @@ const (
 	PhaseUpdate     = "update"     // before a unit's update
 	PhaseFill       = "fill"       // before a range is given to or expected from another member
 	PhaseCheckpoint = "checkpoint" // before this member saves its part of a checkpoint
-	PhaseEvaluate   = "evaluate"   // before the evaluation
+	PhaseEvaluate   = "evaluate"   // before an evaluation
 
 	phaseData = "data" // while reading samples; passed to SetPhase but not to Config.At
 )

@@ -81,10 +81,11 @@ type Config struct {
 	// Resume, if set, is the checkpoint to resume from. It overrides any initial parameters. Its Position must be the
 	// same on every member.
 	Resume *Resume
-	// Losses and StepHashes are the history before this member's first step. They go into the Result and into
-	// checkpoints. If Losses is nil, a resumed run takes both from Resume.
-	Losses     []float64
-	StepHashes []StepHash
+	// Losses, StepHashes and Evaluations are the history before this member's first step. They go into the Result and
+	// into checkpoints. If Losses is nil, a resumed run takes all three from Resume.
+	Losses      []float64
+	StepHashes  []StepHash
+	Evaluations []Evaluation
 	// SaveEvery is the number of steps between checkpoints; 0 means no checkpoints. Saver stores this member's parts.
 	SaveEvery int
 	Saver     Saver
@@ -127,6 +128,12 @@ type Hyper struct {
 	Seed        uint64
 	HashEvery   int    // steps between recorded state hashes; 0 means only the last
 	Reduce      Format // how gradients are summed; empty means Fixed32
+
+	// EvalEvery, if positive, evaluates Config.Eval before the first step, at this interval, and after the last step.
+	EvalEvery int
+	// KeepBest makes Config.Export receive the parameters with the lowest loss in those evaluations, not the last ones.
+	// Each holder keeps a second copy of its trained parameters for this.
+	KeepBest bool
 }
 
 func (c *Config) validate() error {

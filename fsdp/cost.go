@@ -9,6 +9,12 @@ import (
 
 // nextWork returns the costs for the attempt that follows o, and which members are slow. It completes o's notes.
 func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
+	if o.Evaluated() { // its times say nothing about a training step
+		if prev != nil {
+			o.Notes.Streaks = prev.Notes.Streaks
+		}
+		return a.Work, nil
+	}
 	if a.Members == nil {
 		return d.updateCosts(o.Step, a.Work, members), nil
 	}

@@ -118,7 +118,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	sum, pauses := &ready{}, countPaused(members) > 0
 	var err error
 	if !pauses {
-		if sum, err = d.sum(o.Step, members); err != nil {
+		if sum, err = d.sum(o.Step, d.trains(prev), members); err != nil {
 			return nil, err
 		}
 	}
@@ -126,7 +126,9 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 		return nil, err
 	}
 	if o.Samples, o.Count = sum.Samples, sum.Count; prev != nil {
-		o.Total = prev.Total
+		o.Total, o.Evaluation, o.Best = prev.Total, prev.Evaluation, prev.Best
+	} else if d.Start != nil {
+		o.Best = d.Start.Best
 	}
 	if o.StateHash, err = d.stateHash(members); err != nil {
 		return nil, err
@@ -135,12 +137,19 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 		return nil, fmt.Errorf("fsdp: the state that the members loaded has hash %q, but the checkpoint has %s",
 			o.StateHash, d.Start.StateHash)
 	}
-	position := Position{Step: o.Step, Updates: o.Updates, Bad: o.Bad, Exponents: exps, StateHash: o.StateHash}
+	position := Position{Step: o.Step, Updates: o.Updates, Bad: o.Bad, Exponents: exps, StateHash: o.StateHash,
+		Best: o.Best}
 	o.Saved = d.saved(position, members)
 	if pauses {
 		return d.pause(o, exps, members), nil
 	}
+	if d.evaluates(prev) {
+		return d.evaluated(o, exps, sum, members), nil
+	}
 	if o.Step == d.Hyper.Steps {
+		if v := o.Evaluation; v.after(o.Step) {
+			o.StateHash, sum = v.StateHash.String(), v.sums()
+		}
 		return d.done(o, sum, members), nil
 	}
 	o.MemberRows = d.pauseMarker(members)
@@ -177,10 +186,9 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 }
 
 // sum adds up the members' reports and checks that no sample is missing or counted twice.
-func (d *Decider) sum(step int, members []ready) (*ready, error) {
+func (d *Decider) sum(step int, trained bool, members []ready) (*ready, error) {
 	n := len(d.Layout.Tensors)
 	s := &ready{Step: step, Finite: true, Max: zeroExponents(n), Squares: make([]u128, n)}
-	final := step == d.Hyper.Steps
 	for r := range members {
 		m := &members[r]
 		s.Samples += m.Samples
@@ -189,7 +197,7 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 		s.Correct += m.Correct
 		s.Square += m.Square
 		s.Finite = s.Finite && m.Finite && m.Square >= 0 && !math.IsInf(m.Square, 1)
-		if final {
+		if !trained {
 			continue
 		}
 		for t := range m.Max {
@@ -197,7 +205,7 @@ func (d *Decider) sum(step int, members []ready) (*ready, error) {
 			s.Squares[t] = s.Squares[t].add(m.Squares[t])
 		}
 	}
-	if !final && s.Samples != int64(d.BatchSize(step)) {
+	if trained && s.Samples != int64(d.BatchSize(step)) {
 		return nil, fmt.Errorf("fsdp: the members computed %d samples of step %d, want %d",
 			s.Samples, step, d.BatchSize(step))
 	}
@@ -260,7 +268,7 @@ func (d *Decider) scalars(o *Outcome, sum *ready) {
 		scale.Quo(scale, new(big.Float).SetInt64(sum.Count))
 	}
 	o.Scale, _ = scale.Float32()
-	lr := d.Hyper.learningRate(o.Step)
+	lr := d.Hyper.LearningRate(o.Step)
 	o.LR = float32(lr)
 	o.Decay = float32(float64(lr * d.Hyper.WeightDecay))
 	o.C1 = ref.BiasCorrection(float32(d.Hyper.Beta1), o.Updates)

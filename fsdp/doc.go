@@ -33,7 +33,7 @@
 //	fixed.go           quantizes gradients to integers; float.go is the alternative, format.go the interface
 //	learning_rate.go   warmup and cosine decay
 //	apply.go           follows the log from one attempt to the next
-//	evaluate.go        the held-out loss after the last step; export.go hands over the final model
+//	evaluate.go        the held-out loss and the best step; export.go hands over the final model
 //
 // Setup and state:
 //

@@ -19,6 +19,10 @@ type Result struct {
 	Correct    int64
 	MemberRows [][]byte // what Config.Stats returned, in rank order
 
+	Evaluations []Evaluation  // those of Hyper.EvalEvery, in the order of steps
+	Best        *Evaluation   // with Hyper.KeepBest: the step that Config.Export received; nil if no loss was finite
+	Evaluating  time.Duration // spent on Evaluations; not part of Wall
+
 	RunSamples int64 // samples in all committed steps since the run began or resumed
 
 	Missed int64       // how many of RunSamples came before this member's first step

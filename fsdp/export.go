@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"errors"
 	"fmt"
 
 	"shoal/kernel"
@@ -31,7 +32,11 @@ func (a *attempt) exportUnit(unit int) error {
 	given := func() error { return nil }
 	if !everywhere {
 		parts := e.staged(unit, staging, 4)
-		if err := e.dev.Download(parts[e.rank], u.own.p); err != nil {
+		var err error
+		e.eachFinal(u.own, func(_, at int, p kernel.Buffer) {
+			err = errors.Join(err, e.dev.Download(parts[e.rank][4*at:][:4*p.Len], p))
+		})
+		if err != nil {
 			return err
 		}
 		a.tag++
@@ -49,6 +54,20 @@ func (a *attempt) exportUnit(unit int) error {
 	return a.reclaim(&a.giving, 0)
 }
 
+// eachFinal calls f with the final model's parameters for each run of h: those of the best step, if one is kept. It also
+// passes the run's offsets in the unit and in the holding.
+func (e *Engine) eachFinal(h *holding, f func(off, at int, p kernel.Buffer)) {
+	at := 0
+	for _, r := range h.runs {
+		from := h.p
+		if e.cfg.Hyper.KeepBest && e.res.Best != nil && at < h.trained {
+			from = h.best
+		}
+		f(r.off, at, from.Slice(at, r.n))
+		at += r.n
+	}
+}
+
 // exports reports whether this member wants the final parameters.
 func (e *Engine) exports() bool { return e.cfg.Export != nil && !e.place.Spared }
 
@@ -61,7 +80,9 @@ func (e *Engine) exportWhole(unit int, staging []byte, everywhere bool) error {
 	t := e.dev.Alloc(kernel.Gathered, kernel.F32, u.Len)
 	defer e.dev.Free(t)
 	if everywhere {
-		e.assemble(u, func(off, n int, p kernel.Buffer) { e.dev.Copy(t.Slice(off, n), p) })
+		for _, h := range u.holdings() {
+			e.eachFinal(h, func(off, _ int, p kernel.Buffer) { e.dev.Copy(t.Slice(off, p.Len), p) })
+		}
 	} else {
 		e.unstage(t, unit, staging, 4)
 	}

@@ -11,7 +11,7 @@ import (
 // then its sum, as it does to any backup. If the attempt is committed, the receiver applies the same update and becomes
 // a backup. Otherwise the fill is discarded.
 
-// filling is a range that arrives in this attempt: its parameters, followed by its AdamW state unless it is frozen.
+// filling is a range that arrives in this attempt, in the form that downloadRange gives it.
 type filling struct {
 	k    int // the range
 	h    *holding
@@ -21,11 +21,15 @@ type filling struct {
 }
 
 // stateBytes returns the size of a range's state.
-func stateBytes(r Range) int {
-	if r.Frozen {
-		return 4 * r.N
+func (e *Engine) stateBytes(r Range) int { return 4 * r.N * len(e.cfg.Hyper.states(r.Frozen)) }
+
+// downloadRange copies the state of a range from h to data, one State after another.
+func (e *Engine) downloadRange(dev kernel.Device, data []byte, h *holding, r Range) (err error) {
+	at, _ := h.find(r.Off)
+	for i, s := range e.cfg.Hyper.states(r.Frozen) {
+		err = errors.Join(err, dev.Download(data[4*r.N*i:][:4*r.N], h.state(s).Slice(at, r.N)))
 	}
-	return 12 * r.N
+	return err
 }
 
 // expectFills allocates memory for the ranges that this member is about to receive.
@@ -39,7 +43,7 @@ func (a *attempt) expectFills() error {
 		e.at(PhaseFill, r.Unit)
 		u := e.units[r.Unit]
 		x := &filling{k: f.Range, h: e.newHolding(&u.UnitLayout, []run{{r.Off, r.N}}, backupClasses)}
-		x.data = e.lend(kernel.Backups, stateBytes(r))
+		x.data = e.lend(kernel.Backups, e.stateBytes(r))
 		u.fills = append(u.fills, x)
 		a.missing++
 	}
@@ -57,15 +61,8 @@ func (a *attempt) giveFills() error {
 		given[f.Range] = true
 		r := e.layout.Ranges[f.Range]
 		e.at(PhaseFill, r.Unit)
-		h := e.units[r.Unit].own
-		at, _ := h.find(r.Off)
-		data := e.lend(kernel.Gathered, stateBytes(r))
-		err := e.dev.Download(data[:4*r.N], h.p.Slice(at, r.N))
-		if !r.Frozen {
-			err = errors.Join(err,
-				e.dev.Download(data[4*r.N:8*r.N], h.m.Slice(at, r.N)),
-				e.dev.Download(data[8*r.N:], h.v.Slice(at, r.N)))
-		}
+		data := e.lend(kernel.Gathered, e.stateBytes(r))
+		err := e.downloadRange(e.dev, data, e.units[r.Unit].own, r)
 		parts := make([][]byte, e.place.Size)
 		for _, g := range a.fills {
 			if g.Range == f.Range {
@@ -127,10 +124,8 @@ func (a *attempt) fillDone(k, source int) error {
 // loadFill uploads a received range to the device, ready for the update.
 func (e *Engine) loadFill(f *filling) {
 	n := f.h.p.Len
-	e.dev.Upload(f.h.p, f.data[:4*n])
-	if f.h.trained > 0 {
-		e.dev.Upload(f.h.m, f.data[4*n:8*n])
-		e.dev.Upload(f.h.v, f.data[8*n:])
+	for i, s := range e.cfg.Hyper.states(f.h.trained == 0) {
+		e.dev.Upload(f.h.state(s), f.data[4*n*i:][:4*n])
 	}
 	e.dropData(f)
 }

@@ -15,8 +15,14 @@ type holding struct {
 	runs    []run
 	trained int // elements that are trained
 	p, m, v kernel.Buffer
+	best    kernel.Buffer // with Hyper.KeepBest: the trained runs of p at the best step
 	acc     []int32
 	class   kernel.Class // how acc is metered
+}
+
+// state returns the buffer that holds s.
+func (h *holding) state(s State) kernel.Buffer {
+	return [...]kernel.Buffer{Params: h.p, AdamM: h.m, AdamV: h.v, BestParams: h.best}[s]
 }
 
 // unit is one unit's state on this member.
@@ -61,6 +67,9 @@ func (e *Engine) newHolding(u *UnitLayout, runs []run, c classes) *holding {
 	h.p = e.dev.Alloc(c.p, kernel.F32, n)
 	h.m = e.dev.Alloc(c.mv, kernel.F32, h.trained)
 	h.v = e.dev.Alloc(c.mv, kernel.F32, h.trained)
+	if e.cfg.Hyper.KeepBest {
+		h.best = e.dev.Alloc(c.mv, kernel.F32, h.trained)
+	}
 	h.acc = make([]int32, h.trained)
 	e.dev.Meter().Add(h.class, int64(4*h.trained))
 	return h
@@ -70,6 +79,7 @@ func (e *Engine) freeHolding(h *holding) {
 	e.dev.Free(h.p)
 	e.dev.Free(h.m)
 	e.dev.Free(h.v)
+	e.dev.Free(h.best)
 	e.dev.Meter().Add(h.class, -int64(4*len(h.acc)))
 	h.acc = nil
 }
@@ -146,10 +156,8 @@ func (e *Engine) buildHolding(u *unit, old []*holding, runs []run, c classes) (*
 					e.step, r.off+done, r.off+r.n, u.Name)
 			}
 			n = min(n, r.n-done)
-			e.dev.Copy(h.p.Slice(at+done, n), src.p.Slice(from, n))
-			if r.off < u.Trained {
-				e.dev.Copy(h.m.Slice(at+done, n), src.m.Slice(from, n))
-				e.dev.Copy(h.v.Slice(at+done, n), src.v.Slice(from, n))
+			for _, s := range e.cfg.Hyper.states(r.off >= u.Trained) {
+				e.dev.Copy(h.state(s).Slice(at+done, n), src.state(s).Slice(from, n))
 			}
 			done += n
 		}

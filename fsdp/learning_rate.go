@@ -2,9 +2,9 @@ package fsdp
 
 import "shoal/kernel/ref"
 
-// learningRate returns the learning rate of a step (from 0). It warms up linearly from LR/Warmup. Then it stays
+// LearningRate returns the learning rate of a step (from 0). It warms up linearly from LR/Warmup. Then it stays
 // constant or follows a half cosine, which would reach MinLR one step after the last.
-func (h *Hyper) learningRate(step int) float64 {
+func (h *Hyper) LearningRate(step int) float64 {
 	if step < h.Warmup {
 		return float64(h.LR * float64(float64(step+1)/float64(h.Warmup)))
 	}

@@ -26,7 +26,7 @@ func Need(c *Config) (rest, peak int64) {
 		} else {
 			largest = max(largest, n)
 		}
-		rest += 4*(h.own+h.backup) + 12*(h.ownTrained+h.backupTrained)
+		rest += 4*(h.own+h.backup) + c.Hyper.StateBytes()*(h.ownTrained+h.backupTrained)
 		if kept.params {
 			rest += width * n
 		}

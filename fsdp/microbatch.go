@@ -77,7 +77,7 @@ func (e *Engine) load(data Dataset, order []int, all [][2]int, share Share, repo
 		if err := data.Read(order[mb[0]:mb[1]], b); err != nil {
 			return nil, err
 		}
-		if e.step == e.cfg.Hyper.Steps { // evaluating
+		if !e.trains() {
 			e.peers.Untimed()
 		}
 		model.EncodeBatch(e.cfg.Model, b)

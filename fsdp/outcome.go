@@ -38,6 +38,9 @@ type Outcome struct {
 	Correct    int64
 	MemberRows [][]byte // by rank, once the run ends; for its earlier use, see [Note: pausing]
 
+	Evaluation *Evaluation // the latest since the run began or resumed, or nil; see Evaluated
+	Best       *Evaluation // with Hyper.KeepBest: the one with the lowest loss so far, or nil
+
 	Notes notes // for the next decision; members don't read them
 }
 
@@ -62,7 +65,7 @@ var decoding = func() cbor.DecMode {
 func DecodeOutcome(b []byte) (*Outcome, error) {
 	var o Outcome
 	if err := decoding.Unmarshal(b, &o); err != nil {
-		return nil, fmt.Errorf("fsdp: outcome in the log: %w", err)
+		return nil, fmt.Errorf("fsdp: outcome in the log (from another version of shoal?): %w", err)
 	}
 	return &o, nil
 }

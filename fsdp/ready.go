@@ -25,7 +25,7 @@ type ready struct {
 	Audit   []byte     // see makeAudit
 	Saved   *savedPart // if a checkpoint was due before this attempt
 
-	Correct int64  // after the last step: held-out labels predicted correctly
+	Correct int64  // in an evaluation: held-out labels predicted correctly
 	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
 
 	NaNFrom  []int // ranks that sent it non-finite parameters
@@ -80,7 +80,7 @@ func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 	if a.Members != nil {
 		shares = Deal(step, d.microbatches(step), a.Work)
 	}
-	everybody, missing := step == d.Hyper.Steps || (step+1)%rollCall == 0, false
+	everybody, missing := !d.trains(prev) || (step+1)%rollCall == 0, false
 	members := make([]ready, len(a.Readies))
 	for r, b := range a.Readies {
 		m := &members[r]
@@ -92,7 +92,7 @@ func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 		if err := decoding.Unmarshal(b, m); err != nil {
 			return nil, blame(r, "sent a result that can't be read (%v)", err)
 		}
-		what := d.malformed(m, step, len(a.Work))
+		what := d.malformed(m, prev, len(a.Work))
 		if what == "" && shares != nil {
 			what = d.contradiction(a, r, m, shares[r], prev)
 		}
@@ -114,7 +114,8 @@ const (
 
 // malformed describes what is wrong with a Ready, regardless of its sender, or returns "". size is the number of
 // members.
-func (d *Decider) malformed(m *ready, step, size int) string {
+func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
+	step, _, _, _, _ := d.next(prev)
 	times := func(list []int64) bool {
 		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
 	}
@@ -135,7 +136,7 @@ func (d *Decider) malformed(m *ready, step, size int) string {
 		return fmt.Sprintf("counts %d labels in %d samples", m.Count, m.Samples)
 	case size > 0 && (len(m.NaNFrom) > size || slices.ContainsFunc(m.NaNFrom, stranger)):
 		return "names ranks that the view doesn't have"
-	case step == d.Hyper.Steps:
+	case !d.trains(prev):
 		return ""
 	case len(m.Max) != tensors || len(m.Squares) != tensors || len(m.Counts) != len(d.Layout.Units):
 		return "trains another model"
@@ -154,7 +155,8 @@ func impossible(microseconds int64) bool { return microseconds < 0 || microsecon
 // contradiction describes how a Ready contradicts the ranges and work that the log gave its sender, or returns "".
 func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
 	pausing := prev != nil && prev.MemberRows != nil
-	due := m.Step == d.Hyper.Steps || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
+	last := m.Step == d.Hyper.Steps && !d.Hyper.EvaluatesAfter(m.Step)
+	due := last || d.evaluates(prev) || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
 	switch {
 	case (due || m.Cover != nil) && !d.covers(a, rank, m.Cover):
 		return "sent hashes that don't fit what it owns"
@@ -162,7 +164,7 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 		return "has paused although the run continues"
 	case m.Count != paused && pausing:
 		return "continues although the run is paused"
-	case m.Count == paused || m.Step == d.Hyper.Steps:
+	case m.Count == paused || !d.trains(prev):
 		return ""
 	}
 	n, size := d.BatchSize(m.Step), d.Hyper.Microbatch

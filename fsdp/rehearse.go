@@ -46,7 +46,7 @@ func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Giv
 	if err != nil {
 		return nil, err
 	}
-	c.Hyper.Steps, c.Hyper.HashEvery, c.SaveEvery, c.AuditEvery = 1<<30, 0, 0, 0
+	c.Hyper.Steps, c.Hyper.HashEvery, c.Hyper.EvalEvery, c.SaveEvery, c.AuditEvery = 1<<30, 0, 0, 0, 0
 	c.Hyper.LR, c.Hyper.MinLR, c.Hyper.Schedule = 0, 0, "constant" // nothing is learnt
 	r := newRehearsal(p, c.Order(0), c.Hyper.Microbatch)
 	r.decider = &Decider{Layout: layout, Hyper: c.Hyper, BatchSize: func(step int) int { return len(r.order(step)) }}

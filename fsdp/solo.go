@@ -76,7 +76,7 @@ func (s *Solo) runAttempt(ctx context.Context) error {
 		return errSoloClosed
 	}
 	e := s.e
-	a, err := e.begin(ctx, e.decider.microbatches(e.step))
+	a, err := e.begin(ctx, e.wanted())
 	if err != nil {
 		return err
 	}
@@ -118,9 +118,11 @@ func (s *Solo) State() (*Resume, error) {
 	}
 	step, _, updates, bad, exps := e.decider.next(s.last)
 	return &Resume{
-		Position:   Position{Step: step, Updates: updates, Bad: bad, Exponents: e.layout.byName(exps), StateHash: hash},
-		Losses:     slices.Clip(e.res.Losses),
-		StepHashes: slices.Clip(e.res.StepHashes),
+		Position: Position{Step: step, Updates: updates, Bad: bad, Exponents: e.layout.byName(exps), StateHash: hash,
+			Best: e.res.Best},
+		Evaluations: slices.Clip(e.res.Evaluations),
+		Losses:      slices.Clip(e.res.Losses),
+		StepHashes:  slices.Clip(e.res.StepHashes),
 		Read: func(state State, name string, first int, dst []float32) error {
 			if s.closed || e.step != step {
 				return fmt.Errorf("fsdp: the state of step %d is gone: read it before the next Step or Close", step)
@@ -137,12 +139,12 @@ func (s *Solo) read(state State, name string, first int, dst []float32) error {
 			switch {
 			case span.Param.Name != name:
 				continue
-			case state > AdamV || span.Frozen && state != Params:
+			case !slices.Contains(s.e.cfg.Hyper.states(span.Frozen), state):
 				return fmt.Errorf("fsdp: tensor %s has no state of kind %d", name, state)
 			case first < 0 || first > span.N-len(dst):
 				return fmt.Errorf("fsdp: tensor %s has %d elements: can't read %d at offset %d", name, span.N, len(dst), first)
 			}
-			from := [...]kernel.Buffer{Params: u.own.p, AdamM: u.own.m, AdamV: u.own.v}[state]
+			from := u.own.state(state)
 			return s.e.dev.Download(kernel.Bytes(dst), from.Slice(span.Off+first, len(dst)))
 		}
 	}

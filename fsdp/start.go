@@ -17,7 +17,7 @@ func (e *Engine) start() error {
 		if err := r.Position.check(&c.Hyper, len(e.layout.Tensors)); err != nil {
 			return err
 		}
-		e.decider.Start = &r.Position
+		e.decider.Start, e.res.Best = &r.Position, r.Best
 	}
 	var last *Outcome
 	if c.Start.Payload != nil {
@@ -38,19 +38,20 @@ func (e *Engine) start() error {
 	return e.enter(c.Start.View, e.step == first)
 }
 
-// loadHistory puts the losses and hashes of earlier steps into the Result.
+// loadHistory puts the losses, hashes and evaluations of earlier steps into the Result.
 func (e *Engine) loadHistory(last *Outcome) {
-	losses, hashes := e.cfg.Losses, e.cfg.StepHashes
+	losses, hashes, evaluations := e.cfg.Losses, e.cfg.StepHashes, e.cfg.Evaluations
 	if r := e.cfg.Resume; r != nil && losses == nil {
-		losses, hashes = r.Losses, r.StepHashes
+		losses, hashes, evaluations = r.Losses, r.StepHashes, r.Evaluations
 	}
 	// Clip, so that appending never writes to the caller's arrays.
-	e.res.Losses, e.res.StepHashes = slices.Clip(losses), slices.Clip(hashes)
-	e.cfg.Losses, e.cfg.StepHashes = nil, nil
-	if last == nil || !e.hashDue(last.Step) {
+	e.res.Losses, e.res.StepHashes, e.res.Evaluations = slices.Clip(losses), slices.Clip(hashes), slices.Clip(evaluations)
+	e.cfg.Losses, e.cfg.StepHashes, e.cfg.Evaluations = nil, nil, nil
+	if last == nil {
 		return
 	}
-	if h, ok := last.Hash(); ok {
+	e.recordEvaluation(last)
+	if h, ok := last.Hash(); ok && e.hashDue(last.Step) {
 		e.res.hashed(last.Step, h)
 	}
 }
@@ -94,8 +95,9 @@ func (e *Engine) enter(v *View, made bool) error {
 
 // initHolding writes the initial state of a holding, one chunk at a time.
 func (e *Engine) initHolding(u *unit, h *holding) (err error) {
-	e.dev.Zero(h.m)
-	e.dev.Zero(h.v)
+	for _, s := range e.cfg.Hyper.states(false)[AdamM:] {
+		e.dev.Zero(h.state(s))
+	}
 	chunk := make([]float32, min(h.p.Len, 1<<16))
 	h.each(&u.UnitLayout, func(s Span, off, n, at int) {
 		key := ref.Hash64(e.cfg.Hyper.Seed, s.Param.Name)

@@ -23,7 +23,8 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	e.startTiming(start)
 	defer context.AfterFunc(ctx, func() { e.dev.Cancel(context.Cause(ctx)) })()
 	for {
-		step := e.step
+		step, evaluates, began := e.step, e.evaluates(), e.now()
+		times := e.watch.total(began)
 		entry, err := e.runAttempt(ctx)
 		if err != nil {
 			return nil, err
@@ -36,7 +37,9 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 		} else if done {
 			return e.res, nil
 		}
-		if e.step > step {
+		if evaluates {
+			e.timeEvaluation(began, times)
+		} else if e.step > step {
 			e.timeStep(e.now(), start)
 		}
 	}
@@ -45,7 +48,7 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 // runAttempt computes one attempt and returns the log entry that ends it. That entry may arrive at any moment, for
 // example when a member dies. The unfinished work is then dropped.
 func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
-	a, err := e.begin(ctx, e.decider.microbatches(e.step))
+	a, err := e.begin(ctx, e.wanted())
 	if err != nil {
 		return Entry{}, err
 	}
@@ -71,8 +74,15 @@ func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 	return entry, err
 }
 
-// compute does this member's part of an attempt and returns its report. After the last step, it evaluates the model
-// instead of training it.
+// wanted returns the number of microbatches whose gradients the current attempt sums.
+func (e *Engine) wanted() int {
+	if !e.trains() {
+		return 0
+	}
+	return e.decider.microbatches(e.step)
+}
+
+// compute does this member's part of an attempt and returns its report. An attempt trains, evaluates or ends the run.
 func (a *attempt) compute() (*ready, error) {
 	e := a.e
 	report := &ready{Step: e.step, Finite: true, Cover: e.cover, Audit: e.audit, Saved: e.saved}
@@ -80,8 +90,10 @@ func (a *attempt) compute() (*ready, error) {
 		return nil, err
 	}
 	part := a.train
-	if e.step == e.cfg.Hyper.Steps {
-		part = a.evaluate
+	if e.evaluates() {
+		part = a.evaluate // evaluate.go
+	} else if e.step == e.cfg.Hyper.Steps {
+		part = a.finish
 	}
 	if err := part(report); err != nil {
 		// If the attempt is over, err may be a mere consequence, such as a cancelled read of samples.
@@ -120,6 +132,26 @@ func (a *attempt) train(report *ready) error {
 	a.measure(report)
 	report.Cost = w.cost()
 	w.free(e.dev)
+	return nil
+}
+
+// finish follows the last step. It hands over the model and this member's row of the run's report.
+func (a *attempt) finish(report *ready) error {
+	e := a.e
+	if !e.cfg.Hyper.EvaluatesAfter(e.step) {
+		if err := a.evaluate(report); err != nil {
+			return err
+		}
+	}
+	if err := a.export(); err != nil {
+		return err
+	}
+	if err := a.awaitSums(); err != nil { // there are no sums, but there may be fills
+		return err
+	}
+	if e.cfg.Stats != nil {
+		report.Stats = e.cfg.Stats(e.res)
+	}
 	return nil
 }
 

@@ -81,7 +81,9 @@ type lane struct {
 
 // begin starts recording.
 func (l *lane) begin(zero time.Duration) {
-	l.zero = zero
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.zero, l.events = zero, nil
 	l.on.Store(true)
 }
 
@@ -90,9 +92,9 @@ func (l *lane) add(e Event) {
 	if !l.on.Load() {
 		return
 	}
-	e.Start, e.End = e.Start-l.zero, e.End-l.zero
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	e.Start, e.End = e.Start-l.zero, e.End-l.zero
 	if l.events = append(l.events, e); len(l.events) == 2*MaxEvents {
 		l.shorten()
 	}
@@ -124,7 +126,7 @@ func (e *Engine) startTiming(now time.Duration) {
 
 // timeStep records the time of a committed step. The first step is not typical, so it is counted separately.
 func (e *Engine) timeStep(now, start time.Duration) {
-	e.res.Wall = now - start
+	e.res.Wall = now - start - e.res.Evaluating
 	if e.res.First == 0 {
 		e.res.First = e.res.Wall
 		e.watch.start(now)
@@ -132,6 +134,14 @@ func (e *Engine) timeStep(now, start time.Duration) {
 	}
 	e.res.Steps++
 	e.res.Times = e.watch.total(now)
+}
+
+// timeEvaluation keeps an evaluation out of the steps' times and the timeline. before holds the times when it began.
+func (e *Engine) timeEvaluation(began time.Duration, before Times) {
+	now := e.now()
+	e.res.Evaluating += now - began
+	e.startTiming(now)
+	e.watch.times = before
 }
 
 // markCommit starts or ends the timeline if the commit of this step is one of its boundaries.

@@ -25,7 +25,8 @@ func Received(c *Config, retried []int) int64 {
 	}
 	once := p.gathered(c, newSchedule(c.stageUnits(), false, false).gathers) // every unit
 	perStep, kept := p.gathered(c, c.gathers()), strategies[c.Strategy].params
-	var total int64
+	total, fresh := p.evaluated(c, once, kept) // the last evaluation
+	evaluation := total
 	given, summed := c.Hyper.Reduce.wire()
 	for step := range c.Hyper.Steps {
 		shares := Deal(step, len(microbatches(len(c.Order(step)), c.Hyper.Microbatch)), make([]int64, p.Size))
@@ -45,18 +46,24 @@ func Received(c *Config, retried []int) int64 {
 		if kept && !slices.ContainsFunc(shares, Share.idle) {
 			attempts = 1
 		}
+		if c.Hyper.EvaluatesAfter(step) {
+			if total += evaluation; fresh {
+				attempts = 0
+			}
+		}
 		if !shares[p.Rank].idle() {
 			total += attempts * perStep
 		}
 	}
-	return total + p.evaluated(c, once, kept)
+	return total
 }
 
-// evaluated returns the bytes of parameters received in the evaluation. Its last two arguments are the bytes needed to
-// gather every unit once, and whether the strategy keeps parameters unsharded.
-func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
+// evaluated returns the bytes of parameters received in an evaluation. Its last two arguments are the bytes needed to
+// gather every unit once, and whether the strategy keeps parameters unsharded. fresh means that the next step
+// needs no parameters.
+func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64, fresh bool) {
 	if c.Eval == nil {
-		return 0
+		return 0, false
 	}
 	list := len(microbatches(c.Eval.Len(), c.Hyper.Microbatch))
 	for round, left := 0, list; left > 0; round, left = round+1, left-evalPass(c.Hyper) {
@@ -65,10 +72,10 @@ func (p *placement) evaluated(c *Config, once int64, kept bool) (n int64) {
 			n += once
 		}
 		if kept && !slices.ContainsFunc(shares, Share.idle) {
-			break
+			return n, true
 		}
 	}
-	return n
+	return n, false
 }
 
 // reduced returns the bytes of gradients received in a step. Its last two arguments are the bytes per element of a

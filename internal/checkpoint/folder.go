@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -92,6 +93,15 @@ func DataOf(dir string) *data.Identity {
 		}
 	}
 	return nil
+}
+
+// FirstID returns the id of the first start of the run that dir belongs to, or "" if it isn't known.
+func FirstID(dir string) string {
+	var owner Run
+	if text, err := readSmall(filepath.Join(dir, runFile)); err != nil || json.Unmarshal(text, &owner) != nil {
+		return ""
+	}
+	return cmp.Or(owner.FirstID, owner.ID)
 }
 
 // Entry is a checkpoint in a folder.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -259,4 +260,16 @@ func (c *Checkpoint) History() (losses []float64, hashes []fsdp.StepHash, err er
 	}
 	slices.SortFunc(hashes, func(a, b fsdp.StepHash) int { return cmp.Compare(a.Step, b.Step) })
 	return losses, hashes, nil
+}
+
+// Evaluations returns the evaluations so far.
+func (c *Checkpoint) Evaluations() (list []fsdp.Evaluation, err error) {
+	name := c.Manifest.history()
+	if err := c.trust(name); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal([]byte(cmp.Or(c.file.Metadata()[evalKey], "null")), &list); err != nil {
+		return nil, fmt.Errorf("%s is damaged: %w", filepath.Join(c.Path, name), err)
+	}
+	return list, nil
 }

@@ -33,6 +33,8 @@ type Run struct {
 	Data    *data.Identity `json:"data,omitempty"`    // the training data
 	Classes []string       `json:"classes,omitempty"` // its class names, by label
 	Parent  *data.Parent   `json:"parent,omitempty"`  // the model that the run started from
+
+	FirstID string `json:"first_run_id,omitempty"` // the id of the run's first start, if it has resumed since
 }
 
 // Manifest lists a checkpoint's files. A checkpoint is complete once its manifest is written.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -33,13 +34,14 @@ type Saver struct {
 var _ fsdp.Saver = (*Saver)(nil)
 
 // prefix holds the prefix of tensor names for each State.
-var prefix = [...]string{fsdp.Params: "params:", fsdp.AdamM: "m:", fsdp.AdamV: "v:"}
+var prefix = [...]string{fsdp.Params: "params:", fsdp.AdamM: "m:", fsdp.AdamV: "v:", fsdp.BestParams: "best:"}
 
 // Prefixes of metadata keys, and other names.
 const (
-	firstKey = "first:" // + piece name: the piece's offset in its tensor
-	ofKey    = "of:"    // + piece name: the name of its tensor, if that differs
-	hashKey  = "hash:"  // + step: the state hash after that step
+	firstKey = "first:"      // + piece name: the piece's offset in its tensor
+	ofKey    = "of:"         // + piece name: the name of its tensor, if that differs
+	hashKey  = "hash:"       // + step: the state hash after that step
+	evalKey  = "evaluations" // a JSON list of fsdp.Evaluation
 	lossName = "loss"
 
 	tagLetters = 8 // 40 random bits
@@ -89,13 +91,7 @@ func (s *Saver) writeUnit(path string, u *fsdp.UnitPart) error {
 	var tensors []safetensors.Tensor
 	var names []string // one for each piece
 	count, metadata := map[string]int{}, map[string]string{}
-	states := func(p fsdp.Piece) []fsdp.State {
-		if p.Frozen {
-			return []fsdp.State{fsdp.Params}
-		}
-		return []fsdp.State{fsdp.Params, fsdp.AdamM, fsdp.AdamV}
-	}
-	for _, p := range u.Pieces {
+	for i, p := range u.Pieces {
 		name := p.Name
 		if count[p.Name]++; count[p.Name] > 1 {
 			name = fmt.Sprintf("%s#%d", p.Name, count[p.Name])
@@ -103,7 +99,7 @@ func (s *Saver) writeUnit(path string, u *fsdp.UnitPart) error {
 		}
 		names = append(names, name)
 		metadata[firstKey+name] = strconv.Itoa(p.First)
-		for _, s := range states(p) {
+		for _, s := range u.States(i) {
 			tensors = append(tensors, safetensors.Tensor{Name: prefix[s] + name, DType: safetensors.F32, Shape: []int{p.N}})
 		}
 	}
@@ -113,7 +109,7 @@ func (s *Saver) writeUnit(path string, u *fsdp.UnitPart) error {
 	}
 	defer w.Abort()
 	for i, p := range u.Pieces {
-		for _, state := range states(p) {
+		for _, state := range u.States(i) {
 			err := u.Values(i, state, func(at int, data []byte) error {
 				if s.Wrote != nil {
 					s.Wrote()
@@ -129,12 +125,19 @@ func (s *Saver) writeUnit(path string, u *fsdp.UnitPart) error {
 }
 
 func writeHistory(path string, p *fsdp.Part) error {
-	hashes := map[string]string{}
+	metadata := map[string]string{}
 	for _, h := range p.StepHashes {
-		hashes[hashKey+strconv.Itoa(h.Step)] = h.Hash.String()
+		metadata[hashKey+strconv.Itoa(h.Step)] = h.Hash.String()
+	}
+	if len(p.Evaluations) > 0 {
+		text, err := json.Marshal(p.Evaluations)
+		if err != nil {
+			return err
+		}
+		metadata[evalKey] = string(text)
 	}
 	losses := safetensors.Tensor{Name: lossName, DType: safetensors.F64, Shape: []int{len(p.Losses)}}
-	w, err := safetensors.Create(path, []safetensors.Tensor{losses}, hashes)
+	w, err := safetensors.Create(path, []safetensors.Tensor{losses}, metadata)
 	if err != nil {
 		return err
 	}
@@ -193,6 +196,7 @@ func ManifestHash(run Run, saved *fsdp.Saved) (string, error) {
 // Finish completes a checkpoint by writing its manifest, and removes older ones. If the checkpoint failed, it removes
 // the files instead.
 func (s *Saver) Finish(saved *fsdp.Saved) {
+	s.tag = "" // a pause may save this step again after its evaluation, and must not overwrite these files
 	step := saved.Position.Step
 	if saved.Failed != "" {
 		if err := forget(s.Dir, step); err != nil {
