@@ -133,7 +133,7 @@ func CheckPause(run RunFile, dir string) error {
 	if err != nil {
 		return err
 	}
-	return modeldir.CheckPause(dir, m)
+	return modeldir.CheckPause(dir, m, run.Train)
 }
 
 func each(list []string, check func(string) error) error {

@@ -6,6 +6,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/session"
 	"shoal/model"
+	"shoal/report"
 )
 
 // Config configures one peer. The zero value of each field selects its default.
@@ -97,9 +98,11 @@ type Config struct {
 	OnWait func(have, want int)
 	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
 	OnLost func(reason string)
-	// Progress is called after each step, and at the start of each Phase that follows training. It is never called
-	// concurrently.
+	// Progress is called after each step, and for each other Phase. It is never called concurrently.
 	Progress func(Progress)
+	// OnHistory is called before this peer's first Progress with the steps that the run has already taken. It is called
+	// again if the peer rejoins or the run goes back to a checkpoint.
+	OnHistory func(report.History)
 	// Trace is called for each timed event within a step. It may be called from several goroutines.
 	Trace func(fsdp.Event)
 	// OnLive is called once, when this peer has joined, with a handle for observing and controlling the run.
@@ -124,7 +127,7 @@ func (c *Config) session() *session.Config {
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
-		OnLost: c.OnLost, Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
+		OnLost: c.OnLost, OnHistory: c.OnHistory, Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
 	}
 	if c.Progress != nil {
 		s.Progress = func(p session.Progress) { c.Progress(Progress(p)) }

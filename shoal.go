@@ -71,7 +71,8 @@ type Phase = session.Phase
 
 const (
 	Training   Phase = session.Training
-	Evaluating Phase = session.Evaluating // on held-out samples, after the last step
+	Evaluating Phase = session.Evaluating // on held-out samples: after the last step, and as train.eval_every says
+	Evaluated  Phase = session.Evaluated  // an evaluation of train.eval_every is done; see Progress.Eval
 	Saving     Phase = session.Saving     // writing the model to Config.Out, after the evaluation
 	Pausing    Phase = session.Pausing    // writing the checkpoint of a pause; reported repeatedly
 )
@@ -84,6 +85,8 @@ type Progress struct {
 	Samples     int64   // committed since the start
 	Elapsed     time.Duration
 	Peers       int
+	LR          float64          // the step's learning rate
+	Eval        *report.StepEval // nil unless Phase is Evaluated
 }
 
 // ErrEnded is wrapped in Run's error if this peer tried to join or rejoin a run that had already ended.

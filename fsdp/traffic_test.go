@@ -79,6 +79,8 @@ func TestReceived(t *testing.T) {
 		{"fsdp, frozen", func(s *setup) { s.frozen = freezeBlocks }},
 		{"zero2, frozen", func(s *setup) { s.strategy = Zero2; s.frozen = freezeBlocks }},
 		{"ddp, frozen", func(s *setup) { s.strategy = DDP; s.frozen = freezeBlocks }},
+		{"evaluations", func(s *setup) { s.hyper.EvalEvery = 4 }},
+		{"zero2, evaluations", func(s *setup) { s.strategy, s.hyper.EvalEvery = Zero2, 4 }},
 		{"fixed16", func(s *setup) { s.hyper.Reduce = Fixed16 }},
 		{"fixed16, ddp", func(s *setup) { s.hyper.Reduce, s.strategy = Fixed16, DDP }},
 		{"fp32", func(s *setup) { s.hyper.Reduce = Float32 }},

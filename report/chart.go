@@ -5,6 +5,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -46,11 +47,28 @@ func (r *Report) curves() (raw, smooth []xy) {
 	return raw, smooth
 }
 
+// heldOut returns the held-out losses that can be drawn, thinned out to about maxPoints.
+func (r *Report) heldOut() (points []xy) {
+	every := len(r.Evals)/maxPoints + 1
+	for i, v := range r.Evals {
+		wanted := i%every == 0 || i == len(r.Evals)-1 || r.Kept != nil && v.Step == r.Kept.Step
+		if wanted && math.Abs(float64(v.Loss)) <= drawable {
+			points = append(points, xy{float64(v.Step), float64(v.Loss)})
+		}
+	}
+	return points
+}
+
+// maxMarks is the most held-out losses that get a dot each.
+const maxMarks = 50
+
 // A chart is a laid-out loss curve, as SVG paths with y pointing down. Ticks are placed in percent, so the curve can
 // stretch with the page while the labels keep their size.
 type chart struct {
 	Raw, Smooth string
-	Dot         bool // the curve is a single point
+	HeldOut     string // empty without evaluations
+	Marks, Kept string // dots on HeldOut
+	Dot         bool   // the curve is a single point
 	XTicks      []tick
 	YTicks      []tick
 }
@@ -67,7 +85,8 @@ func (r *Report) chart(width, height float64) *chart {
 		return nil
 	}
 	low, high := 0.0, 0.0
-	for _, p := range raw {
+	heldOut := r.heldOut()
+	for _, p := range slices.Concat(raw, heldOut) {
 		low, high = min(low, p.Y), max(high, p.Y)
 	}
 	if high-low < 1/drawable {
@@ -76,13 +95,24 @@ func (r *Report) chart(width, height float64) *chart {
 	yTicks := ticks(low, high, 5)
 	high = max(high, yTicks[len(yTicks)-1])
 	x0, x1 := 1.0, max(2, float64(len(r.Loss)))
+	if len(heldOut) > 0 {
+		x0 = 0
+	}
 	across := func(x float64) float64 { return (x - x0) / (x1 - x0) }
 	down := func(y float64) float64 { return (high - y) / (high - low) }
 
 	place := func(p xy) (x, y float64) { return width * across(p.X), height * down(p.Y) }
 	c := &chart{Raw: path(raw, place), Smooth: path(smooth, place), Dot: len(raw) == 1}
-	for _, x := range append([]float64{1}, ticks(1, x1, 5)...) {
-		if x >= 1 && x <= x1 && x == math.Trunc(x) {
+	c.HeldOut = path(heldOut, place)
+	for _, p := range heldOut {
+		if r.Kept != nil && p.X == float64(r.Kept.Step) {
+			c.Kept = path([]xy{p}, place)
+		} else if len(heldOut) <= maxMarks {
+			c.Marks += path([]xy{p}, place)
+		}
+	}
+	for _, x := range append([]float64{x0}, ticks(1, x1, 5)...) {
+		if x >= x0 && x <= x1 && x == math.Trunc(x) {
 			c.XTicks = append(c.XTicks, tick{100 * across(x), tickLabel(x)})
 		}
 	}

@@ -32,6 +32,9 @@ type Report struct {
 	Loss              Losses            `json:"loss"`         // mean loss of each step's global batch
 	LossUnit          string            `json:"loss_unit"`    // PerToken or PerLabel
 	Eval              *Eval             `json:"eval"`         // nil if nothing was held out
+	Evals             []StepEval        `json:"evals"`        // the evaluations of train.eval_every
+	Kept              *StepEval         `json:"kept"`         // with train.keep: best, the step whose model is kept
+	EvalSeconds       float64           `json:"eval_seconds"` // time spent on Evals; not part of WallSeconds
 	StateHash         string            `json:"state_hash"`   // hash of the final parameters, in hex
 	Tainted           bool              `json:"tainted"`      // steps may have been computed with a broken peer's state
 	StepHashes        map[string]string `json:"step_hashes"`  // state hashes by step number
@@ -188,6 +191,7 @@ func (r Report) JSON() ([]byte, error) {
 	for i := range r.Peers {
 		r.Peers[i].Timeline = append([]Span{}, r.Peers[i].Timeline...)
 	}
+	r.Evals = append([]StepEval{}, r.Evals...)
 	r.Views = append([]View{}, r.Views...)
 	r.Faults = append([]Fault{}, r.Faults...)
 	for i := range r.Views {

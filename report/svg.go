@@ -43,6 +43,16 @@ func (r *Report) lossSVG() []byte {
 			`stroke-linejoin="round" stroke-linecap="round"/>`
 		line(curve, c.Raw, "#9AD0D9", 1)
 		line(curve, c.Smooth, "#0B7285", width)
+		if c.HeldOut != "" {
+			line(curve, c.HeldOut, "#E8890C", 2)
+			line(curve, c.Marks, "#E8890C", 6)
+			line(curve, c.Kept, "#C2336B", 11)
+			line(`<text x="%d" y="-16" fill="#0B7285">training</text>`, plotWidth-130)
+			line(`<text x="%d" y="-16" fill="#E8890C">held out</text>`, plotWidth-68)
+		}
+		if c.Kept != "" {
+			line(`<text x="%d" y="-16" fill="#C2336B">kept</text>`, plotWidth-14)
+		}
 	}
 	line(`</g></svg>`)
 	return b.Bytes()

@@ -266,6 +266,18 @@ func TestWriteErrors(t *testing.T) {
 	}
 }
 
+func TestHeldOutCurve(t *testing.T) {
+	r := Report{Loss: Losses{1, 1, 1, 1},
+		Evals: []StepEval{{Loss: 4}, {Step: 2, Loss: 1}, {Step: 3, Loss: Number(math.NaN())}, {Step: 4, Loss: 2}}}
+	r.Kept = &r.Evals[1]
+	if c := r.chart(4, 4); c.HeldOut != "M0.0 0.0L2.0 3.0L4.0 2.0" || c.Kept != "M2.0 3.0L2.0 3.0" {
+		t.Errorf("the chart is %+v", c)
+	}
+	if page, err := r.HTML(); err != nil || !strings.Contains(string(page), "kept: step 2, loss 1.0") {
+		t.Errorf("the page doesn't name the step that is kept: %v", err)
+	}
+}
+
 func TestTicks(t *testing.T) {
 	for _, c := range []struct {
 		lo, hi float64

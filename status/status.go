@@ -22,6 +22,9 @@ type Status struct {
 	SamplesPerSecond float64       `json:"samples_per_second"` // over the last ten seconds; 0 if not known yet
 	Retries          int           `json:"retries"`            // attempts repeated with different exponents
 
+	Eval     *report.StepEval `json:"eval"`      // the latest evaluation of train.eval_every; nil before the first
+	BestEval *report.StepEval `json:"best_eval"` // the one with the lowest loss; nil until a loss is finite
+
 	Generation uint64 `json:"generation"` // the log's generation: how often the run was recovered
 	View       uint64 `json:"view"`       // number of the current view
 	Fence      uint64 `json:"fence"`      // index of the log entry that began the current attempt

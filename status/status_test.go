@@ -20,6 +20,7 @@ func example() *Status {
 		Version: Version, RunID: "5f0c" + strings.Repeat("9a", 30), Name: "digits", Strategy: "fsdp", PID: 4242,
 		Peer: "12D3KooWAAAAAAA1",
 		Step: 120, Steps: 450, Loss: 1.23456, Samples: 7680, SamplesAdded: 640, SamplesPerSecond: 312.4, Retries: 2,
+		Eval: &report.StepEval{Step: 100, Loss: 1.4}, BestEval: &report.StepEval{Step: 50, Loss: 1.375},
 		View: 7, Fence: 431, Applied: 431, Leader: "12D3KooWAAAAAAA1", Survives: 0, Redundancy: 0, Wanted: 1, Voters: 3,
 		Members: []Member{
 			{ID: 1, Peer: "12D3KooWAAAAAAA1", Kind: "daemon", Rank: 0, Voter: true, Owned: 3 << 20, BackedUp: 2 << 20,

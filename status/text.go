@@ -38,6 +38,9 @@ func (s *Status) Write(w io.Writer) error {
 	paragraph(&b, "run", fmt.Sprintf("%s  %s", s.Name, cut(s.RunID, 16)))
 	paragraph(&b, "here", fmt.Sprintf("peer %s, process %d", short(s.Peer), s.PID))
 	paragraph(&b, "step", s.progress())
+	if s.Eval != nil {
+		paragraph(&b, "held out", s.heldOut())
+	}
 	paragraph(&b, "view", s.mesh())
 	paragraph(&b, "survives", s.Survival())
 	if text := s.Data(); text != "" && s.InView() > 1 {
@@ -92,11 +95,7 @@ func (s *Status) progress() string {
 	if s.Step == 0 {
 		return fmt.Sprintf("0 of %d", s.Steps)
 	}
-	loss := fmt.Sprintf("%.4f", float64(s.Loss))
-	if v := float64(s.Loss); math.IsNaN(v) || math.IsInf(v, 0) {
-		loss = "not finite"
-	}
-	text := fmt.Sprintf("%d of %d, loss %s", s.Step, s.Steps, loss)
+	text := fmt.Sprintf("%d of %d, loss %s", s.Step, s.Steps, lossText(s.Loss))
 	if s.SamplesPerSecond > 0 {
 		text += fmt.Sprintf(", %.0f samples/s", s.SamplesPerSecond)
 	}
@@ -104,6 +103,21 @@ func (s *Status) progress() string {
 		text += fmt.Sprintf(", %d retr%s", s.Retries, map[bool]string{true: "y", false: "ies"}[s.Retries == 1])
 	}
 	return text
+}
+
+func (s *Status) heldOut() string {
+	text := fmt.Sprintf("loss %s at step %d", lossText(s.Eval.Loss), s.Eval.Step)
+	if best := s.BestEval; best != nil && best.Step != s.Eval.Step {
+		text += fmt.Sprintf(", lowest %s at step %d", lossText(best.Loss), best.Step)
+	}
+	return text
+}
+
+func lossText(loss report.Number) string {
+	if v := float64(loss); math.IsNaN(v) || math.IsInf(v, 0) {
+		return "not finite"
+	}
+	return fmt.Sprintf("%.4f", float64(loss))
 }
 
 func (s *Status) mesh() string {

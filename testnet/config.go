@@ -11,6 +11,7 @@ import (
 	"shoal/internal/device"
 	"shoal/internal/setting"
 	"shoal/internal/sysinfo"
+	"shoal/report"
 )
 
 // Config describes the peers to start and what they train.
@@ -56,6 +57,8 @@ type Config struct {
 	// surviving peer. Callbacks never run concurrently.
 	OnWait   func(have, want int)
 	Progress func(shoal.Progress)
+	// OnHistory is called at least once before the first Progress; see shoal.Config.OnHistory.
+	OnHistory func(report.History)
 	// OnNotice receives messages for the user. It may be nil.
 	OnNotice func(text string)
 	// Verbose receives the logs of all peers. Nil turns logging off.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/report"
 	"shoal/swarm"
 )
 
@@ -26,6 +27,8 @@ type event struct {
 	At     *atEvent      `json:"at,omitempty"`
 	View   *Standing     `json:"view,omitempty"`
 	Paused *pausedEvent  `json:"paused,omitempty"`
+
+	History *report.History `json:"history,omitempty"`
 }
 
 // pausedEvent is a shoal.PausedError.
@@ -64,6 +67,9 @@ type stepEvent struct {
 	Elapsed time.Duration `json:"elapsed_ns"`
 	Peers   int           `json:"peers"`
 	Wall    int64         `json:"wall_ns"` // Unix time at which the event was sent
+
+	LR   float64          `json:"lr,omitempty"`
+	Eval *report.StepEval `json:"eval,omitempty"`
 }
 
 // Events writes a child's events. Its methods may be called from any goroutine. Most ignore write errors: a write fails
@@ -110,12 +116,15 @@ func (e *Events) Wait(have, want int) { _ = e.tell(event{Wait: &waitEvent{have, 
 // Progress sends the result of a step.
 func (e *Events) Progress(p shoal.Progress) {
 	s := stepEvent{Phase: p.Phase, Step: p.Step, Steps: p.Steps, Samples: p.Samples, Elapsed: p.Elapsed, Peers: p.Peers,
-		Wall: time.Now().UnixNano()}
+		Wall: time.Now().UnixNano(), LR: p.LR, Eval: p.Eval}
 	if !math.IsNaN(p.Loss) && !math.IsInf(p.Loss, 0) {
 		s.Loss = &p.Loss
 	}
 	_ = e.tell(event{Step: &s})
 }
+
+// history sends the steps before this peer's first.
+func (e *Events) history(h report.History) { _ = e.tell(event{History: &h}) }
 
 // Notice sends a message for the user.
 func (e *Events) Notice(text string) { _ = e.tell(event{Notice: text}) }
@@ -142,7 +151,7 @@ func (e *Events) tell(ev event) error {
 
 func (s *stepEvent) progress() shoal.Progress {
 	p := shoal.Progress{Phase: s.Phase, Step: s.Step, Steps: s.Steps, Loss: math.NaN(), Samples: s.Samples,
-		Elapsed: s.Elapsed, Peers: s.Peers}
+		Elapsed: s.Elapsed, Peers: s.Peers, LR: s.LR, Eval: s.Eval}
 	if s.Loss != nil {
 		p.Loss = *s.Loss
 	}

@@ -38,9 +38,10 @@ type peerState struct {
 	standing Standing
 	seen     time.Time // when standing arrived
 	commits  []commit
-	began    time.Time  // when it was started
-	by       *peerState // the peer whose link it used; nil for the first peer
-	due      time.Time  // deadline for leaving; zero if there is none
+	ahead    []*stepEvent // see show
+	began    time.Time    // when it was started
+	by       *peerState   // the peer whose link it used; nil for the first peer
+	due      time.Time    // deadline for leaving; zero if there is none
 }
 
 // commit is a step that a peer knows to be final.
@@ -77,7 +78,7 @@ type network struct {
 	lost       []*peerState // peers that failed after the last step
 	changed    time.Time    // when a peer was last started or signalled
 	step       int          // the latest step that any peer committed
-	shown      int          // the latest step passed to cfg.Progress
+	shown      int          // the order of the latest event passed to cfg.Progress
 }
 
 // timed is a scheduled action.
@@ -310,6 +311,8 @@ func (n *network) handleEvent(t peerEvent) error {
 		}
 	case e.At != nil:
 		return n.reached(p, e.At)
+	case e.History != nil && n.cfg.OnHistory != nil && n.shown == 0:
+		n.cfg.OnHistory(*e.History)
 	case e.Step != nil:
 		return n.stepped(p, e.Step)
 	case p == n.speaker() && e.Notice != "" && n.cfg.OnNotice != nil:
@@ -326,10 +329,7 @@ func (n *network) stepped(p *peerState, e *stepEvent) error {
 		p.commits = append(p.commits, commit{e.Step, e.Samples, e.Wall})
 		n.step = max(n.step, e.Step)
 	}
-	if p == n.speaker() && n.cfg.Progress != nil && (e.Phase != shoal.Training || e.Step > n.shown) {
-		n.shown = max(n.shown, e.Step)
-		n.cfg.Progress(e.progress())
-	}
+	n.show(p, e)
 	return n.joins()
 }
 

@@ -63,6 +63,9 @@ func (v *view) watch(cfg *shoal.Config) {
 	cfg.OnNotice = func(text string) { v.post(textMessage{"notice", text}) }
 	cfg.Progress = func(p shoal.Progress) {
 		v.setState(computing, "")
+		if p.Step == 0 { // an evaluation before the first step
+			return
+		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.at, v.news = p, true

@@ -149,20 +149,25 @@ func (d *display) Wait(have, want int) {
 	d.waiting()
 }
 
-// phases describes the phases that follow the last step.
+// phases describes the phases without steps.
 var phases = map[shoal.Phase]string{
 	shoal.Evaluating: "evaluating on held-out samples",
 	shoal.Saving:     "writing the model",
 	shoal.Pausing:    "saving a checkpoint",
 }
 
-// Progress shows a committed step, or the phase that the run is in.
+// Progress shows a committed step, an evaluation, or the phase that the run is in.
 func (d *display) Progress(p shoal.Progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if p.Eval != nil {
+		d.shown = p.Phase
+		d.replaceLive(evalLine(p))
+		return
+	}
 	if text := phases[p.Phase]; text != "" {
 		if p.Phase != d.shown { // a phase may be reported more than once
-			d.phase(text)
+			d.phase(text, p.Phase == shoal.Evaluating && p.Step > 0 && p.Step < p.Steps)
 		}
 		d.shown = p.Phase
 		return
@@ -180,16 +185,32 @@ func (d *display) Progress(p shoal.Progress) {
 	}
 }
 
-// phase starts a line for a phase without steps. On a terminal the line shows the elapsed time.
-func (d *display) phase(text string) {
-	d.endLive()
+// phase starts a line for a phase without steps. On a terminal the line shows the elapsed time. A phase that recurs
+// between steps only borrows the live line.
+func (d *display) phase(text string, recurs bool) {
+	if !recurs {
+		d.endLive()
+	}
 	if d.width() == 0 {
-		fmt.Fprintln(d.w, text)
+		if !recurs {
+			fmt.Fprintln(d.w, text)
+		}
 		return
 	}
 	begin := d.now()
 	d.waiting = func() { d.draw(fmt.Sprintf("%s, %d s", text, int(d.now().Sub(begin).Seconds()))) }
 	d.waiting()
+}
+
+// replaceLive prints a permanent line in place of the live line.
+func (d *display) replaceLive(text string) {
+	d.waiting = nil
+	if d.width() == 0 {
+		fmt.Fprintln(d.w, text)
+		return
+	}
+	d.draw(text)
+	d.endLive()
 }
 
 // draw replaces the live line. A cursor that reaches the last column would make some terminals scroll.

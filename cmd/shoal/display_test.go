@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/report"
 )
 
 // stopClock returns a display with the given width (0 for a pipe) and a clock that the test controls.
@@ -118,6 +119,22 @@ func TestDisplayOnTerminal(t *testing.T) {
 	}
 	if !strings.Contains(out.String(), "1 of 3 peers, waiting 12 s") {
 		t.Error("the waiting time was not shown")
+	}
+}
+
+// An evaluation between two steps leaves exactly one line.
+func TestDisplayOfEvaluation(t *testing.T) {
+	for _, width := range []int{0, 80} {
+		d, out, _ := stopClock(t, width)
+		p := step(50)
+		p.Phase = shoal.Evaluating
+		d.Progress(p)
+		p.Phase, p.Eval = shoal.Evaluated, &report.StepEval{Step: 50, Loss: 1.25, Accuracy: 0.5}
+		d.Progress(p)
+		const want = "step 50/450  held-out loss 1.2500  accuracy 50.00%\n"
+		if got := out.String(); strings.Count(got, "\n") != 1 || !strings.HasSuffix(got, want) {
+			t.Errorf("width %d: shown %q", width, got)
+		}
 	}
 }
 

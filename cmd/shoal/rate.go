@@ -47,11 +47,7 @@ func (r *rate) speed() (samples, steps float64, known bool) {
 
 // progressLine formats p in fewer than 80 columns.
 func progressLine(p shoal.Progress, r *rate) string {
-	loss := fmt.Sprintf("%.4f", p.Loss)
-	if math.IsNaN(p.Loss) || math.IsInf(p.Loss, 0) {
-		loss = "not finite"
-	}
-	line := fmt.Sprintf("step %d/%d  loss %s", p.Step, p.Steps, loss)
+	line := fmt.Sprintf("step %d/%d  loss %s", p.Step, p.Steps, lossText(p.Loss))
 	samples, steps, known := r.speed()
 	if known {
 		line += fmt.Sprintf("  %.0f samples/s", samples)
@@ -62,6 +58,19 @@ func progressLine(p shoal.Progress, r *rate) string {
 		line += "  " + clock(left) + " left"
 	}
 	return line
+}
+
+// evalLine formats the evaluation in p.
+func evalLine(p shoal.Progress) string {
+	return fmt.Sprintf("step %d/%d  held-out loss %s  accuracy %.2f%%",
+		p.Step, p.Steps, lossText(float64(p.Eval.Loss)), 100*p.Eval.Accuracy)
+}
+
+func lossText(loss float64) string {
+	if math.IsNaN(loss) || math.IsInf(loss, 0) {
+		return "not finite"
+	}
+	return fmt.Sprintf("%.4f", loss)
 }
 
 // counted returns n followed by the singular or plural of what.

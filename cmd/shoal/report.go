@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 
 	"shoal"
@@ -70,12 +71,17 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples count from there\n",
 			r.ResumedStep)
 	}
-	fmt.Fprintf(&b, "time        %.1f s, %.0f samples/s\n", r.WallSeconds, r.SamplesPerSecond)
+	fmt.Fprintf(&b, "time        %.1f s, %.0f samples/s", r.WallSeconds, r.SamplesPerSecond)
+	if r.EvalSeconds > 0 {
+		fmt.Fprintf(&b, ", plus %.1f s for evaluations", r.EvalSeconds)
+	}
+	fmt.Fprintln(&b)
 	if p := r.Plan; p != nil && p.Step != nil {
 		fmt.Fprintf(&b, "plan        a step took %s instead of %s: %+.0f%%; bytes %+.1f%%, memory %+.1f%%\n",
 			seconds(p.Step.Measured), seconds(p.Step.Planned), 100*p.Step.Off(), 100*p.Received.Off(), 100*p.Rest.Off())
 	}
 	fmt.Fprintf(&b, "state hash  %s\n", r.StateHash)
+	printKept(&b, r)
 	if r.Tainted {
 		fmt.Fprintf(&b, "warning     %s\n", r.Warning())
 	}
@@ -84,4 +90,20 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 	}
 	_, err := a.stdout.Write(b.Bytes())
 	return unlessGone(err)
+}
+
+// printKept says which step train.keep: best has chosen.
+func printKept(w io.Writer, r *shoal.Report) {
+	k := r.Kept
+	if k == nil {
+		return
+	}
+	fmt.Fprintf(w, "kept        step %d, with the lowest held-out loss: %.4f, accuracy %.2f%%\n",
+		k.Step, float64(k.Loss), 100*k.Accuracy)
+	if k.Step != r.Steps {
+		fmt.Fprintf(w, "its hash    %s\n", k.StateHash)
+	}
+	if k.Step == 0 {
+		fmt.Fprintln(w, "warning     training didn't help, so the model is unchanged: try a lower train.lr")
+	}
 }

@@ -1,8 +1,11 @@
 package metrics
 
 import (
+	"math"
+
 	"github.com/prometheus/client_golang/prometheus"
 
+	"shoal/report"
 	"shoal/status"
 )
 
@@ -27,6 +30,12 @@ var fromStatus = []metric{
 	gauge("shoal_steps", "Total steps in the run.", func(s *status.Status) float64 { return float64(s.Steps) }),
 	gauge("shoal_loss", "Mean loss of the last committed step; missing while it is not finite.",
 		func(s *status.Status) float64 { return float64(s.Loss) }),
+	gauge("shoal_eval_loss", "Held-out loss of the latest evaluation.",
+		ofEval(func(v *report.StepEval) float64 { return float64(v.Loss) })),
+	gauge("shoal_eval_accuracy", "Held-out accuracy of the latest evaluation, from 0 to 1.",
+		ofEval(func(v *report.StepEval) float64 { return v.Accuracy })),
+	gauge("shoal_eval_step", "Step of the latest evaluation.",
+		ofEval(func(v *report.StepEval) float64 { return float64(v.Step) })),
 	counter("shoal_samples_total", "Samples that the run has committed since this peer joined.",
 		func(s *status.Status) float64 { return float64(s.SamplesAdded) }),
 	gauge("shoal_samples_per_second", "Samples per second of the whole run over the last ten seconds.",
@@ -75,6 +84,16 @@ func gauge(name, help string, value func(*status.Status) float64) metric {
 
 func counter(name, help string, value func(*status.Status) float64) metric {
 	return metric{describe(name, help), prometheus.CounterValue, value}
+}
+
+// ofEval reads a value from the latest evaluation. It gives NaN before the first.
+func ofEval(value func(*report.StepEval) float64) func(*status.Status) float64 {
+	return func(s *status.Status) float64 {
+		if s.Eval == nil {
+			return math.NaN()
+		}
+		return value(s.Eval)
+	}
 }
 
 // own returns this peer's entry in s.Members, or the zero value if it has not joined yet.

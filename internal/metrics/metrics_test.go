@@ -24,7 +24,7 @@ import (
 func example() status.Status {
 	return status.Status{
 		RunID: "5f0c", Name: "digits", Peer: "me", Step: 120, Steps: 450, Loss: 1.25, Samples: 99680, SamplesAdded: 7680,
-		SamplesPerSecond: 312.5, Retries: 2,
+		SamplesPerSecond: 312.5, Retries: 2, Eval: &report.StepEval{Step: 100, Loss: 1.5, Accuracy: 0.75},
 		View: 7, Applied: 431, Leader: "me", Survives: 1, Redundancy: 1, Wanted: 2, Voters: 3, Streams: 12, Connections: 3,
 		Members: []status.Member{{Peer: "other", Rank: 0, ToFill: 4},
 			{Peer: "me", Rank: 1, Owned: 300, BackedUp: 200, ToFill: 5}, {Peer: "new", Rank: -1}},
@@ -80,7 +80,7 @@ func TestScrape(t *testing.T) {
 		"shoal_step 120", "shoal_steps 450", "shoal_loss 1.25", "shoal_samples_total 7680",
 		"shoal_samples_per_second 312.5", "shoal_retries_total 2",
 		"shoal_view 7", "shoal_generation 0", "shoal_applied_entries 431", "shoal_members 2", "shoal_voters 3",
-		"shoal_leader 1",
+		"shoal_leader 1", "shoal_eval_loss 1.5", "shoal_eval_accuracy 0.75", "shoal_eval_step 100",
 		"shoal_survivable_deaths 1", "shoal_redundancy 1", "shoal_redundancy_wanted 2", "shoal_fills_left 9",
 		"shoal_waiting_for_peers 1", "shoal_stuck 1",
 		"shoal_owned_bytes 300", "shoal_backed_up_bytes 200", "shoal_open_streams 12", "shoal_open_connections 3",

@@ -11,6 +11,7 @@ import (
 	"shoal/internal/sysinfo"
 	"shoal/model"
 	"shoal/report"
+	"shoal/runfile"
 )
 
 // Check checks before training that the model's files can be written to dir. It also removes temporary files left by
@@ -52,9 +53,13 @@ func checkRoom(dir, what string, need int64) error {
 }
 
 // CheckPause creates dir and checks that a checkpoint of the model fits in it.
-func CheckPause(dir string, m model.Model) error {
+func CheckPause(dir string, m model.Model, train runfile.Train) error {
 	if _, err := durable.MakeFolder(dir); err != nil {
 		return err
 	}
-	return checkRoom(dir, "a checkpoint", 3*modelBytes(m)) // the parameters and AdamW's two moments
+	copies := int64(3) // the parameters and AdamW's two moments
+	if train.Keep == "best" {
+		copies++
+	}
+	return checkRoom(dir, "a checkpoint", copies*modelBytes(m))
 }

@@ -102,6 +102,7 @@ func withParameters(ctx context.Context, t *task.Task, dev kernel.Device,
 	read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
 	c := t.EngineConfig()
 	c.Hyper.Steps, c.Device, c.Initial = 0, dev, read
+	c.Hyper.EvalEvery, c.Hyper.KeepBest = 0, false
 	d := t.NewDecider()
 	d.Hyper = c.Hyper
 	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)

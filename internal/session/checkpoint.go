@@ -56,6 +56,7 @@ func (s *session) openCheckpoints(ctx context.Context) error {
 	}
 	switch {
 	case len(entries) == 0 && s.cfg.Resume:
+		s.task.FirstID = checkpoint.FirstID(dir) // an earlier start may have died before its first checkpoint
 		s.notice("there is no checkpoint in %s: the run starts from scratch", dir)
 		return nil
 	case len(entries) == 0:

@@ -9,6 +9,7 @@ import (
 	"shoal/internal/modeldir"
 	"shoal/internal/task"
 	"shoal/model"
+	"shoal/report"
 	"shoal/runfile"
 	"shoal/swarm"
 )
@@ -35,11 +36,12 @@ type Config struct {
 
 	OnSelf, OnLink, OnOwnLink, OnNotice, OnLost func(string)
 
-	OnWait   func(have, want int)
-	Progress func(Progress)
-	Trace    func(fsdp.Event)
-	OnLive   func(*Live)
-	Log      *slog.Logger
+	OnWait    func(have, want int)
+	Progress  func(Progress)
+	OnHistory func(report.History)
+	Trace     func(fsdp.Event)
+	OnLive    func(*Live)
+	Log       *slog.Logger
 
 	At    func(fsdp.Point)
 	Slow  float64
@@ -61,6 +63,8 @@ type Progress struct {
 	Samples     int64
 	Elapsed     time.Duration
 	Peers       int
+	LR          float64
+	Eval        *report.StepEval
 }
 
 // Phase is what a run is currently doing.
@@ -70,6 +74,7 @@ type Phase string
 const (
 	Training   Phase = "training"
 	Evaluating Phase = "evaluating"
+	Evaluated  Phase = "evaluated"
 	Saving     Phase = "saving"
 	Pausing    Phase = "pausing"
 )

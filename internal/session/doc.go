@@ -12,7 +12,8 @@
 //	join.go        starting or joining the run's log
 //	membership.go  training, rolling back and leaving
 //	engine.go      creating the engine
-//	report.go      progress and the final report
+//	progress.go    recording and announcing steps and evaluations
+//	report.go      the final report
 //
 // Adapters between the packages:
 //
@@ -29,7 +30,7 @@
 //	keep.go        which peer keeps the trained model
 //	chunks.go      serving and fetching the training data
 //	parent.go      serving and fetching the model that the run starts from
-//	history.go     past losses and views, which late joiners fetch
+//	history.go     past losses, evaluations and views, which late joiners fetch
 //
 // Information for the caller:
 //

@@ -25,7 +25,7 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 		cfg.Export = s.out.Add
 	}
 	cfg.Backups = s.task.Backups()
-	cfg.Trace, cfg.Stats, cfg.At = s.cfg.Trace, s.reportRow, s.cfg.At
+	cfg.Trace, cfg.Stats = s.cfg.Trace, s.reportRow
 	if err := s.configureSaving(&cfg, first.Payload != nil); err != nil {
 		return nil, err
 	}
@@ -36,7 +36,8 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 		return nil, err
 	}
 	cfg.ActivationBudget = s.activationLimit(&cfg)
-	cfg.Progress = s.progress()
+	progress := s.newProgress(cfg.Hyper)
+	cfg.Progress, cfg.At = progress.decided, progress.at
 	cfg.Computed = s.live.computed
 	return s.startEngine(ctx, cfg)
 }
@@ -60,10 +61,12 @@ func (s *session) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm
 			s.history.setUnknown(step)
 		}
 		s.history.addView(first.View, step)
+		s.history.addEvaluation(last.Evaluation) // the member that answered may not have applied it yet
 	} else if r := cfg.Resume; r != nil {
-		s.history.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Views: s.history.copy().Views})
+		s.history.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Evaluations: r.Evaluations,
+			Views: s.history.copy().Views})
 	}
 	p := s.history.copy()
-	cfg.Losses, cfg.StepHashes = p.Losses, p.StepHashes
+	cfg.Losses, cfg.StepHashes, cfg.Evaluations = p.Losses, p.StepHashes, p.Evaluations
 	return nil
 }

@@ -28,10 +28,11 @@ type history struct {
 
 // past is a whole history, or one part of it as sent in JSON. Losses has one element per committed step.
 type past struct {
-	Losses     report.Losses   `json:"losses"`
-	StepHashes []fsdp.StepHash `json:"step_hashes"`
-	Views      []report.View   `json:"views"`
-	Samples    int64           `json:"samples"` // in all committed steps, including those after this part
+	Losses      report.Losses     `json:"losses"`
+	StepHashes  []fsdp.StepHash   `json:"step_hashes"`
+	Evaluations []fsdp.Evaluation `json:"evaluations,omitempty"`
+	Views       []report.View     `json:"views"`
+	Samples     int64             `json:"samples"` // in all committed steps, including those after this part
 }
 
 // position is a position in a history: a number of steps and a view number.
@@ -62,6 +63,15 @@ func (h *history) addStep(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepH
 	}
 	h.Losses, h.StepHashes = losses, hashes
 	h.Samples += o.Samples
+}
+
+// addEvaluation adds an evaluation, unless it is nil or already there.
+func (h *history) addEvaluation(v *fsdp.Evaluation) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if n := len(h.Evaluations); v != nil && (n == 0 || h.Evaluations[n-1].Step < v.Step) {
+		h.Evaluations = append(h.Evaluations, *v)
+	}
 }
 
 // addView adds a view whose first step is step.
@@ -153,7 +163,7 @@ func (h *history) copy() past {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return past{Losses: slices.Clone(h.Losses), StepHashes: slices.Clone(h.StepHashes),
-		Views: slices.Clone(h.Views), Samples: h.Samples}
+		Evaluations: slices.Clone(h.Evaluations), Views: slices.Clone(h.Views), Samples: h.Samples}
 }
 
 // encode answers an encoded request for a part of the history. It returns nil if this peer can't answer.
@@ -185,6 +195,11 @@ func (h *history) part(k partRequest) (p past, ok bool) {
 	for _, s := range h.StepHashes {
 		if (s.Step > k.Steps || k.Steps == 0) && s.Step <= end {
 			p.StepHashes = append(p.StepHashes, s)
+		}
+	}
+	for _, v := range h.Evaluations { // each travels with the step that follows it
+		if v.Step >= k.Steps && v.Step < end {
+			p.Evaluations = append(p.Evaluations, v)
 		}
 	}
 	for _, v := range h.Views {
@@ -272,6 +287,14 @@ func (p *past) add(next *past, most position) (more bool, err error) {
 		return false, fmt.Errorf("got %d steps and %d hashes, but the run has had %d steps",
 			n, len(next.StepHashes), most.Steps)
 	}
+	from := len(p.Losses)
+	for _, v := range next.Evaluations {
+		if v.Step < from || v.Step >= len(p.Losses)+len(next.Losses) {
+			return false, fmt.Errorf("got the evaluation of step %d out of order", v.Step)
+		}
+		from = v.Step + 1
+	}
+	p.Evaluations = append(p.Evaluations, next.Evaluations...)
 	p.Losses = append(p.Losses, next.Losses...)
 	p.StepHashes = append(p.StepHashes, next.StepHashes...)
 	p.Views = append(p.Views, next.Views...)

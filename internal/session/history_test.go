@@ -74,6 +74,9 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 	var want past
 	for i := range steps {
 		want.Losses = append(want.Losses, math.Sqrt(float64(i)))
+		if i%1024 == 0 {
+			want.Evaluations = append(want.Evaluations, fsdp.Evaluation{Step: i, Sum: int64(i)})
+		}
 		if i%100 == 0 {
 			want.StepHashes = append(want.StepHashes, fsdp.StepHash{Step: i, Hash: fsdp.Hash{byte(i)}})
 		}
@@ -84,7 +87,7 @@ func TestLongHistoryIsToldInParts(t *testing.T) {
 	}
 	want.Samples = 12345
 	h.set(past{Losses: slices.Clone(want.Losses), StepHashes: slices.Clone(want.StepHashes),
-		Views: slices.Clone(want.Views), Samples: want.Samples})
+		Evaluations: slices.Clone(want.Evaluations), Views: slices.Clone(want.Views), Samples: want.Samples})
 	parts, most := 0, 0
 	tell := func(ask []byte) ([]byte, error) {
 		b := h.encode(ask)

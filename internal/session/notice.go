@@ -52,4 +52,7 @@ func (s *session) tellData() {
 			s.notice("%s", text)
 		}
 	}
+	if s.task.Run.Train.EvalEvery > 0 && s.task.Eval == nil {
+		s.notice("no samples are held out, so train.eval_every has no effect and the last step's model is kept")
+	}
 }

@@ -49,7 +49,7 @@ func (l *Live) CheckPause(dir string) error {
 	if s == nil {
 		return nil
 	}
-	return modeldir.CheckPause(dir, s.task.Model)
+	return modeldir.CheckPause(dir, s.task.Model, s.task.Run.Train)
 }
 
 // paused returns the partial report and the PausedError of a paused run.

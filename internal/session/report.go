@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/sysinfo"
@@ -16,44 +15,6 @@ import (
 	"shoal/report"
 	"shoal/swarm/member"
 )
-
-// progress returns the engine's callback for outcomes. It records each step and calls Config.Progress. After the last
-// step it also announces the next phase.
-func (s *session) progress() func(*fsdp.Outcome, []float64, []fsdp.StepHash) {
-	p := Progress{Phase: Training, Steps: s.task.Run.Train.Steps}
-	p.Samples = s.history.copy().Samples
-	start := time.Now()
-	tell := func(phase Phase) {
-		if s.cfg.Progress != nil {
-			p.Phase, p.Elapsed, p.Peers = phase, time.Since(start), len(s.view.Load().Members)
-			s.cfg.Progress(p)
-		}
-	}
-	s.tellPausing = func() { tell(Pausing) }
-	if s.out != nil {
-		s.out.OnStart = func() { tell(Saving) }
-	}
-	return func(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
-		if o.Kind == fsdp.EntryRetry {
-			s.live.retried()
-		}
-		if o.Kind != fsdp.EntryCommit {
-			return
-		}
-		if o.Skipped {
-			s.cfg.Log.Warn("step without an update: its gradient is not finite", "step", o.Step+1, "in a row", o.Bad)
-		}
-		s.history.addStep(o, losses, hashes)
-		p.Step, p.Loss = o.Step+1, o.Loss
-		p.Samples += o.Samples
-		s.live.committed(p.Step, p.Samples, o.Samples, p.Loss)
-		s.fetchAhead(p.Step)
-		tell(Training)
-		if p.Step == p.Steps && s.task.Eval != nil {
-			tell(Evaluating)
-		}
-	}
-}
 
 // reportRow returns this peer's row of the report, encoded for the other members.
 func (s *session) reportRow(res *fsdp.Result) []byte {
@@ -115,6 +76,7 @@ func (s *session) report(res *fsdp.Result) *report.Report {
 	if res.EvalCount > 0 {
 		r.Eval = &report.Eval{Accuracy: float64(res.Correct) / float64(res.EvalCount), Loss: report.Number(res.EvalLoss)}
 	}
+	r.Evals, r.Kept, r.EvalSeconds = stepEvals(res.Evaluations), stepEval(res.Best), res.Evaluating.Seconds()
 	r.Views = s.history.copy().Views
 	r.Tainted = slices.ContainsFunc(r.Views, func(v report.View) bool {
 		return strings.HasSuffix(v.Reason, member.Tainted)

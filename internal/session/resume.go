@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Ent
 				}
 			}
 			s.checkpoint, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
+			s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
 			s.notice("resuming from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
 			return nil
 		}

@@ -37,7 +37,12 @@ func (s *session) configureSaving(cfg *fsdp.Config, late bool) error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
-	cfg.Resume = &fsdp.Resume{Position: s.task.Resume.Position, Read: c.Read, Losses: losses, StepHashes: hashes}
+	evaluations, err := c.Evaluations()
+	if err != nil {
+		return fmt.Errorf("checkpoint: %w", err)
+	}
+	cfg.Resume = &fsdp.Resume{Position: s.task.Resume.Position, Read: c.Read, Losses: losses, StepHashes: hashes,
+		Evaluations: evaluations}
 	return nil
 }
 

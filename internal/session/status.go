@@ -31,6 +31,8 @@ type Live struct {
 	own      int64           // samples computed by this peer
 	added    int64           // samples committed since this peer joined; never decreases
 	retry    int             // retries since this peer joined
+
+	eval, best *report.StepEval // the latest evaluation and the one with the lowest loss; never modified
 	membership
 }
 
@@ -95,6 +97,26 @@ func (l *Live) committed(step int, samples, added int64, loss float64) {
 	l.seen = l.seen[drop:]
 }
 
+// evaluated records an evaluation.
+func (l *Live) evaluated(v report.StepEval) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.eval = &v
+	if !math.IsNaN(float64(v.Loss)) && (l.best == nil || v.Loss < l.best.Loss) {
+		l.best = &v
+	}
+}
+
+// resetEvals replaces the recorded evaluations.
+func (l *Live) resetEvals(evals []report.StepEval) {
+	l.mu.Lock()
+	l.eval, l.best = nil, nil
+	l.mu.Unlock()
+	for _, v := range evals {
+		l.evaluated(v)
+	}
+}
+
 // computed counts the samples that this peer computed in a committed step.
 func (l *Live) computed(samples int64) {
 	l.mu.Lock()
@@ -126,7 +148,7 @@ func (l *Live) Status() status.Status {
 	l.mu.Lock()
 	s, node, lacks := l.base, l.node, l.dataWait
 	s.Step, s.Samples, s.Loss, s.Retries = l.now.step, l.now.samples, report.Number(l.now.loss), l.retry
-	s.SamplesAdded = l.added
+	s.SamplesAdded, s.Eval, s.BestEval = l.added, l.eval, l.best
 	s.SamplesPerSecond = l.rate()
 	l.mu.Unlock()
 	// Empty lists must be [] in JSON, not null.

@@ -14,7 +14,8 @@ import (
 // CheckpointRun returns the identity that marks checkpoints as belonging to this run.
 func (t *Task) CheckpointRun(runID string) checkpoint.Run {
 	run := t.Run.WithoutPaths()
-	return checkpoint.Run{Task: t.resultHash, RunFile: string(runfile.Marshal(run)), ID: runID, Data: t.Identity(),
+	return checkpoint.Run{Task: t.resultHash, RunFile: string(runfile.Marshal(run)), ID: runID,
+		FirstID: t.FirstID, Data: t.Identity(),
 		Classes: t.Classes, Parent: t.Origin}
 }
 

@@ -20,6 +20,7 @@ type description struct {
 	Data    *data.Identity `json:"data,omitempty"` // the files that the run trains on
 	Resume  *ResumePoint   `json:"resume,omitempty"`
 	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
+	FirstID string         `json:"first_run_id,omitempty"`
 
 	Parent *sharedParent `json:"parent,omitempty"`
 }
@@ -39,7 +40,7 @@ func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
 		parent = &sharedParent{*t.Origin, t.ParentChunks.Manifest().Identity}
 	}
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
-		Parent: parent, Resume: from, Kept: t.Kept})
+		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID})
 }
 
 // ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
@@ -76,7 +77,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 		return nil, errors.New("this program builds a different model or data set than the peer that started the run: " +
 			"use the same program and version")
 	}
-	t.Resume, t.Kept = d.Resume, d.Kept
+	t.Resume, t.Kept, t.FirstID = d.Resume, d.Kept, d.FirstID
 	return t, nil
 }
 

@@ -16,7 +16,7 @@ type Forecast struct {
 	Rest     int64   // bytes held between steps; maximum over the members
 	Need     int64   // peak bytes without activations; maximum over the members
 	Received float64 // tensor bytes received per step; mean over the members
-	Run      float64 // the same for the whole run, including the first step's retry and the evaluation
+	Run      float64 // the same for the whole run, including the first step's retry and the evaluations
 }
 
 // EqualViews returns each member's view of a run that starts with n identical peers.
@@ -44,7 +44,8 @@ func (t *Task) Forecast(views []fsdp.View) (f Forecast) {
 		c := t.EngineConfigFor(&views[i])
 		rest, need := fsdp.Need(&c)
 		f.Rest, f.Need = max(f.Rest, rest), max(f.Need, need)
-		c.Hyper.Steps = min(steps, forecastSteps)
+		f.Run += periodicEvaluations(c) / members
+		c.Hyper.Steps, c.Hyper.EvalEvery = min(steps, forecastSteps), 0
 		whole := float64(fsdp.Received(&c, retried))
 		c.Eval = nil
 		step := float64(fsdp.Received(&c, nil)) / float64(c.Hyper.Steps)
@@ -52,4 +53,16 @@ func (t *Task) Forecast(views []fsdp.View) (f Forecast) {
 		f.Run += (whole + step*float64(steps-c.Hyper.Steps)) / members
 	}
 	return f
+}
+
+// periodicEvaluations returns the bytes that train.eval_every adds to what a member receives.
+func periodicEvaluations(c fsdp.Config) float64 {
+	if c.Hyper.EvalEvery == 0 {
+		return 0
+	}
+	n := (c.Hyper.Steps-1)/c.Hyper.EvalEvery + 1
+	c.Hyper.Steps = 1
+	with := fsdp.Received(&c, nil)
+	c.Hyper.EvalEvery = 0
+	return float64(n) * float64(with-fsdp.Received(&c, nil))
 }

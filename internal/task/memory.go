@@ -37,8 +37,8 @@ func ExplainMemory(err error) error {
 // room returns a function that reports whether a peer can hold a given number of elements. It reserves space for a
 // step's temporary buffers, and a quarter of the memory for activations.
 func (t *Task) room() place.Room {
-	const held = BytesPerParameter + 4 // with its gradient
 	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
+	held := c.Hyper.StateBytes() + 4 // with its gradient
 	_, borrowed := fsdp.Need(&c)
 	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
 }

@@ -54,10 +54,14 @@ const hashEvery = 10
 // hyper returns the run file's hyperparameters.
 func (t *Task) hyper() fsdp.Hyper {
 	r := t.Run.Train
+	if t.Eval == nil {
+		r.EvalEvery = 0
+	}
 	return fsdp.Hyper{
 		Steps: r.Steps, Microbatch: r.Microbatch, Batch: r.Batch, Seed: r.Seed,
 		LR: r.LR, MinLR: r.MinLR, Schedule: r.Schedule, Warmup: r.Warmup,
 		WeightDecay: r.WeightDecay, Clip: r.Clip, Beta1: r.Beta1, Beta2: r.Beta2, Eps: r.Eps,
+		EvalEvery: r.EvalEvery, KeepBest: r.EvalEvery > 0 && r.Keep == "best",
 		HashEvery: hashEvery, Reduce: fsdp.Format(t.Run.Precision.Reduce),
 	}
 }

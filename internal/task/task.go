@@ -34,6 +34,7 @@ type Task struct {
 	Fingerprint string                 // hash of run file, model and data
 	resultHash  string                 // the same without settings that don't affect the result
 	Resume      *ResumePoint           // nil if the run starts from scratch
+	FirstID     string                 // if the run was started before: its id at the first start
 	Kept        bool                   // the peer that started the run wants the model to be kept
 
 	// The model that the run starts from. All are zero without one, except as set by Inputs.Parent.
