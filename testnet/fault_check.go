@@ -28,7 +28,8 @@ func (c *Config) checkFaults() (flag string, err error) {
 			return f.Kind, fmt.Errorf("%q: there is no peer %d, the run has %d", f, f.Peer, started)
 		case f.Phase == "checkpoint" && c.RunFile.Checkpoint.Every == 0:
 			return f.Kind, fmt.Errorf("%q: nothing is saved in this run, set checkpoint.every", f)
-		case f.Phase == "evaluate" && (f.Step != c.RunFile.Train.Steps || c.RunFile.Data.Eval == 0):
+		case f.Phase == "evaluate" && c.RunFile.Train.EvalEvery == 0 &&
+			(f.Step != c.RunFile.Train.Steps || c.RunFile.Data.Eval == 0):
 			return f.Kind, fmt.Errorf("%q: evaluation happens only after the last step, %d, and needs held-out samples",
 				f, c.RunFile.Train.Steps)
 		}
