@@ -25,6 +25,7 @@ type nodeFlags struct {
 	report, out      string
 	checkpoint       string
 	metrics          string
+	track            trackFlags
 	page             string
 	json             bool
 	child            bool
@@ -65,6 +66,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's part of each checkpoint"+checkpointUsage)
 	f.StringVar(&n.metrics, "metrics", "",
 		"`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
+	n.track.add(cmd)
 	f.StringVar(&n.page, "page", n.page, "`address` to serve the join page for browsers on, or none")
 	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.BoolVar(&n.child, "child", false, "run under testnet: print events on stdout, exit when stdin closes")
@@ -112,7 +114,12 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	d := newDisplay(a.progressTo(n.json))
 	defer d.Close()
-	cfg.OnWait, cfg.Progress, cfg.OnNotice = d.Wait, d.Progress, d.Notice
+	tracked, err := n.track.open(ctx, d, cfg.RunFile == nil)
+	if err != nil {
+		return err
+	}
+	defer tracked.close()
+	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
 	d.linkDue = cfg.RunFile != nil
 	var self string
 	cfg.OnSelf = func(id string) {
@@ -144,7 +151,6 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 				"shoal: this machine has no network address that others can reach: only processes on this machine can join")
 		}
 	}
-	var err error
 	if site, err = n.servePage(&cfg); err != nil {
 		return err
 	}
@@ -173,6 +179,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	r, err := shoal.Run(running, cfg)
 	end()
 	d.Close()
+	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
 	var stopped *shoal.PausedError
 	if errors.As(err, &stopped) {
 		err = a.endPaused(paused{stopped, n.checkpoint, n.report, n.resumeCommand}, r, n.json)

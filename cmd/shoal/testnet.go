@@ -20,6 +20,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	var asJSON bool
 	var cfg testnet.Config
 	var faults faultFlags
+	var trackers trackFlags
 	var soak int
 	var devices []string
 	cmd := &cobra.Command{
@@ -56,6 +57,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.StringArrayVar(&devices, "device", nil,
 		"`device` for all peers (cpu, cuda, cuda:N or auto), or PEER=DEVICE for one, as in 1=cuda (default: cpu)")
 	f.StringVar(&plan, "plan", "", "`file` from shoal plan --json, to compare with in the report (default: none)")
+	trackers.add(cmd)
 	faults.add(cmd)
 	f.IntVar(&soak, "soak", 0, "`number` of random kills, stops and leaves to inject into a tiny run; --seed picks them")
 	o := addOverrides(cmd)
@@ -110,13 +112,18 @@ func (a *app) testnetCommand() *cobra.Command {
 		if a.verbose {
 			cfg.Verbose = a.stderr
 		}
+		d := newDisplay(a.progressTo(asJSON))
+		defer d.Close()
+		tracked, err := trackers.open(cmd.Context(), d, false)
+		if err != nil {
+			return err
+		}
+		defer tracked.close()
 		undo, err := makeFolder(report)
 		if err != nil {
 			return err
 		}
-		d := newDisplay(a.progressTo(asJSON))
-		defer d.Close()
-		cfg.OnWait, cfg.Progress, cfg.OnNotice = d.Wait, d.Progress, d.Notice
+		cfg.OnWait, cfg.OnNotice, cfg.OnHistory = d.Wait, d.Notice, tracked.History
 		var folders pauseFolders
 		if f.Changed("soak") {
 			cfg.Out = ""
@@ -136,11 +143,11 @@ func (a *app) testnetCommand() *cobra.Command {
 		defer cancel(nil)
 		var trains atomic.Bool
 		cfg.Progress = func(p shoal.Progress) {
-			trains.Store(true)
+			trains.Store(p.Step > 0)
 			if ctx.Err() != nil {
 				extendDeadline(ctx)
 			}
-			d.Progress(p)
+			tracked.Progress(p)
 		}
 		decided := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() {
@@ -163,6 +170,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		}
 		folders.tidy()
 		d.Close()
+		tracked.ended(r, err, cfg.Out)
 		var stopped *shoal.PausedError
 		if errors.As(err, &stopped) {
 			err = a.endPaused(paused{stopped, cfg.Checkpoint, report, resumeCommand(cmd, nil, nil)}, r, asJSON)

@@ -41,6 +41,12 @@ var rules = []rule{
 		why:   "pretrained only reads files, and every tab links it",
 	},
 	{
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/cmd/..."},
+		never:  []string{"shoal/internal/track"},
+		why:    "only the command logs to trackers, which keeps them out of the browser peer",
+	},
+	{
 		from:  []string{"shoal/internal/setting"},
 		never: []string{"shoal/..."},
 		why:   "any package must be able to import setting",
