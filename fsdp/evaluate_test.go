@@ -138,7 +138,7 @@ func TestBestSurvivesFaults(t *testing.T) {
 	want, check := bestOf(t)
 	for _, step := range []int{0, want.Best.Step, 11} {
 		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
-			d := &scenario{setup: overfitting(t), at: func(d *scenario, member int, p Point) {
+			d := &scenario{setup: overfitting(t), fillRanges: 1000, at: func(d *scenario, member int, p Point) {
 				if member == 1 && p.Step == step && p.Phase == PhaseForward && p.Unit == 2 {
 					d.die(member)
 				}

@@ -29,6 +29,7 @@ func TestUntimed(t *testing.T) {
 	} {
 		s := base(t)
 		s.weights, s.exporting = []int64{1, 1}, true
+		s.work = []int64{1, 1} // with measured costs, a busy machine may leave one member without work
 		asked := make([]atomic.Int64, 2)
 		s.change = func(rank int, c *Config) {
 			c.Eval, c.SaveEvery = nil, 0

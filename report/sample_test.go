@@ -30,8 +30,7 @@ func sample(n int) Report {
 		wave := 0.12 * math.Sin(float64(i)*1.7) * math.Sin(float64(i*i))
 		r.Loss = append(r.Loss, 2.3*math.Exp(-float64(i)/70)*(1+wave)+0.05*(1+math.Sin(float64(i)*12.9)))
 	}
-	r.Evals = []StepEval{{Step: 0, Loss: 2.9}, {Step: 225, Loss: 0.03, StateHash: "d4d4"}, {Step: 450, Loss: 0.0431}}
-	r.Kept, r.EvalSeconds = &r.Evals[1], 2.5
+	r.Evals = []StepEval{}
 	var members []string
 	for i := range n {
 		id := fmt.Sprintf("12D3KooWQ7vYkpT3mZ5nL8RfG2hJcX4bVwNsAeD%dHuPq%dTz", i, i*i)
