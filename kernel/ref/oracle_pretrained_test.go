@@ -90,7 +90,7 @@ func TestRoPE(t *testing.T) {
 }
 
 // The table is made on the host, so the kernel fingerprint doesn't cover it. This test pins its bits.
-func TestRoPETable(t *testing.T) {
+func TestRoPETableIsPinned(t *testing.T) {
 	h := sha256.New()
 	for _, d := range []int{2, 64, 80, 128} {
 		for _, theta := range []float64{1e4, 1e5, 5e5, 1e6} {
