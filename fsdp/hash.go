@@ -116,6 +116,30 @@ func (e *Engine) hashRun(dev kernel.Device, p kernel.Buffer, first, n int) []Nod
 	})
 }
 
+// StateHash returns the state hash of the parameters that read supplies, as Config.Initial does. It needs no engine and
+// holds only a small part of them at a time.
+func (l *Layout) StateHash(read func(name string, first int, dst []float32) error) (string, error) {
+	vectors := l.vectors()
+	nodes, buffer := make([][]Node, len(vectors)), make([]float32, 32*Granule)
+	for i, v := range vectors {
+		for at := 0; at < v.n; at += len(buffer) {
+			part, start := buffer[:min(len(buffer), v.n-at)], v.off+at
+			for _, s := range l.Units[v.unit].Spans {
+				lo, hi := max(s.Off, start), min(s.Off+s.N, start+len(part))
+				if lo >= hi {
+					continue
+				}
+				if err := read(s.Param.Name, lo-s.Off, part[lo-start:hi-start]); err != nil {
+					return "", err
+				}
+			}
+			leaf := func(k int) []byte { return kernel.Bytes(part[k*Granule : min((k+1)*Granule, len(part))]) }
+			nodes[i] = append(nodes[i], cover(at/Granule, leaves(at+len(part)), leaves(v.n), leaf)...)
+		}
+	}
+	return stateHash(l, [][][]Node{nodes})
+}
+
 // A Hash is a state hash. In text and in JSON it is 64 hexadecimal digits.
 type Hash [sha256.Size]byte
 
