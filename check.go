@@ -124,7 +124,7 @@ func CheckOut(run RunFile, dir string) error {
 	if err != nil {
 		return err
 	}
-	return modeldir.Check(dir, m)
+	return modeldir.Check(dir, &task.Task{Run: run, Model: m})
 }
 
 // CheckPause is like Live.CheckPause, for a caller that isn't in the run.

@@ -7,10 +7,9 @@ import (
 
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
-	"shoal/internal/task"
 )
 
-// Trained is a model that a run wrote to a folder (see Config.Out).
+// Trained is a model that a run wrote to a folder (see Config.Out), or one downloaded from Hugging Face.
 type Trained struct {
 	// OtherData allows Evaluate to use data that the run was not trained on.
 	OtherData bool
@@ -27,7 +26,7 @@ func OpenTrained(dir string) (*Trained, error) {
 	return &Trained{model: m}, nil
 }
 
-// Close closes the model's file.
+// Close frees the model's memory and closes its files.
 func (t *Trained) Close() error { return t.model.Close() }
 
 // Evaluation is a trained model's result on held-out samples.
@@ -41,29 +40,17 @@ type Evaluation struct {
 }
 
 // Evaluate repeats the run's final evaluation on the data in cfg.Files. It fails if the parameters have changed since
-// the run ended. It also fails if the data has changed, unless t.OtherData is set.
+// the run ended. It also fails if the data has changed, unless t.OtherData is set. A model that Shoal didn't train is
+// evaluated on all of the data.
 func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	in := cfg.session().Inputs()
-	in.Original, in.EvalOnly = t.model.Config.Data, true
-	full, err := task.New(ctx, t.model.Task.Run, in)
+	full, other, err := t.model.OpenData(ctx, cfg.session().Inputs())
 	if err != nil {
-		return nil, setting.Wrap(ctx, err)
+		return nil, err
 	}
 	defer full.Close()
-	if full.Eval == nil && full.Run.Data.Eval > 0 {
-		return nil, setting.Invalid("data", fmt.Errorf(
-			"%s is too short to hold anything out: there is nothing to evaluate on", full.Run.Data.Source))
-	}
-	if full.Eval == nil {
-		return nil, fmt.Errorf("the run file holds nothing out (data.eval: 0)")
-	}
-	other := ""
-	if got, want := full.Identity(), t.model.Config.Data; got != nil && want != nil {
-		other = want.Compare(*got)
-	}
 	if other != "" && !t.OtherData {
 		return nil, setting.Invalid("data", fmt.Errorf("this is not the data that the run trained on: %s "+
 			"(%s to evaluate on it anyway)", other, setting.AllowOtherData))
@@ -76,7 +63,7 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if dev.Choice != "" && cfg.OnNotice != nil {
 		cfg.OnNotice(dev.Choice)
 	}
-	res, err := t.model.Verify(ctx, dev.Device, full)
+	res, err := t.model.Evaluate(ctx, dev.Device, full)
 	if err != nil {
 		return nil, err
 	}
@@ -84,20 +71,55 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		OtherData: other}, nil
 }
 
-// Sampling configures Trained.Sample.
+// Sampling configures Trained.Sample and Trained.Chat. In a byte-level model, a token is a byte.
 type Sampling struct {
-	Prompt      string
-	Tokens      int     // bytes to add
-	Temperature float64 // 0 always takes the likeliest byte
-	TopK        int     // choose among this many of the likeliest bytes; 0 means all
+	Prompt      string  // the text to continue, or the message to answer
+	Tokens      int     // maximum number of tokens to add
+	Temperature float64 // 0 always takes the likeliest token
+	TopK        int     // choose among this many of the likeliest tokens; 0 means all
 	Seed        uint64  // different seeds give different texts
+	TopP        float64 // choose among the likeliest tokens that add up to this probability; 0 means all
 }
 
-// Continues reports whether this is a byte-level language model, which Sample requires.
+// Check returns a *ConfigError if a setting is out of range.
+func (s Sampling) Check() error { return modeldir.Sampling(s).Check() }
+
+// Continues reports whether this is a language model that is byte-level or has a tokenizer, which Sample requires.
 func (t *Trained) Continues() bool { return t.model.Continues() }
 
-// Sample continues a text with a byte-level language model. It writes the prompt to w, then each byte as it is
-// generated. It writes nothing if the parameters have changed since the run ended.
+// Sample continues a text until the model ends it or s.Tokens is reached. It writes the prompt to w, then each token
+// as it is generated. It writes nothing if the parameters have changed since the run ended.
+//
+// The first call of Sample or Chat loads the model, which then stays in memory until Close. Calls run one at a time.
 func (t *Trained) Sample(ctx context.Context, w io.Writer, s Sampling) error {
 	return t.model.Sample(ctx, w, modeldir.Sampling(s))
+}
+
+// Message is one turn of a chat.
+type Message struct {
+	Role    string // "system", "user" or "assistant"
+	Content string
+}
+
+// Answer is the result of Trained.Chat.
+type Answer struct {
+	Text     string
+	Complete bool // the model ended it, rather than a limit
+	Dropped  int  // how many of the oldest messages didn't fit in the model's context; a system text always stays
+}
+
+// Chats reports whether the model has a chat template, which Chat requires. It fails if the template is unusable.
+func (t *Trained) Chats() (bool, error) { return t.model.Chats() }
+
+// System returns the system text that all training chats had, or "". A chat's history should begin with it.
+func (t *Trained) System() string { return t.model.System() }
+
+// Chat answers the user's message s.Prompt, which follows the history. It writes the answer to w as it is generated.
+func (t *Trained) Chat(ctx context.Context, w io.Writer, history []Message, s Sampling) (Answer, error) {
+	messages := make([]modeldir.Message, len(history))
+	for i, m := range history {
+		messages[i] = modeldir.Message(m)
+	}
+	answer, err := t.model.Chat(ctx, w, messages, modeldir.Sampling(s))
+	return Answer(answer), err
 }

@@ -15,7 +15,7 @@ import (
 // noOut is the value of --out that discards the trained model.
 const noOut = "none"
 
-const outUsage = "`folder` for the trained model: model.safetensors and config.json"
+const outUsage = "`folder` for the trained model, in Hugging Face's format"
 
 // fallbackDirs returns the places to try when the user named no folder: the current folder, the home folder and the
 // temporary folder, in that order.
@@ -130,7 +130,11 @@ func printModel(w io.Writer, dir, data string) {
 	defer t.Close()
 	fmt.Fprintf(w, "model       %s\n", dir)
 	if t.Continues() {
-		fmt.Fprintf(w, "try it      %s\n", commandLine(invoked(), "sample", dir))
+		command := "sample"
+		if chats, _ := t.Chats(); chats {
+			command = "chat"
+		}
+		fmt.Fprintf(w, "try it      %s\n", commandLine(invoked(), command, dir))
 		return
 	}
 	words := []string{invoked(), "eval", dir}

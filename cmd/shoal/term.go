@@ -3,6 +3,8 @@ package main
 import (
 	"io"
 	"os"
+
+	"github.com/mattn/go-isatty"
 )
 
 // defaultWidth applies to pipes and to terminals that don't report their width.
@@ -22,4 +24,10 @@ func terminal(w io.Writer) int {
 		return 0
 	}
 	return columns(f.Fd())
+}
+
+// isTerminal reports whether a reader or writer is a terminal, even a dumb one.
+func isTerminal(stream any) bool {
+	f, ok := stream.(interface{ Fd() uintptr })
+	return ok && (isatty.IsTerminal(f.Fd()) || isatty.IsCygwinTerminal(f.Fd()))
 }

@@ -2,15 +2,19 @@ package main
 
 import (
 	"fmt"
-	"os"
+	"io"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/text/runes"
+	"golang.org/x/text/transform"
 
 	"shoal"
 )
 
-// openTrained opens the model in dir. If dir is a checkpoint folder or a file, the error says what to do instead.
+// openTrained opens the model in dir. If dir is a checkpoint folder, the error says what to do instead.
 func openTrained(dir string) (*shoal.Trained, error) {
 	t, err := shoal.OpenTrained(dir)
 	if err == nil {
@@ -19,20 +23,45 @@ func openTrained(dir string) (*shoal.Trained, error) {
 	if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
 		err = fmt.Errorf("%s has checkpoints: "+
 			"`shoal checkpoint export %[1]s --out my-model/` writes the model of the newest one", dir)
-	} else if file, other := os.Stat(dir); other == nil && !file.IsDir() {
-		err = fmt.Errorf("%s is a file: give the folder that it is in", dir)
 	}
 	return nil, wrongInput{err}
 }
 
+var defaultSampling = shoal.Sampling{Tokens: 200, Temperature: 0.8, Seed: 1}
+
+// samplingFlags adds the flags that `sample` and `chat` share. Their defaults are the values in s.
+func samplingFlags(f *pflag.FlagSet, s *shoal.Sampling) {
+	f.IntVar(&s.Tokens, "tokens", s.Tokens, "maximum number of tokens to generate")
+	f.Float64Var(&s.Temperature, "temperature", s.Temperature, "randomness; 0 always picks the likeliest token")
+	f.IntVar(&s.TopK, "top-k", 0, "choose only among the k likeliest tokens (default: all)")
+	f.Float64Var(&s.TopP, "top-p", 0, "choose only among the likeliest tokens that add up to probability p (default: all)")
+	f.Uint64Var(&s.Seed, "seed", s.Seed, "random seed")
+}
+
+// printable removes control characters other than newlines and tabs, so that a model can't drive the terminal. It
+// holds back an incomplete character until more bytes follow.
+func printable(w io.Writer) io.Writer {
+	return transform.NewWriter(w, runes.Remove(runes.Predicate(func(r rune) bool {
+		return unicode.IsControl(r) && r != '\n' && r != '\t'
+	})))
+}
+
+// endLine ends a generated text, unless err says that generating it failed.
+func endLine(w io.Writer, err error) error {
+	if err == nil {
+		_, err = fmt.Fprintln(w)
+	}
+	return err
+}
+
 func (a *app) sampleCommand() *cobra.Command {
-	s := shoal.Sampling{}
+	s := defaultSampling
 	cmd := &cobra.Command{
 		Use:        "sample DIR",
-		SuggestFor: []string{"generate", "chat", "complete", "infer", "predict"},
+		SuggestFor: []string{"generate", "complete", "infer", "predict"},
 		Short:      "Continue a text with a trained language model",
-		Long: "Continue a text with a trained byte-level language model. DIR is the --out\n" +
-			"folder of `up`, `join` or `testnet`. The same seed gives the same text.",
+		Long: "Continue a text with a language model. DIR is a run's --out folder or a model\n" +
+			"from Hugging Face. The same seed gives the same text.",
 		Example: "  shoal sample my-model/ --prompt 'To be' --tokens 200",
 		Args:    takes(1, "the folder of a trained model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,19 +70,15 @@ func (a *app) sampleCommand() *cobra.Command {
 				return err
 			}
 			defer t.Close()
-			if err := t.Sample(cmd.Context(), a.stdout, s); err != nil {
-				return err
+			out := a.stdout // a pipe gets the exact bytes
+			if isTerminal(out) {
+				out = printable(out)
 			}
-			fmt.Fprintln(a.stdout)
-			return nil
+			return endLine(out, t.Sample(cmd.Context(), out, s))
 		},
 	}
-	f := cmd.Flags()
-	f.StringVar(&s.Prompt, "prompt", "", "text to continue (default: the beginning of a line)")
-	f.IntVar(&s.Tokens, "tokens", 200, "number of bytes to generate")
-	f.Float64Var(&s.Temperature, "temperature", 0.8, "randomness; 0 always picks the likeliest byte")
-	f.IntVar(&s.TopK, "top-k", 0, "choose only among the k likeliest bytes (default: all)")
-	f.Uint64Var(&s.Seed, "seed", 1, "random seed")
+	cmd.Flags().StringVar(&s.Prompt, "prompt", "", "text to continue (default: the beginning of a line or text)")
+	samplingFlags(cmd.Flags(), &s)
 	return cmd
 }
 

@@ -1,14 +1,21 @@
 package modeldir
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"shoal/internal/durable"
+	"shoal/internal/pretrained"
 	"shoal/internal/safetensors"
 	"shoal/internal/setting"
 	"shoal/internal/sysinfo"
+	"shoal/internal/task"
 	"shoal/model"
 	"shoal/report"
 	"shoal/runfile"
@@ -16,21 +23,65 @@ import (
 
 // Check checks before training that the model's files can be written to dir. It also removes temporary files left by
 // killed runs.
-func Check(dir string, m model.Model) error {
-	for _, name := range []string{modelFile, configFile} {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-			return setting.Invalid("out",
-				fmt.Errorf("%s is not a file, but the model's %s goes there: choose another folder", path, name))
-		}
-		if err := safetensors.RemoveStale(path); err != nil {
-			return setting.Invalid("out", fmt.Errorf("remove an earlier run's temporary files: %w", err))
-		}
+func Check(dir string, t *task.Task) error {
+	c, err := newCompanions(t)
+	if err != nil {
+		return setting.Invalid("", err)
 	}
-	if err := checkRoom(dir, "the model", modelBytes(m)); err != nil {
+	need := modelBytes(t.Model)
+	for _, content := range c.files {
+		need += int64(len(content))
+	}
+	if err = checkNames(dir, slices.Sorted(maps.Keys(c.files))); err == nil {
+		err = cmp.Or(checkReplaceable(dir, t.Parent, c.files), checkRoom(dir, "the model", need))
+	}
+	if err != nil {
 		return setting.Invalid("out", err)
 	}
 	return nil
+}
+
+// checkNames checks that only regular files have the names of the model's files, and removes stale temporary files.
+func checkNames(dir string, companions []string) error {
+	for _, name := range append(companions, pretrained.WeightsFile, pretrained.ConfigFile) {
+		path := filepath.Join(dir, name)
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+			return fmt.Errorf("%s is not a file, but the model's %s goes there: choose another folder", path, name)
+		}
+		if err := safetensors.RemoveStale(path); err != nil {
+			return fmt.Errorf("remove an earlier run's temporary files: %w", err)
+		}
+	}
+	return nil
+}
+
+// checkReplaceable protects the parent, and models and tokenizers that Shoal didn't write.
+func checkReplaceable(dir string, parent fs.FS, files map[string][]byte) error {
+	if holdsParent(dir, parent) {
+		return fmt.Errorf("%s holds the model that the run starts from: choose another folder", dir)
+	}
+	old, _ := readConfig(dir) // most folders are new
+	if old.ModelType != "" && old.RunFile == "" {
+		return fmt.Errorf("%s holds a model that Shoal didn't write: choose another folder", dir)
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		path := filepath.Join(dir, name)
+		content, err := os.ReadFile(path)
+		if err == nil && !slices.Contains(old.Files, name) && !bytes.Equal(content, files[name]) {
+			return fmt.Errorf("%s would be overwritten, and Shoal didn't write it: move it or choose another folder", path)
+		}
+	}
+	return nil
+}
+
+// holdsParent goes by content, because joiners and checkpoints don't know the parent's path.
+func holdsParent(dir string, parent fs.FS) bool {
+	here, err := os.ReadFile(filepath.Join(dir, pretrained.ConfigFile))
+	if err != nil || parent == nil {
+		return false
+	}
+	there, err := fs.ReadFile(parent, pretrained.ConfigFile)
+	return err == nil && bytes.Equal(here, there)
 }
 
 // modelBytes returns the approximate size of a model's files.

@@ -1,85 +1,101 @@
 package modeldir
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
-	"strings"
+	"os"
+	"path/filepath"
+	"strconv"
 
 	"shoal/internal/data"
+	"shoal/internal/pretrained"
+	"shoal/internal/task"
+	"shoal/internal/text"
 	"shoal/runfile"
 )
 
-// The files of a trained model's folder.
-const (
-	modelFile  = "model.safetensors"
-	configFile = "config.json"
-)
-
-// Config is the content of config.json: the usual GPT-2 keys, so that other programs can load the model, and the
-// keys that Shoal needs to open it again.
+// Config holds the keys of config.json that say where a model came from. Only Shoal's folders have a RunFile.
 type Config struct {
-	ModelType     string          `json:"model_type"`
-	Architectures []string        `json:"architectures,omitempty"`
-	VocabSize     int             `json:"vocab_size,omitempty"`
-	Positions     int             `json:"n_positions,omitempty"`
-	Width         int             `json:"n_embd,omitempty"`
-	Layers        int             `json:"n_layer,omitempty"`
-	Heads         int             `json:"n_head,omitempty"`
-	Activation    string          `json:"activation_function,omitempty"`
-	Tied          bool            `json:"tie_word_embeddings,omitempty"`
-	Begin         json.RawMessage `json:"bos_token_id,omitempty"`
-	End           json.RawMessage `json:"eos_token_id,omitempty"`
-
-	Classes map[string]string `json:"id2label,omitempty"` // class names by decimal label
-
-	RunFile   string         `json:"shoal_run_file"`
-	RunID     string         `json:"shoal_run_id"`
-	StateHash string         `json:"shoal_state_hash"`
-	Data      *data.Identity `json:"shoal_data,omitempty"` // the files it was trained on
+	ModelType  string         `json:"model_type"`
+	RunFile    string         `json:"shoal_run_file"`
+	StateHash  string         `json:"shoal_state_hash"`
+	Data       *data.Identity `json:"shoal_data"` // the files it was trained on
+	ByteTokens bool           `json:"shoal_byte_tokens"`
+	Files      []string       `json:"shoal_files"` // the companions that Shoal wrote, and so may replace
 }
 
-// ownType is the prefix of model_type for models other than GPT. Without it, other programs would mistake the model for
-// their own vision transformer, fail to find the tensors they expect, and continue with random parameters.
-const ownType = "shoal-"
+func readConfig(dir string) (c Config, err error) {
+	content, err := os.ReadFile(filepath.Join(dir, pretrained.ConfigFile))
+	if err == nil {
+		err = json.Unmarshal(text.UTF8(content), &c)
+	}
+	return c, err
+}
+
+// An object is the content of a JSON file.
+type object map[string]any
+
+// parseObject reads one of the files. A missing file is an empty object. Values keep their spelling.
+func parseObject(files map[string][]byte, name string) (object, error) {
+	var keys map[string]json.RawMessage
+	if content, ok := files[name]; ok {
+		if err := json.Unmarshal(text.UTF8(content), &keys); err != nil {
+			return nil, fmt.Errorf("%s is damaged or not a JSON object: %w", name, err)
+		}
+	}
+	o := object{}
+	for key, value := range keys {
+		o[key] = value
+	}
+	return o, nil
+}
+
+func (o object) encode() []byte {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetIndent("", "  ")
+	e.SetEscapeHTML(false)
+	if err := e.Encode(o); err != nil {
+		panic(err) // the values are plain data or were parsed from JSON
+	}
+	return b.Bytes()
+}
 
 // endOfText is GPT-2's token between texts, which programs assume unless config.json says otherwise.
 const endOfText = 50256
 
-// describeModel returns the keys that other programs read.
-func describeModel(m runfile.Model) Config {
-	if m.Type != "gpt" {
-		return Config{ModelType: ownType + m.Type}
+// describe returns config.json as far as the run alone decides it.
+func describe(t *task.Task) object {
+	m := t.Run.Model
+	c := object(pretrained.Describe(m))
+	c["dtype"], c["torch_dtype"] = "float32", "float32" // transformers 5 and 4
+	c["shoal_run_file"] = string(runfile.Marshal(t.Run.WithoutPaths()))
+	if id := t.Identity(); id != nil {
+		c["shoal_data"] = id
 	}
-	c := Config{ModelType: "gpt2", Architectures: []string{"GPT2LMHeadModel"}, Activation: "gelu_new", Tied: true,
-		VocabSize: m.Vocab, Positions: m.Context, Width: m.Dim, Layers: m.Depth, Heads: m.Heads}
-	if m.Vocab <= endOfText {
-		c.Begin, c.End = json.RawMessage("null"), json.RawMessage("null")
+	if t.Origin != nil {
+		c["shoal_parent"] = object{"name": t.Origin.Name, "hash": t.Origin.Hash()}
+	}
+	if m.Llama() && t.Parent == nil || m.Type == "gpt" && m.Vocab <= endOfText {
+		c["bos_token_id"], c["eos_token_id"] = nil, nil
+	}
+	if m.Type == "hf-vit" { // transformers takes the number of classes from the names
+		c["id2label"], c["label2id"] = labels(t.Classes, m.Classes)
+	} else if len(t.Classes) > 0 {
+		c["id2label"], _ = labels(t.Classes, len(t.Classes))
 	}
 	return c
 }
 
-// agrees returns an error if a key contradicts the embedded run file, which is authoritative.
-func (c Config) agrees(m runfile.Model) error {
-	want := describeModel(m)
-	if c.ModelType == strings.TrimPrefix(want.ModelType, ownType) { // release 1 wrote no prefix
-		want.ModelType = c.ModelType
-	}
-	for _, k := range []struct {
-		key       string
-		got, want any
-	}{
-		{"model_type", c.ModelType, want.ModelType},
-		{"vocab_size", c.VocabSize, want.VocabSize},
-		{"n_positions", c.Positions, want.Positions},
-		{"n_embd", c.Width, want.Width},
-		{"n_layer", c.Layers, want.Layers},
-		{"n_head", c.Heads, want.Heads},
-		{"activation_function", c.Activation, want.Activation},
-		{"tie_word_embeddings", c.Tied, want.Tied},
-	} {
-		if k.got != k.want {
-			return fmt.Errorf("%s is %v, but shoal_run_file implies %v: the file was changed", k.key, k.got, k.want)
+// labels maps n labels to class names and back. A class without a name goes by its number.
+func labels(classes []string, n int) (names map[int]string, ids map[string]int) {
+	names, ids = map[int]string{}, map[string]int{}
+	for i := n - 1; i >= 0; i-- { // backward, so that a real name wins over an equal number
+		if names[i] = strconv.Itoa(i); i < len(classes) {
+			names[i] = classes[i]
 		}
+		ids[names[i]] = i
 	}
-	return nil
+	return names, ids
 }

@@ -1,34 +1,109 @@
 package modeldir
 
 import (
-	"encoding/json"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
+	"shoal/internal/data"
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
+	"shoal/internal/tokenizer"
 	"shoal/runfile"
 )
 
-// Other programs must either read a correct description of the model or not recognise its type.
+func withoutSpaces(b []byte) string { return strings.Join(strings.Fields(string(b)), "") }
+
+// Other programs must either read a correct description of the model or not recognize its type.
 func TestModelConfig(t *testing.T) {
+	const gpt = `{"activation_function":"gelu_new","architectures":["GPT2LMHeadModel"],`
+	const rest = `"layer_norm_epsilon":0.00001,"model_type":"gpt2","tie_word_embeddings":true,"torch_dtype":"float32",`
 	for _, c := range []struct {
 		model runfile.Model
 		want  string
 	}{
-		{runfile.Model{Type: "vit"}, `{"model_type":"shoal-vit"`},
+		{runfile.Model{Type: "vit"}, `{"dtype":"float32","model_type":"shoal-vit","torch_dtype":"float32"}`},
 		{runfile.Model{Type: "gpt", Vocab: 256},
-			`{"model_type":"gpt2","architectures":["GPT2LMHeadModel"],"vocab_size":256,` +
-				`"activation_function":"gelu_new","tie_word_embeddings":true,"bos_token_id":null,"eos_token_id":null`},
-		{runfile.Model{Type: "gpt", Vocab: 50257},
-			`{"model_type":"gpt2","architectures":["GPT2LMHeadModel"],"vocab_size":50257,` +
-				`"activation_function":"gelu_new","tie_word_embeddings":true`},
+			gpt + `"bos_token_id":null,"dtype":"float32","eos_token_id":null,` + rest + `"vocab_size":256}`},
+		{runfile.Model{Type: "gpt", Vocab: 50257}, gpt + `"dtype":"float32",` + rest + `"vocab_size":50257}`},
 	} {
-		text, err := json.Marshal(describeModel(c.model))
-		if err != nil || !strings.HasPrefix(string(text), c.want+`,"shoal_run_file"`) {
-			t.Errorf("%s, %v; want %s", text, err, c.want)
+		config := describe(&task.Task{Run: runfile.Run{Model: c.model}})
+		maps.DeleteFunc(config, func(key string, value any) bool { return value == 0 || key == "shoal_run_file" })
+		if got := withoutSpaces(config.encode()); got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}
-	old := Config{ModelType: "vit"}
-	if err := old.agrees(runfile.Model{Type: "vit"}); err != nil {
-		t.Errorf("a model of the first release: %v", err)
+}
+
+// A base model's template may end answers with another token than its files name.
+func TestNewEndToken(t *testing.T) {
+	c, err := newCompanions(&task.Task{
+		Run:      runfile.Run{Model: runfile.Model{Type: "llama", Heads: 1}},
+		Manifest: &data.Manifest{Identity: data.Identity{Chat: &data.Chat{EndID: 2, EndToken: "<end>"}}},
+		Parent: fstest.MapFS{
+			"config.json":             {Data: []byte(`{"bos_token_id": 1, "eos_token_id": 0}`)},
+			"tokenizer_config.json":   {Data: []byte(`{"eos_token": "<old>", "model_max_length": 1000000000000000019884}`)},
+			"special_tokens_map.json": {Data: []byte(`{"eos_token": {"content": "<old>"}}`)},
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.files["config.json"] = c.config.encode()
+	for name, want := range map[string]string{
+		"config.json":             `"bos_token_id":1,"dtype":"float32","eos_token_id":2,`,
+		"generation_config.json":  `{"bos_token_id":1,"eos_token_id":[2,0]`,
+		"tokenizer_config.json":   `{"eos_token":"<end>","model_max_length":1000000000000000019884}`,
+		"special_tokens_map.json": `{"eos_token":"<end>"}`,
+	} {
+		if got := withoutSpaces(c.files[name]); !strings.Contains(got, want) {
+			t.Errorf("%s is %s, want %s", name, got, want)
+		}
+	}
+}
+
+func TestByteTokenizer(t *testing.T) {
+	dir := t.TempDir()
+	save(t, dir, tasktest.OnFiles("text"), 0)
+	tok, err := tokenizer.Load(os.DirFS(dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := "日本🐟"
+	for r := range rune(0x800) {
+		text += string(r)
+	}
+	if !slices.Equal(tok.Encode(text), byteCodec.encode(text)) {
+		t.Error("the ids are not the bytes")
+	}
+}
+
+// Saving replaces all of an earlier model, but nothing else.
+func TestReplacing(t *testing.T) {
+	dir := t.TempDir()
+	put := func(name, content string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put("vocab.json", "mine")
+	onText := save(t, dir, tasktest.OnFiles("text"), 0)
+	save(t, dir, tasktest.OnFiles("tokens"), 0)
+	if got, _ := fs.Glob(os.DirFS(dir), "*"); strings.Join(got, " ") != "config.json model.safetensors vocab.json" {
+		t.Errorf("the folder has %q", got)
+	}
+	for _, c := range [][3]string{
+		{"tokenizer.json", "mine", "tokenizer.json would be overwritten"},
+		{"config.json", `{"model_type": "bert"}`, "a model that Shoal didn't write"},
+	} {
+		put(c[0], c[1])
+		if err := Check(dir, onText); err == nil || !strings.Contains(err.Error(), c[2]) {
+			t.Errorf("got %v, want %q", err, c[2])
+		}
 	}
 }

@@ -1,10 +1,15 @@
-// Package modeldir writes and reads the folder of a trained model, which holds model.safetensors and config.json.
-// docs/model.md describes the format.
+// Package modeldir writes the folder of a trained model, and runs the model in such a folder or in one from Hugging
+// Face. docs/model.md describes the format.
 //
-//	config.go  config.json
-//	check.go   checking a folder before training
-//	writer.go  writing the model at the end of a run
-//	export.go  writing the model of a checkpoint
-//	model.go   opening a folder and verifying its state hash
-//	sample.go  continuing a text
+//	config.go      config.json
+//	companions.go  the other files beside the weights
+//	bytes.go       the tokenizer of a byte-level model
+//	check.go       checking a folder before training
+//	writer.go      writing the model at the end of a run
+//	export.go      writing the model of a checkpoint
+//	model.go       opening a folder and verifying its state hash
+//	evaluate.go    evaluating the model
+//	sample.go      continuing a text
+//	chat.go        answering in a chat
+//	tokens.go      the model's own tokenizer and chat template
 package modeldir

@@ -2,10 +2,12 @@ package modeldir
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
+	"shoal/internal/data"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
 	"shoal/internal/task"
@@ -22,16 +24,9 @@ func Export(ctx context.Context, e checkpoint.Entry, out string) (err error) {
 	if err := f.Verify(ctx); err != nil {
 		return err
 	}
-	run, err := runfile.Parse([]byte(f.Manifest.RunFile))
+	t, err := checkpointTask(e)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
-	}
-	if run.Model.Type == runfile.Custom {
-		return fmt.Errorf("%s holds a Go program's own model: only that program can export it", f.Path)
-	}
-	m, err := task.BuildModel(run.Model)
-	if err != nil {
-		return err
 	}
 	undo, err := durable.MakeFolder(out)
 	if err != nil {
@@ -42,16 +37,16 @@ func Export(ctx context.Context, e checkpoint.Entry, out string) (err error) {
 			undo()
 		}
 	}()
-	if err := Check(out, m); err != nil {
+	if err := Check(out, t); err != nil {
 		return err
 	}
-	w, err := Create(out, m)
+	w, err := Create(out, t)
 	if err != nil {
 		return err
 	}
 	defer w.Abort()
 	values := make([]float32, 1<<16)
-	for _, u := range m.Units() {
+	for _, u := range t.Model.Units() {
 		for _, p := range u.Params {
 			for at := 0; at < p.Len(); at += len(values) {
 				v := values[:min(len(values), p.Len()-at)]
@@ -64,5 +59,24 @@ func Export(ctx context.Context, e checkpoint.Entry, out string) (err error) {
 			}
 		}
 	}
-	return w.Finish(run, f.Manifest.Data, f.Manifest.ID, f.Manifest.StateHash)
+	return w.Finish(f.Manifest.ID, f.Manifest.StateHash)
+}
+
+// checkpointTask returns as much of a checkpoint's task as its model's folder needs.
+func checkpointTask(e checkpoint.Entry) (t *task.Task, err error) {
+	t = &task.Task{Origin: e.Manifest.Parent, Classes: e.Manifest.Classes}
+	if id := e.Manifest.Data; id != nil {
+		t.Manifest = &data.Manifest{Identity: *id}
+	}
+	if t.Run, err = runfile.Parse([]byte(e.Manifest.RunFile)); err != nil {
+		return nil, err
+	}
+	if t.Run.Model.Type == runfile.Custom {
+		return nil, errors.New("it holds a Go program's own model: only that program can export it")
+	}
+	if t.Model, err = task.BuildModel(t.Run.Model); err != nil {
+		return nil, err
+	}
+	t.Parent, err = e.ParentFiles()
+	return t, err
 }

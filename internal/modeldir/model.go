@@ -2,17 +2,15 @@ package modeldir
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
+	"io/fs"
+	"sync"
 
 	"shoal/fsdp"
-	"shoal/internal/safetensors"
+	"shoal/internal/generate"
+	"shoal/internal/pretrained"
 	"shoal/internal/task"
-	"shoal/internal/text"
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/runfile"
@@ -20,109 +18,137 @@ import (
 
 // Model is an open model folder.
 type Model struct {
-	Task   *task.Task // has the run file and the model, but no data
-	Config Config
-	file   *safetensors.File
+	folder     fs.FS
+	companions map[string][]byte
+	config     Config
+	run        runfile.Run // the run that trained the model, or else the result of defaultRun
+	network    model.Model
+	weights    *pretrained.Weights
+
+	codec    func() (*codec, error) // these two load on first use
+	template func() (*template, error)
+
+	mu        sync.Mutex // held while generating
+	generator *generate.Generator
+	device    kernel.Device
 }
 
 // Open opens the model in dir and checks that it has every tensor of the network that its config.json names.
 func Open(dir string) (*Model, error) {
-	config, err := os.ReadFile(filepath.Join(dir, configFile))
+	folder, err := pretrained.Dir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("no trained model: %w", err)
 	}
-	m := &Model{Task: &task.Task{}}
-	if err := json.Unmarshal(text.UTF8(config), &m.Config); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, configFile), err)
+	m := &Model{folder: folder}
+	m.codec, m.template = sync.OnceValues(m.loadCodec), sync.OnceValues(m.loadTemplate)
+	if err = m.readRun(dir); err == nil {
+		err = m.openWeights()
 	}
-	if m.Config.RunFile == "" {
-		return nil, fmt.Errorf("%s has no shoal_run_file: it was not written by shoal", filepath.Join(dir, configFile))
-	}
-	if m.Task.Run, err = runfile.Parse([]byte(m.Config.RunFile)); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, configFile), err)
-	}
-	if m.Task.Run.Model.Type == runfile.Custom {
-		return nil, fmt.Errorf("%s is a Go program's own model: only that program can run it", dir)
-	}
-	if err := m.Config.agrees(m.Task.Run.Model); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, configFile), err)
-	}
-	if m.Task.Model, err = task.BuildModel(m.Task.Run.Model); err != nil {
-		return nil, err
-	}
-	if m.Task.Frozen, err = fsdp.FrozenBy(m.Task.Run.Train.Frozen); err != nil {
-		return nil, err
-	}
-	m.Task.Data = noSamples{m.Task.Model}
-	if m.file, err = safetensors.Open(filepath.Join(dir, modelFile)); err != nil {
-		return nil, err
-	}
-	if err := m.check(); err != nil {
-		m.file.Close()
-		return nil, err
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("no trained model in %s: %w", dir, err)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	return m, nil
 }
 
-func (m *Model) check() error {
-	for _, u := range m.Task.Model.Units() {
-		for _, p := range u.Params {
-			got, ok := m.file.Tensor(p.Name)
-			if !ok || got.DType != safetensors.F32 || !slices.Equal(got.Shape, p.Shape) {
-				return fmt.Errorf("%s: tensor %s is missing, or not F32 of shape %v", modelFile, p.Name, p.Shape)
-			}
-		}
+func (m *Model) readRun(dir string) error {
+	architecture, err := pretrained.Architecture(m.folder)
+	if err != nil {
+		return err
+	}
+	if m.companions, err = pretrained.Companions(m.folder); err != nil {
+		return err
+	}
+	if m.config, err = readConfig(dir); err != nil {
+		return fmt.Errorf("%s: %w", pretrained.ConfigFile, err)
+	}
+	if !m.own() {
+		m.run = defaultRun(architecture)
+		return m.run.Validate()
+	}
+	m.run, err = runfile.Parse([]byte(m.config.RunFile))
+	m.run = m.run.WithoutPaths()
+	return err
+}
+
+// defaultContext is the longest sample on which a model from elsewhere is evaluated.
+const defaultContext = 1024
+
+// defaultRun returns the settings for a model that Shoal didn't train.
+func defaultRun(architecture runfile.Model) runfile.Run {
+	run := runfile.Default()
+	run.Model, run.Train.Microbatch, run.Precision.Params = architecture, 1, "fp32"
+	run.SetSource("images")
+	if architecture.Language() {
+		run.Model.Context = min(architecture.Positions, defaultContext)
+		run.SetSource("tokens")
+	}
+	return run
+}
+
+func (m *Model) openWeights() (err error) {
+	if m.network, err = task.BuildModel(m.run.Model); err != nil {
+		return err
+	}
+	if m.weights, err = pretrained.Open(m.folder, m.network, pretrained.Options{}); err != nil {
+		return err
+	}
+	if m.weights.NewClassifier {
+		m.weights.Close()
+		return fmt.Errorf("the weights have no classifier for %d classes: fine-tune the model first", m.run.Model.Classes)
 	}
 	return nil
 }
 
-// Close closes the model's file.
-func (m *Model) Close() error { return m.file.Close() }
+// own reports whether Shoal wrote the folder.
+func (m *Model) own() bool { return m.config.RunFile != "" }
 
-// read fills dst with a tensor's values, starting at element first.
-func (m *Model) read(name string, first int, dst []float32) error {
-	return m.file.ReadAt(name, first, kernel.Bytes(dst))
+func (m *Model) hasTokenizer() bool { return m.companions[pretrained.TokenizerFile] != nil }
+
+// byteTokens reports whether each byte is a token. Folders of release 1 don't say so.
+func (m *Model) byteTokens() bool {
+	return m.config.ByteTokens || m.own() &&
+		(m.run.Data.Bytes() && len(m.config.Files) == 0 || m.run.Model.Vocab == 256 && !m.hasTokenizer())
 }
 
-// Verify repeats what the run did after its last step. It evaluates the model if the given task has held-out samples,
-// and checks that the state hash matches config.json.
-func (m *Model) Verify(ctx context.Context, dev kernel.Device, full *task.Task) (*fsdp.Result, error) {
-	res, err := withParameters(ctx, full, dev, m.read)
-	if err == nil && res.StateHash != m.Config.StateHash {
-		err = fmt.Errorf("%s has state hash %s, %s says %s: "+
-			"the parameters were changed, or the two files come from different runs",
-			modelFile, res.StateHash, configFile, m.Config.StateHash)
+// Close frees the model's memory and closes its files.
+func (m *Model) Close() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.generator != nil {
+		m.generator.Close()
+		m.device.Close()
+		m.generator = nil
 	}
-	return res, err
+	return m.weights.Close()
 }
 
-// withParameters computes the evaluation and state hash of the parameters that the read function supplies. It does so
-// by running zero steps on one peer.
-func withParameters(ctx context.Context, t *task.Task, dev kernel.Device,
-	read func(name string, first int, dst []float32) error) (*fsdp.Result, error) {
-	c := t.EngineConfig()
-	c.Hyper.Steps, c.Device, c.Initial = 0, dev, read
-	c.Hyper.EvalEvery, c.Hyper.KeepBest = 0, false
-	d := t.NewDecider()
-	d.Hyper = c.Hyper
-	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)
-	var err error
-	if c.Start, err = mesh.Enter(ctx, 0); err != nil {
-		return nil, err
+// reader returns a function that reads parameters until ctx ends.
+func (m *Model) reader(ctx context.Context) func(name string, first int, dst []float32) error {
+	return func(name string, first int, dst []float32) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return m.weights.Read(name, first, dst)
 	}
-	c.Comm = mesh.Comm(0)
-	e, err := fsdp.NewEngine(c)
+}
+
+// verify checks the parameters against the state hash in config.json, if Shoal wrote the folder.
+func (m *Model) verify(ctx context.Context) error {
+	if !m.own() {
+		return nil
+	}
+	frozen, err := fsdp.FrozenBy(m.run.Train.Frozen)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return e.Run(ctx)
-}
-
-// noSamples is a placeholder for the training data when no step is run.
-type noSamples struct{ model model.Model }
-
-func (n noSamples) Len() int         { return 1 }
-func (n noSamples) Spec() model.Spec { return n.model.Sample() }
-func (n noSamples) Read([]int, *model.Batch) error {
-	return errors.New("a trained model has no samples of its own")
+	hash, err := fsdp.NewLayout(m.network, frozen).StateHash(m.reader(ctx))
+	if err == nil && hash != m.config.StateHash {
+		err = fmt.Errorf("%s has state hash %s, %s says %s: the parameters were changed, or the two files come from "+
+			"different runs (if you changed them, remove shoal_run_file from %[3]s)",
+			pretrained.WeightsFile, hash, pretrained.ConfigFile, m.config.StateHash)
+	}
+	return err
 }

@@ -3,53 +3,48 @@ package modeldir
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
-	"shoal/kernel/cpu"
+	"shoal/runfile"
 )
+
+// save writes a model whose parameters all have one value.
+func save(t *testing.T, dir string, run *runfile.Run, value float32) *task.Task {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, err := task.BuildModel(run.Model)
+	must(err)
+	full := &task.Task{Run: *run, Model: m}
+	hash, err := full.Layout().StateHash(func(_ string, _ int, dst []float32) error {
+		copy(dst, slices.Repeat([]float32{value}, len(dst)))
+		return nil
+	})
+	must(err)
+	must(Check(dir, full))
+	out, err := Create(dir, full)
+	must(err)
+	for _, u := range m.Units() {
+		for _, p := range u.Params {
+			must(out.Add(p, slices.Repeat([]float32{value}, p.Len())))
+		}
+	}
+	must(out.Finish("00", hash))
+	return full
+}
 
 // A model that diverged has a valid hash, but can't be sampled.
 func TestSampleOfNaN(t *testing.T) {
-	dir, run := t.TempDir(), tasktest.OnFiles("text")
-	m, err := task.BuildModel(run.Model)
-	if err != nil {
-		t.Fatal(err)
-	}
-	full := &task.Task{Run: *run, Model: m, Data: noSamples{m}}
-	dev, err := cpu.New(cpu.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dev.Close()
-	values := func(_ string, _ int, dst []float32) error {
-		for i := range dst {
-			dst[i] = float32(math.NaN())
-		}
-		return nil
-	}
-	res, err := withParameters(t.Context(), full, dev, values)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := Create(dir, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, u := range m.Units() {
-		for _, p := range u.Params {
-			v := make([]float32, p.Len())
-			values(p.Name, 0, v)
-			if err := out.Add(p, v); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if err := out.Finish(full.Run, full.Identity(), "00", res.StateHash); err != nil {
-		t.Fatal(err)
-	}
+	dir := t.TempDir()
+	save(t, dir, tasktest.OnFiles("text"), float32(math.NaN()))
 	trained, err := Open(dir)
 	if err != nil {
 		t.Fatal(err)

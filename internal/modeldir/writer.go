@@ -2,44 +2,47 @@ package modeldir
 
 import (
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 
-	"shoal/internal/data"
 	"shoal/internal/durable"
+	"shoal/internal/pretrained"
 	"shoal/internal/safetensors"
+	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/model"
-	"shoal/runfile"
 )
 
 // Writer writes the final model to a folder as it arrives, unit by unit. Existing files stay untouched until Finish.
 type Writer struct {
 	Dir     string
-	Classes []string                                // class names by label; may be nil
 	OnStart func()                                  // called before the first tensor, if set
 	Spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
 	Moved   error                                   // why the model went to a spare folder, or nil
 
-	model model.Model
-	file  *safetensors.Writer // nil until there is a folder
-	err   error               // the first failure; the run continues without this copy
+	model      model.Model
+	companions *companions
+	file       *safetensors.Writer // nil until there is a folder
+	err        error               // the first failure; the run continues without this copy
 }
 
-// Create creates the model's file in dir. Call Check on dir first.
-func Create(dir string, m model.Model) (*Writer, error) {
-	f, err := createModel(dir, m)
+// Create creates the model's file in dir. Call Check on dir first. If dir is empty, the Writer asks Spare for a folder
+// when a tensor arrives. It reads the parent's files now, because the peers that have them may be gone by the end.
+func Create(dir string, t *task.Task) (w *Writer, err error) {
+	w = &Writer{Dir: dir, model: t.Model}
+	if w.companions, err = newCompanions(t); err == nil && dir != "" {
+		w.file, err = createModel(dir, t.Model)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &Writer{Dir: dir, model: m, file: f}, nil
+	return w, nil
 }
-
-// Deferred returns a Writer that has no folder yet. It asks Spare for one if a tensor ever arrives.
-func Deferred(m model.Model) *Writer { return &Writer{model: m} }
 
 func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 	var list []safetensors.Tensor
@@ -48,7 +51,7 @@ func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 			list = append(list, safetensors.Tensor{Name: p.Name, DType: safetensors.F32, Shape: p.Shape})
 		}
 	}
-	return safetensors.Create(filepath.Join(dir, modelFile), list, map[string]string{"format": "pt"})
+	return safetensors.Create(filepath.Join(dir, pretrained.WeightsFile), list, map[string]string{"format": "pt"})
 }
 
 // move switches to a spare folder. Its argument is the error from the previous folder, or nil if there was no folder.
@@ -64,7 +67,7 @@ func (w *Writer) move(why error) error {
 		if w.file == nil {
 			w.file, err = createModel(dir, w.model)
 		} else {
-			err = w.file.Move(filepath.Join(dir, modelFile))
+			err = w.file.Move(filepath.Join(dir, pretrained.WeightsFile))
 		}
 		if err == nil {
 			w.Dir, w.Moved = dir, cmp.Or(w.Moved, why)
@@ -101,42 +104,32 @@ func (w *Writer) addAt(p model.Param, first int, values []float32) error {
 	return w.file.WriteAt(p.Name, first, kernel.Bytes(values))
 }
 
-// Finish gives both files their final names once both are on disk. A crash between the two renames leaves a state hash
+// Finish gives the files their final names once all are on disk. A crash between the renames leaves a state hash
 // in config.json that doesn't match the model, which readers detect. If the model can't be put in its folder, it is
 // kept elsewhere and the error says where.
-func (w *Writer) Finish(run runfile.Run, learned *data.Identity, runID, stateHash string) error {
+func (w *Writer) Finish(runID, stateHash string) error {
 	lost := func(err error) error { return fmt.Errorf("the trained model was not written: %w", err) }
 	if w.err != nil {
 		return lost(w.err)
 	}
-	run = run.WithoutPaths()
-	c := describeModel(run.Model)
-	c.RunFile, c.RunID, c.StateHash, c.Data = string(runfile.Marshal(run)), runID, stateHash, learned
-	for i, name := range w.Classes {
-		if c.Classes == nil {
-			c.Classes = map[string]string{}
-		}
-		c.Classes[strconv.Itoa(i)] = name
-	}
-	text, err := json.MarshalIndent(c, "", "  ")
-	if err != nil {
-		return lost(err)
-	}
-	config, err := w.write(text)
+	files, config := w.companions.files, w.companions.config
+	config["shoal_run_id"], config["shoal_state_hash"] = runID, stateHash
+	files[pretrained.ConfigFile] = config.encode()
+	paths, err := w.write(files)
 	for err != nil {
 		if failed := w.move(err); failed != nil {
 			return lost(failed)
 		}
-		config, err = w.write(text)
+		paths, err = w.write(files)
 	}
-	defer os.Remove(config) // already renamed if all went well
-	if err = w.place(config, w.Dir); err == nil {
+	defer removeAll(maps.Clone(paths)) // already renamed if all went well
+	if err = w.place(paths, w.Dir); err == nil {
 		return nil
 	}
 	// Windows refuses to replace the old model while another program has it open.
 	other, failed := durable.NewFolder(filepath.Join(w.Dir, "new"))
 	if failed == nil {
-		failed = w.place(config, other)
+		failed = w.place(paths, other)
 	}
 	if failed != nil {
 		return fmt.Errorf("the trained model is in %s, move it away before the next run: it can't be renamed: %w",
@@ -145,20 +138,50 @@ func (w *Writer) Finish(run runfile.Run, learned *data.Identity, runID, stateHas
 	return fmt.Errorf("the trained model is in %s, since it can't be put into %s: %w", other, w.Dir, err)
 }
 
-// write puts both files on disk under temporary names.
-func (w *Writer) write(text []byte) (config string, err error) {
+// write puts the weights and the given files on disk under temporary names, and returns the files' paths by name.
+func (w *Writer) write(files map[string][]byte) (map[string]string, error) {
 	if err := w.file.Finish(); err != nil {
-		return "", err
+		return nil, err
 	}
-	return durable.WriteBeside(filepath.Join(w.Dir, configFile), append(text, '\n'), 0o666)
+	paths := map[string]string{}
+	for name, content := range files {
+		path, err := durable.WriteBeside(filepath.Join(w.Dir, name), content, 0o666)
+		if err != nil {
+			removeAll(paths)
+			return nil, err
+		}
+		paths[name] = path
+	}
+	return paths, nil
 }
 
-// place puts both files into a folder.
-func (w *Writer) place(config, dir string) error {
-	if err := w.file.Place(filepath.Join(dir, modelFile)); err != nil {
+func removeAll(paths map[string]string) {
+	for _, path := range paths {
+		os.Remove(path)
+	}
+}
+
+// place moves all files into a folder and updates their paths. It removes the other files of the model that it
+// replaces, since a tokenizer or template left behind would be taken for the new model's.
+func (w *Writer) place(paths map[string]string, dir string) error {
+	old, _ := readConfig(dir) // most folders are new
+	if err := w.file.Place(filepath.Join(dir, pretrained.WeightsFile)); err != nil {
 		return err
 	}
-	return durable.Place(config, filepath.Join(dir, configFile))
+	for _, name := range slices.Backward(pretrained.CompanionFiles) { // config.json comes last and completes the model
+		path := filepath.Join(dir, name)
+		if paths[name] != "" {
+			if err := durable.Place(paths[name], path); err != nil {
+				return err
+			}
+			paths[name] = path
+		} else if slices.Contains(old.Files, name) {
+			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // Abort removes an unfinished model.

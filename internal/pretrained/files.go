@@ -27,7 +27,7 @@ const (
 	TemplateFile        = "chat_template.jinja"
 )
 
-// CompanionFiles lists the files that belong to a model besides its weights.
+// CompanionFiles lists the files that belong to a model besides its weights. ConfigFile is the first.
 var CompanionFiles = []string{ConfigFile, GenerationFile, PreprocessorFile, TokenizerFile, TokenizerConfigFile,
 	SpecialTokensFile, TemplateFile, "chat_template.json", "added_tokens.json", "vocab.json", "merges.txt",
 	"tokenizer.model"}

@@ -69,7 +69,7 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 	}
 	s.runID = s.link.Run
 	if s.cfg.Out != "" {
-		if err := modeldir.Check(s.cfg.Out, s.task.Model); err != nil {
+		if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
 			return start, err
 		}
 	}

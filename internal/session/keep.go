@@ -11,15 +11,11 @@ import (
 // modelWriter returns a writer for the final parameters. It returns nil if this peer did not ask for the model and
 // can't inherit it either (see heir).
 func (s *session) modelWriter() (w *modeldir.Writer, err error) {
-	switch {
-	case s.cfg.Out != "":
-		if w, err = modeldir.Create(s.cfg.Out, s.task.Model); err != nil {
-			return nil, err
-		}
-	case s.heir() == swarm.IsAHeir:
-		w = modeldir.Deferred(s.task.Model)
-	default:
+	if s.cfg.Out == "" && s.heir() != swarm.IsAHeir {
 		return nil, nil
+	}
+	if w, err = modeldir.Create(s.cfg.Out, s.task); err != nil {
+		return nil, err
 	}
 	w.Spare = s.cfg.SpareOut
 	return w, nil

@@ -56,8 +56,7 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 	if rep = s.report(res); s.out == nil || !s.keepsModel() {
 		return rep, nil
 	}
-	s.out.Classes = s.task.Classes
-	err = s.out.Finish(s.task.Run, s.task.Identity(), s.runID, rep.ModelHash())
+	err = s.out.Finish(s.runID, rep.ModelHash())
 	if err != nil || s.out.Moved == nil || s.cfg.Out == "" {
 		return rep, err
 	}

@@ -155,7 +155,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if cfg.Out != "" {
-		if err := modeldir.Check(cfg.Out, s.task.Model); err != nil {
+		if err := modeldir.Check(cfg.Out, s.task); err != nil {
 			return err
 		}
 	}

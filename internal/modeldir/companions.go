@@ -1,0 +1,135 @@
+package modeldir
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"shoal/internal/data"
+	"shoal/internal/pretrained"
+	"shoal/internal/task"
+)
+
+// companions are the files of a model's folder besides the weights.
+type companions struct {
+	config object            // lacks the run id and the state hash
+	files  map[string][]byte // the other files, with names from pretrained.CompanionFiles
+}
+
+// newCompanions takes the parent's files, if there is a parent, and adapts them to what the run trains.
+func newCompanions(t *task.Task) (*companions, error) {
+	c := &companions{config: describe(t), files: map[string][]byte{}}
+	if err := c.fill(t); err != nil {
+		return nil, fmt.Errorf("the model to start from: %w", err)
+	}
+	delete(c.files, pretrained.ConfigFile)
+	if len(c.files) > 0 {
+		c.config["shoal_files"] = slices.Sorted(maps.Keys(c.files))
+	}
+	return c, nil
+}
+
+func (c *companions) fill(t *task.Task) (err error) {
+	if t.Parent != nil {
+		if c.files, err = pretrained.Companions(t.Parent); err != nil {
+			return err
+		}
+	}
+	switch m := t.Run.Model; {
+	case m.Type == "hf-vit":
+		return c.describeImages(t)
+	case !m.Language():
+		return nil
+	case t.Run.Data.Bytes() && c.files[pretrained.TokenizerFile] == nil:
+		c.files = byteTokenizer(cmp.Or(m.Positions, m.Context))
+		maps.Copy(c.config, object{"shoal_byte_tokens": true, "bos_token_id": nil, "eos_token_id": nil})
+		return nil
+	}
+	if err := c.inheritTokenIDs(); err != nil {
+		return err
+	}
+	if id := t.Identity(); id != nil && id.Chat != nil {
+		return c.describeChat(id.Chat)
+	}
+	return nil
+}
+
+// set changes keys of a JSON file, which it creates if needed.
+func (c *companions) set(name string, keys object) error {
+	o, err := parseObject(c.files, name)
+	if err == nil {
+		maps.Copy(o, keys)
+		c.files[name] = o.encode()
+	}
+	return err
+}
+
+// inheritTokenIDs copies the ids of the special tokens from the parent's config.json.
+func (c *companions) inheritTokenIDs() error {
+	ids, err := parseObject(c.files, pretrained.ConfigFile)
+	maps.DeleteFunc(ids, func(key string, _ any) bool {
+		return key != "bos_token_id" && key != "eos_token_id" && key != "pad_token_id"
+	})
+	maps.Copy(c.config, ids)
+	if len(ids) > 0 && c.files[pretrained.GenerationFile] == nil {
+		c.files[pretrained.GenerationFile] = ids.encode()
+	}
+	return err
+}
+
+// describeChat records the template and the token that ends an answer. Programs differ in where they look for these,
+// and a model whose end token they miss never stops.
+func (c *companions) describeChat(chat *data.Chat) error {
+	ends, err := endTokens(c.files)
+	if err != nil {
+		return err
+	}
+	c.config["eos_token_id"] = chat.EndID
+	generation, tokenizer := object{"eos_token_id": chat.EndID}, object{"eos_token": chat.EndToken}
+	if ends = slices.DeleteFunc(ends, func(id int32) bool { return id == chat.EndID }); len(ends) > 0 {
+		generation["eos_token_id"] = slices.Insert(ends, 0, chat.EndID)
+	}
+	if c.files[pretrained.SpecialTokensFile] != nil {
+		err = c.set(pretrained.SpecialTokensFile, tokenizer)
+	}
+	if chat.Template != "" {
+		tokenizer["chat_template"] = chat.Template
+	}
+	return cmp.Or(err, c.set(pretrained.GenerationFile, generation), c.set(pretrained.TokenizerConfigFile, tokenizer))
+}
+
+// endTokens returns the ids at which a folder's files say that generation stops.
+func endTokens(files map[string][]byte) (ids []int32, err error) {
+	for _, name := range []string{pretrained.GenerationFile, pretrained.ConfigFile} {
+		o, err := parseObject(files, name)
+		if err != nil {
+			return nil, err
+		}
+		value, _ := o["eos_token_id"].(json.RawMessage)
+		var list []int32
+		if json.Unmarshal(value, &list) != nil && json.Unmarshal(fmt.Appendf(nil, "[%s]", value), &list) != nil {
+			return nil, fmt.Errorf("%s: eos_token_id must be a token id or a list of them", name)
+		}
+		ids = append(ids, list...)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
+// describeImages records the size and normalization of the images that the model was trained on.
+func (c *companions) describeImages(t *task.Task) error {
+	m := t.Run.Model
+	mean, std, err := pretrained.Normalization(t.Parent, m.Channels)
+	c.files[pretrained.PreprocessorFile] = object{
+		"image_processor_type": "ViTImageProcessor",
+		"do_resize":            true,
+		"size":                 object{"height": m.Image, "width": m.Image},
+		"do_rescale":           true,
+		"do_normalize":         true,
+		"image_mean":           mean,
+		"image_std":            std,
+	}.encode()
+	return err
+}

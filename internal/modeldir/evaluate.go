@@ -1,0 +1,89 @@
+package modeldir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+	"shoal/internal/pretrained"
+	"shoal/internal/setting"
+	"shoal/internal/task"
+	"shoal/kernel"
+	"shoal/runfile"
+)
+
+// OpenData returns the task that evaluates the model on in.Files. Of the training data it takes the held-out part, and
+// other data it takes whole. other describes how the data differs from the training data, if that is known.
+func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, other string, err error) {
+	run := m.run
+	run.Train.EvalEvery, run.Train.Keep = 0, "last"
+	in.Original, in.EvalOnly = m.config.Data, true
+	if !m.byteTokens() {
+		in.Parent = m.folder
+	}
+	if !m.own() {
+		source, _ := runfile.CutSource(in.Files)
+		if source == "" {
+			return nil, "", setting.Invalid("data",
+				errors.New("name the data and its kind, as in text:FILE, chat:FILE or images:DIR"))
+		}
+		run.SetSource(source)
+		in.Original = &data.Identity{} // differs from all data
+	}
+	if t, err = task.New(ctx, run, in); err != nil {
+		return nil, "", setting.Wrap(ctx, err)
+	}
+	if err := m.checkData(t); err != nil {
+		t.Close()
+		return nil, "", err
+	}
+	if got, want := t.Identity(), m.config.Data; m.own() && got != nil && want != nil {
+		other = want.Compare(*got)
+	}
+	return t, other, nil
+}
+
+func (m *Model) checkData(t *task.Task) error {
+	switch d := t.Run.Data; {
+	case t.Eval == nil && d.Eval > 0:
+		return setting.Invalid("data",
+			fmt.Errorf("%s is too short to hold anything out: there is nothing to evaluate on", d.Source))
+	case t.Eval == nil:
+		return errors.New("the run file holds nothing out (data.eval: 0)")
+	case d.Bytes() && !m.Continues():
+		return setting.Invalid("data", errors.New("the model can't read text: its folder has no tokenizer.json"))
+	case t.Run.Model.Type != "hf-vit":
+		return nil
+	}
+	known, err := pretrained.Classes(m.folder)
+	if known = known[:min(len(known), len(t.Classes))]; err == nil && !slices.Equal(known, t.Classes) {
+		err = setting.Invalid("data", errors.New("its classes are not the model's: the subfolders, in sorted order, "+
+			"must have the names of id2label in config.json"))
+	}
+	return err
+}
+
+// Evaluate verifies the model and repeats what a run does after its last step, by running zero steps on one peer.
+func (m *Model) Evaluate(ctx context.Context, dev kernel.Device, t *task.Task) (*fsdp.Result, error) {
+	if err := m.verify(ctx); err != nil {
+		return nil, err
+	}
+	c := t.EngineConfig()
+	c.Hyper.Steps, c.Device, c.Initial = 0, dev, m.reader(ctx)
+	d := t.NewDecider()
+	d.Hyper = c.Hyper
+	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)
+	var err error
+	if c.Start, err = mesh.Enter(ctx, 0); err != nil {
+		return nil, err
+	}
+	c.Comm = mesh.Comm(0)
+	e, err := fsdp.NewEngine(c)
+	if err != nil {
+		return nil, err
+	}
+	return e.Run(ctx)
+}
