@@ -12,7 +12,7 @@ import (
 )
 
 // openData opens the samples that the run file names. They are generated, read from local files, or fetched.
-func (t *Task) openData(ctx context.Context, in Inputs, fetch openFetcher) (err error) {
+func (t *Task) openData(ctx context.Context, in Inputs) (err error) {
 	m, d := t.Run.Model, t.Run.Data
 	if !d.Files() {
 		if in.Files != "" {
@@ -20,9 +20,9 @@ func (t *Task) openData(ctx context.Context, in Inputs, fetch openFetcher) (err 
 		}
 		return t.drawDigits()
 	}
-	fetched := fetch != nil && in.Files == ""
+	fetched := in.fetch != nil && in.Files == "" && in.Original != nil && in.Original.Kind == d.Source
 	if fetched {
-		err = t.fetchFiles(ctx, fetch)
+		err = t.fetchFiles(ctx, in)
 	} else {
 		err = t.openFiles(ctx, in)
 	}

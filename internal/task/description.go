@@ -8,7 +8,6 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/data"
-	"shoal/internal/dataserve"
 	"shoal/internal/setting"
 	"shoal/runfile"
 )
@@ -55,12 +54,8 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
 	}
 	run = run.WithoutPaths() // another peer must not choose which local files are opened
-	var others openFetcher
-	if fetch != nil && d.Data != nil && d.Data.Kind == run.Data.Source {
-		others = func(ctx context.Context) (*dataserve.Fetcher, error) { return fetch(ctx, *d.Data) }
-	}
 	in.Original, in.joined, in.fetch = d.Data, &d, fetch
-	t, err := newWithFetch(ctx, run, in, others)
+	t, err := New(ctx, run, in)
 	if err != nil {
 		return nil, err
 	}

@@ -13,12 +13,9 @@ import (
 // Fetch opens a fetcher that gets the data set or model with the given identity from other members.
 type Fetch func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error)
 
-// openFetcher is a Fetch that is bound to one data set.
-type openFetcher func(ctx context.Context) (*dataserve.Fetcher, error)
-
 // fetchFiles starts fetching the run's files from other members.
-func (t *Task) fetchFiles(ctx context.Context, fetch openFetcher) error {
-	f, err := fetch(ctx)
+func (t *Task) fetchFiles(ctx context.Context, in Inputs) error {
+	f, err := in.fetch(ctx, *in.Original)
 	if err != nil {
 		return err
 	}

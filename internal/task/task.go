@@ -70,12 +70,7 @@ type Inputs struct {
 }
 
 // New builds the model and opens the data of a run. The data can be read until ctx ends.
-func New(ctx context.Context, run runfile.Run, in Inputs) (*Task, error) {
-	return newWithFetch(ctx, run, in, nil)
-}
-
-// newWithFetch is like New, but uses fetch, if it isn't nil, for files that aren't on this machine.
-func newWithFetch(ctx context.Context, run runfile.Run, in Inputs, fetch openFetcher) (_ *Task, err error) {
+func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	if in.joined == nil && in.From != "" {
 		run.Model.From = in.From
 	}
@@ -89,7 +84,7 @@ func newWithFetch(ctx context.Context, run runfile.Run, in Inputs, fetch openFet
 		}
 	}()
 	if in.Model == nil {
-		if err := t.build(ctx, in, fetch); err != nil {
+		if err := t.build(ctx, in); err != nil {
 			return nil, err
 		}
 	} else if run.Model.Type != runfile.Custom || run.Data.Source != runfile.Custom {
@@ -128,7 +123,7 @@ func (t *Task) hash(run string, m model.Model) string {
 }
 
 // build makes the model and the data that the run file names.
-func (t *Task) build(ctx context.Context, in Inputs, fetch openFetcher) (err error) {
+func (t *Task) build(ctx context.Context, in Inputs) (err error) {
 	m := t.Run.Model
 	if m.Type == runfile.Custom {
 		return fmt.Errorf("this run trains a Go program's own model (model.type: %s): join it with that program",
@@ -140,7 +135,7 @@ func (t *Task) build(ctx context.Context, in Inputs, fetch openFetcher) (err err
 	if err := t.openParent(ctx, &in); err != nil {
 		return err
 	}
-	if err := t.openData(ctx, in, fetch); err != nil {
+	if err := t.openData(ctx, in); err != nil {
 		return err
 	}
 	if err := t.normalizePixels(); err != nil || in.DataOnly {
