@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/report"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -42,9 +43,8 @@ func TestDefaultRun(t *testing.T) {
 	}
 }
 
-// TestMemoryOf64Million trains 64 million parameters on one process and on four. Each of the four may use at most 45%
-// of the single process's peak memory. Between steps, each holds a quarter of the parameters, gradients and optimizer
-// state.
+// TestMemoryOf64Million trains 64 million parameters on one process and on four. Without backups, each of the four may
+// use at most 45% of the single process's peak memory. A backup is another quarter of the state, and may add 25%.
 func TestMemoryOf64Million(t *testing.T) {
 	needLong(t)
 	text, err := os.ReadFile("../../examples/64m.yaml")
@@ -55,24 +55,31 @@ func TestMemoryOf64Million(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reports := map[int]*shoal.Report{}
-	for _, n := range []int{1, 4} {
-		reports[n] = runLong(t, testnet.Config{RunFile: &run, Peers: n})
+	one := runLong(t, testnet.Config{RunFile: &run, Peers: 1})
+	if one.ModelParameters < 63e6 {
+		t.Fatalf("the model has %d parameters", one.ModelParameters)
 	}
-	one := reports[1].Peers[0]
-	if reports[1].ModelParameters < 63e6 {
-		t.Fatalf("the model has %d parameters", reports[1].ModelParameters)
+	for backups, limit := range []float64{0.45, 0.70} {
+		run.Mesh.Backups = backups
+		t.Logf("backups: %d", backups)
+		four := runLong(t, testnet.Config{RunFile: &run, Peers: 4})
+		if four.StateHash != one.StateHash {
+			t.Errorf("state hash %s with four peers, %s with one", four.StateHash, one.StateHash)
+		}
+		checkQuarters(t, one.Peers[0], four.Peers, limit)
 	}
-	if reports[4].StateHash != reports[1].StateHash {
-		t.Errorf("state hash %s with four peers, %s with one", reports[4].StateHash, reports[1].StateHash)
-	}
-	for _, p := range reports[4].Peers {
+}
+
+// checkQuarters checks that each of four peers owns a quarter of one peer's state, and uses at most limit times its
+// peak memory.
+func checkQuarters(t *testing.T, one report.Peer, four []report.Peer, limit float64) {
+	for _, p := range four {
 		share := func(a, b int64) float64 { return float64(a) / float64(b) }
 		t.Logf("rank %d: peak RSS %.1f%% of one peer's; at rest parameters %.1f%%, gradient %.1f%%, optimizer state %.1f%%",
 			p.Rank, 100*share(p.RSSPeakBytes, one.RSSPeakBytes), 100*share(p.ParameterBytes, one.ParameterBytes),
 			100*share(p.GradientBytes, one.GradientBytes), 100*share(p.OptimizerBytes, one.OptimizerBytes))
-		if s := share(p.RSSPeakBytes, one.RSSPeakBytes); s > 0.45 {
-			t.Errorf("rank %d: peak RSS is %.1f%% of one peer's, want at most 45%%", p.Rank, 100*s)
+		if s := share(p.RSSPeakBytes, one.RSSPeakBytes); s > limit {
+			t.Errorf("rank %d: peak RSS is %.1f%% of one peer's, want at most %.0f%%", p.Rank, 100*s, 100*limit)
 		}
 		for _, s := range []float64{
 			share(p.ParameterBytes, one.ParameterBytes), share(p.GradientBytes, one.GradientBytes),
