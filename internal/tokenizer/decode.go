@@ -71,6 +71,9 @@ func (t *Tokenizer) NewDecoder(startsText bool) *Decoder { return &Decoder{t: t,
 // models often pad their vocabulary.
 func (d *Decoder) Next(id int32) string {
 	token := d.t.tokens[id]
+	if d.t.added[token].Normalized {
+		token = d.t.normalize(token, atStart)
+	}
 	for _, step := range d.t.decoding.steps {
 		token = step(token)
 	}
@@ -80,6 +83,9 @@ func (d *Decoder) Next(id int32) string {
 	var text strings.Builder
 	for d.pending += token; utf8.FullRuneInString(d.pending); {
 		r, n := utf8.DecodeRuneInString(d.pending)
+		for r == utf8.RuneError && n < len(d.pending) && !utf8.FullRuneInString(d.pending[:n+1]) {
+			n++ // one U+FFFD stands for all of an unfinished character
+		}
 		text.WriteRune(r)
 		d.pending = d.pending[n:]
 	}

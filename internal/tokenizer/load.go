@@ -99,7 +99,7 @@ func build(f *file, c *config) (*Tokenizer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tokenizer{model: model, tokens: make(map[int32]string, len(model.vocab)), added: map[string]int32{}}
+	t := &Tokenizer{model: model, tokens: make(map[int32]string, len(model.vocab)), added: map[string]addedToken{}}
 	if err := cmp.Or(f.Normalizer.each(t.addNormalizer), f.PreTokenizer.each(t.addSplitter),
 		f.PostProcessor.each(t.addPostProcessor), f.Decoder.each(t.decoding.add)); err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (t *Tokenizer) addToken(token addedToken) error {
 	case token.ID < 0:
 		return fmt.Errorf("the id of %.40q is negative", token.Content)
 	}
-	t.tokens[token.ID], t.added[token.Content] = token.Content, token.ID
+	t.tokens[token.ID], t.added[token.Content] = token.Content, token
 	if token.Special {
 		t.control.add(token)
 	}

@@ -15,9 +15,9 @@ type Tokenizer struct {
 	model           *bpe
 	decoding        decoding
 
-	tokens         map[int32]string  // as the vocabulary spells them
-	added          map[string]int32  // ids of the added tokens
-	named          map[string]string // such as "eos_token": "</s>"
+	tokens         map[int32]string      // as the vocabulary spells them
+	added          map[string]addedToken // by content
+	named          map[string]string     // such as "eos_token": "</s>"
 	prefix, suffix []int32
 }
 
@@ -56,8 +56,8 @@ func (t *Tokenizer) Suffix() []int32 { return slices.Clone(t.suffix) }
 
 // EOS returns the token that ends a text, if the model has one.
 func (t *Tokenizer) EOS() (id int32, ok bool) {
-	id, ok = t.added[t.named["eos_token"]]
-	return id, ok
+	token, ok := t.added[t.named["eos_token"]]
+	return token.ID, ok
 }
 
 // Named returns the tokens that have a role, under keys such as "bos_token" and "eos_token".
