@@ -143,7 +143,9 @@ func (a *app) testnetCommand() *cobra.Command {
 		defer cancel(nil)
 		var trains atomic.Bool
 		cfg.Progress = func(p shoal.Progress) {
-			trains.Store(p.Step > 0)
+			if p.Phase == shoal.Training {
+				trains.Store(true)
+			}
 			if ctx.Err() != nil {
 				extendDeadline(ctx)
 			}
