@@ -54,8 +54,8 @@ func (a *attempt) exportUnit(unit int) error {
 	return a.reclaim(&a.giving, 0)
 }
 
-// eachFinal calls f with the final model's parameters for each run of h: those of the best step, if one is kept. It also
-// passes the run's offsets in the unit and in the holding.
+// eachFinal calls f with the final model's parameters for each run of h: those of the best step, if one is kept. It
+// also passes the run's offsets in the unit and in the holding.
 func (e *Engine) eachFinal(h *holding, f func(off, at int, p kernel.Buffer)) {
 	at := 0
 	for _, r := range h.runs {
