@@ -66,20 +66,33 @@ func WriteFiles(t testing.TB, source string) string {
 	return source + ":" + filepath.Join(dir, "file")
 }
 
-// Text returns examples/harbour.txt, from any package's folder.
+// Text returns examples/harbour.txt.
 func Text(t testing.TB) []byte {
 	t.Helper()
+	text, err := os.ReadFile(Path(t, "examples/harbour.txt"))
+	must(t, err)
+	return text
+}
+
+// Path returns the absolute path of a file in the repository, from any package's folder.
+func Path(t testing.TB, name string) string {
+	t.Helper()
 	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for ; ; dir = filepath.Dir(dir) {
-		text, err := os.ReadFile(filepath.Join(dir, "examples", "harbour.txt"))
+		_, err := os.Stat(filepath.Join(dir, name))
 		if err == nil {
-			return text
+			return filepath.Join(dir, name)
 		}
 		if dir == filepath.Dir(dir) {
 			t.Fatal(err)
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,0 +1,117 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"shoal"
+	"shoal/internal/reftest"
+	"shoal/internal/task"
+	"shoal/model"
+)
+
+var keepTuned = flag.String("tuned", "", "`folder` in which TestReferenceFineTune keeps its model")
+
+func TestReferenceOneHash(t *testing.T) {
+	oneHashFrom(t, reftest.Model(t, "SmolLM2-135M-Instruct"))
+}
+
+// With the same batches, Shoal and PyTorch reach the same held-out loss, and the model learns its task.
+func TestReferenceFineTune(t *testing.T) {
+	parent, tuned := reftest.Model(t, "SmolLM2-135M-Instruct"), cmp.Or(*keepTuned, t.TempDir())
+	run := initFrom(t, parent, "--data", logChats, "--steps", "20")
+	r := upAlone(t, run, "--out", tuned)
+	debug.FreeOSMemory() // PyTorch needs as much again
+	var torch struct {
+		Losses            []float64
+		HeldOut, Exported float64
+	}
+	if err := json.Unmarshal(reftest.Python(t, "finetune.py", torchJob(t, run, tuned)), &torch); err != nil {
+		t.Fatal(err)
+	}
+	loss := float64(r.Eval.Loss)
+	t.Logf("Shoal:   %.4f, held out %.6f; its folder in transformers %.6f", r.Loss, loss, torch.Exported)
+	t.Logf("PyTorch: %.4f, held out %.6f", torch.Losses, torch.HeldOut)
+	if !(math.Abs(loss/torch.HeldOut-1) <= 0.02) || !(math.Abs(loss/torch.Exported-1) <= 0.001) {
+		t.Error("the held-out losses differ")
+	}
+	before, after := rightAnswers(t, parent, 3), rightAnswers(t, tuned, 12)
+	t.Logf("right answers: %d of 3 before, %d of 12 after", before, after)
+	if before > 0 || after < 8 {
+		t.Error("want none before and at least 8 after")
+	}
+}
+
+// torchJob writes the input of finetune.py and returns its path.
+func torchJob(t *testing.T, run *shoal.RunFile, tuned string) string {
+	t.Helper()
+	data, err := task.New(t.Context(), *run, task.Inputs{DataOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer data.Close()
+	batches := make([][]tokenSample, run.Train.Steps)
+	for step := range batches {
+		for _, i := range data.Order(step) {
+			batches[step] = append(batches[step], readSample(t, data.Data, i))
+		}
+	}
+	var held []tokenSample
+	for i := range data.Eval.Len() {
+		held = append(held, readSample(t, data.Eval, i))
+	}
+	job, err := json.Marshal(map[string]any{"Parent": run.Model.From, "Tuned": tuned, "Chats": run.Data.Path,
+		"Train": run.Train, "Batches": batches, "HeldOut": held})
+	path := filepath.Join(t.TempDir(), "job.json")
+	if err := cmp.Or(err, os.WriteFile(path, job, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+type tokenSample struct{ Tokens, Labels []int32 }
+
+func readSample(t *testing.T, set shoal.Dataset, i int) tokenSample {
+	t.Helper()
+	var b model.Batch
+	if err := set.Read([]int{i}, &b); err != nil {
+		t.Fatal(err)
+	}
+	return tokenSample{b.Tokens[:b.Lengths[0]], b.Labels[:b.Lengths[0]]}
+}
+
+// rightAnswers asks a model n questions about ships and ports that are not in the training data.
+func rightAnswers(t *testing.T, dir string, n int) (right int) {
+	t.Helper()
+	lines, err := os.ReadFile("../../examples/log-held.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range strings.Split(string(lines), "\n")[:n] {
+		var chat struct{ Messages [3]struct{ Content string } }
+		if err := json.Unmarshal([]byte(line), &chat); err != nil {
+			t.Fatal(err)
+		}
+		m := chat.Messages
+		code, answer, stderr := command(t, "chat", dir, "--system", m[0].Content, "--prompt", m[1].Content,
+			"--temperature", "0", "--tokens", "64")
+		if code != exitOK {
+			t.Fatalf("exit code %d, %s", code, stderr)
+		}
+		if strings.TrimSpace(answer) == m[2].Content {
+			right++
+		} else {
+			t.Logf("%s: %q", m[1].Content, answer)
+		}
+	}
+	return right
+}
