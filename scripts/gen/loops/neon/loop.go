@@ -60,7 +60,7 @@ func (l *loop) constant(x float64) vector {
 	return l.spread("R19")
 }
 
-// literal is like constant, but makes the vector anew in each iteration, so it takes no fixed register.
+// literal is like constant, but makes the vector again in each iteration, so it takes no fixed register.
 func (l *loop) literal(x float32) vector {
 	v := l.fresh()[0]
 	l.body = append(l.body, instruction{[]value{v}, nil, func(r []int) {
