@@ -11,6 +11,7 @@ import (
 	"shoal/kernel/ref"
 	"shoal/model"
 	"shoal/model/gpt"
+	"shoal/model/llama"
 	"shoal/model/modeltest"
 	"shoal/model/vit"
 )
@@ -25,7 +26,13 @@ func TestModels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, m := range map[string]model.Model{"gpt": text, "vit": images} {
+	qwen, err := llama.New(llama.Config{
+		Vocab: 64, Context: 9, Dim: 36, Depth: 1, Heads: 4, KVHeads: 2, HeadDim: 64, Hidden: 50, QKVBias: true, QKNorm: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, m := range map[string]model.Model{"gpt": text, "vit": images, "qwen": qwen} {
 		t.Run(name, func(t *testing.T) {
 			gpu := open(t)
 			defer gpu.Close()

@@ -71,18 +71,31 @@ func (o fastOps) attentionBackward(dx operands, dy, y, stats kernel.Buffer, x op
 		return
 	}
 	padded := blocks(s.T, panelRows) * panelRows
-	q := o.scratch(by.packedBytes(2*s.H+2*s.KV, s) + s.B*s.H*padded*8)
+	rowBytes, shareBytes := s.B*s.H*padded*8, 0
+	if s.KV < s.H { // each query head writes its own share of dk and dv
+		shareBytes = 4 * y.Len
+	}
+	q := o.scratch(by.packedBytes(2*s.H+2*s.KV, s) + rowBytes + 2*shareBytes)
 	k := o.packHeads(q, x.q, x.ldq, s.H, by, s)
 	v := o.packHeads(k, x.k, x.ldk, s.KV, by, s)
 	packedDY := o.packHeads(v, x.v, x.ldk, s.KV, by, s)
 	rows := o.packHeads(packedDY, address(dy), s.H*s.D, s.H, by, s) // 2 floats each
 	o.launch("fast_attention_rows", [3]int{s.B * s.H, padded / 8, 1}, 256, rows, address(dy), address(y), address(stats),
 		i32(s.T), i32(s.H), i32(s.D))
-	sharing, scale := i32(s.H/s.KV), f32(ref.AttentionScale(s.D))
-	o.launch(by.dq, [3]int{s.B * s.H, padded / by.rows, 1}, 128, dx.q, 0, i64(dx.ldq), q, k, packedDY, v, rows,
-		i32(s.T), i32(s.H), i32(s.D), sharing, flag(s.Causal), scale)
-	o.launch(by.dkv, [3]int{s.B * s.KV, padded / by.rows, 1}, 128, dx.k, dx.v, i64(dx.ldk), k, q, v, packedDY, rows,
-		i32(s.T), i32(s.KV), i32(s.D), sharing, flag(s.Causal), scale)
+	sharing := s.H / s.KV
+	backward := func(name string, aGradient, vGradient uint64, ld int, a, b, da, db uint64) {
+		o.launch(name, [3]int{s.B * s.H, padded / by.rows, 1}, 128, aGradient, vGradient, i64(ld), a, b, da, db, rows,
+			i32(s.T), i32(s.H), i32(s.D), i32(sharing), flag(s.Causal), f32(ref.AttentionScale(s.D)))
+	}
+	backward(by.dq, dx.q, 0, dx.ldq, q, k, packedDY, v)
+	if sharing == 1 {
+		backward(by.dkv, dx.k, dx.v, dx.ldk, k, q, v, packedDY)
+		return
+	}
+	kShares, vShares, n := rows+uint64(rowBytes), rows+uint64(rowBytes+shareBytes), y.Len/sharing
+	backward(by.dkv, kShares, vShares, s.H*s.D, k, q, v, packedDY)
+	o.elements("fast_add_heads", n, dx.k, kShares, i64(n), i32(sharing), i32(s.D))
+	o.elements("fast_add_heads", n, dx.v, vShares, i64(n), i32(sharing), i32(s.D))
 }
 
 // packHeads rounds x (B,T,heads,D), whose rows are ld apart. It returns the address that follows the result.

@@ -4,6 +4,7 @@
 //
 // The backward pass has one kernel for dq and one for dk and dv, and both recompute the scores. That takes 7 products
 // instead of 5, but avoids atomic float additions, whose order would differ from run to run.
+#include "each.h"
 #include "panels.h"
 
 namespace fast_attention {
@@ -15,13 +16,17 @@ template <i32 width> INLINE i32 at(i32 row, i32 chunk) { return row * (width / 8
 constexpr float log2_e = 1.44269504f;
 
 struct Shape {
-  i32 t, heads, size; // positions, heads of a sequence in the result, elements of a head
+  i32 t, heads, size; // positions, query heads of a sequence, elements of a head
   i32 sharing;        // query heads per head of k and v
   i32 causal;
   float scale;
 };
 
 INLINE i32 padded(i32 t) { return (t + 127) / 128 * 128; }
+
+// packed_row returns the index of a head's row in a packed operand. At 128 bytes or more per row, 32 bits are enough,
+// and the kernels have no registers to spare.
+INLINE u64 packed_row(u32 head, u32 row, const Shape &s) { return head * padded(s.t) + row; }
 
 // copy_rows starts copying rows to shared memory.
 template <i32 width, i32 rows> INLINE void copy_rows(u32x4 *to, const u32x4 *from) {
@@ -103,13 +108,14 @@ template <i32 high, i32 wide, bool of_keys>
 INLINE void hide(Sums<high, wide> &scores, i32 row, i32 column, const Shape &s) {
   i32 last = of_keys ? row + 16 * high - 1 : column + wide - 1;
   if (last < s.t && (last <= (of_keys ? column : row) || !s.causal)) return;
+  i32 me = late(thread());
 #pragma unroll
   for (i32 i = 0; i < high; i++)
 #pragma unroll
     for (i32 j = 0; j < wide / 8; j++)
 #pragma unroll
       for (i32 e = 0; e < 4; e++) {
-        i32 r = row + i * 16 + e / 2 * 8 + thread() % 32 / 4, c = column + j * 8 + thread() % 4 * 2 + e % 2;
+        i32 r = row + i * 16 + e / 2 * 8 + me % 32 / 4, c = column + j * 8 + me % 4 * 2 + e % 2;
         i32 key = of_keys ? r : c, query = of_keys ? c : r;
         if (key >= s.t || (key > query && s.causal)) scores[i][j][e] = from_bits(0xff800000);
       }
@@ -132,26 +138,25 @@ template <i32 width, i32 wide>
 INLINE void forward(float *y, float *stats, const u32x4 *q, const u32x4 *k, const u32x4 *v, const Shape &s,
                     u32x4 *own, u32x4 *keys, u32x4 *values) {
   constexpr i32 high = 2, chunks = width / 8;
-  i64 head = block_x(), at_k = (i64)(block_x() / s.sharing) * padded(s.t) * chunks;
+  i32 k_head = block_x() / s.sharing;
   i32 first = (padded(s.t) / 128 - 1 - block_y()) * 128; // causal: the longest first
   i32 after = s.causal && first + 128 < s.t ? first + 128 : s.t;
-  q += head * padded(s.t) * chunks, k += at_k, v += at_k;
   i32 row = first + thread() / 32 * 32, lane = thread() % 32;
 
   float out[high][width / 8][4] = {}, best[high][2], sum[high][2] = {};
   for (i32 i = 0; i < high * 2; i++) best[i / 2][i % 2] = from_bits(0xff800000);
   float step = s.scale * log2_e;
-  copy_rows<width, 128>(own, q + (i64)first * chunks);
-  copy_rows<width, wide>(keys, k);
+  copy_rows<width, 128>(own, q + packed_row(block_x(), first, s) * chunks);
+  copy_rows<width, wide>(keys, k + packed_row(k_head, 0, s) * chunks);
   for (i32 j = 0; j < after; j += wide) {
     copy_wait<0>();
     sync(); // the keys have arrived, and the old values are no longer read
-    copy_rows<width, wide>(values, v + (i64)j * chunks);
+    copy_rows<width, wide>(values, v + packed_row(k_head, j, s) * chunks);
     Sums<high, wide> w;
     compare<width, high, wide>(w, own + (row - first) * chunks, keys);
     copy_wait<0>();
     sync(); // the values have arrived, and the keys are no longer read
-    if (j + wide < after) copy_rows<width, wide>(keys, k + (i64)(j + wide) * chunks);
+    if (j + wide < after) copy_rows<width, wide>(keys, k + packed_row(k_head, j + wide, s) * chunks);
 
     hide<high, wide, false>(w, row, j, s);
 #pragma unroll
@@ -177,6 +182,7 @@ INLINE void forward(float *y, float *stats, const u32x4 *q, const u32x4 *k, cons
     mix<width, high, wide>(out, w, values);
   }
 
+  i64 head = late(block_x());
   float factor[high][2];
 #pragma unroll
   for (i32 i = 0; i < high; i++)
@@ -205,35 +211,36 @@ typedef f32x2 Row; // weight, delta
 //
 //	s = a b^T, dp = da db^T, gradient of a += ds b, and if of_keys, gradient of v += p dy
 //
-// If of_keys, the block goes through all query heads that share its head. The gradients' rows are ld apart.
+// If of_keys, the result is one query head's share of dk and dv. The gradients' rows are ld apart.
 template <i32 width, i32 high, i32 wide, bool of_keys>
 INLINE void backward(float *a_gradient, float *v_gradient, i64 ld, const u32x4 *a, const u32x4 *b, const u32x4 *da,
                      const u32x4 *db, const Row *rows, const Shape &s, u32x4 *own, u32x4 (*others)[2 * 8 * 32]) {
   static_assert(wide * width == 64 * 32, "the size of others");
   constexpr i32 chunks = width / 8, mine = 64 * high, size = mine * chunks;
   i32 first = (of_keys ? block_y() : padded(s.t) / mine - 1 - block_y()) * mine; // causal: the longest first
-  if (first >= s.t) return;
   i32 from = of_keys && s.causal ? first : 0, after = !of_keys && s.causal && first + mine < s.t ? first + mine : s.t;
-  i32 b_head = of_keys ? block_x() * s.sharing : block_x() / s.sharing;
-  auto index = [&](i32 head, i32 row) { return (i64)head * padded(s.t) + row; };
+  i32 k_head = block_x() / s.sharing, a_head = of_keys ? k_head : block_x(), b_head = of_keys ? block_x() : k_head;
+  i64 to_db = db - b; // cheaper than a second pointer, as it is the same for all threads
+  b += packed_row(b_head, from, s) * chunks;
   auto load = [&](i32 j) {
     u32x4 *to = others[(u32)j / wide % 2];
     if (j < after) {
-      copy_rows<width, wide>(to, b + index(b_head, j) * chunks);
-      copy_rows<width, wide>(to + wide * chunks, db + index(b_head, j) * chunks);
+      copy_rows<width, wide>(to, b);
+      copy_rows<width, wide>(to + wide * chunks, b + to_db);
+      b += wide * chunks;
     }
   };
 
   i32 lane = thread() % 32, top = thread() / 32 * 16 * high, row = first + top;
   Row mine_of[high][2];
-  for (i32 i = 0; i < high * 2; i++)
-    mine_of[i / 2][i % 2] = of_keys ? Row{} : rows[index(block_x(), row + i * 8 + lane / 4)];
+  rows += packed_row(block_x(), 0, s);
+  for (i32 i = 0; i < high * 2; i++) mine_of[i / 2][i % 2] = rows[row + i * 8 + lane / 4];
   float step = s.scale * log2_e;
   float out[high][width / 8][4] = {}, dv[high][width / 8][4] = {};
-  copy_rows<width, mine>(own, a + index(block_x(), first) * chunks);
-  copy_rows<width, mine>(own + size, da + index(block_x(), first) * chunks);
+  copy_rows<width, mine>(own, a + packed_row(a_head, first, s) * chunks);
+  copy_rows<width, mine>(own + size, da + packed_row(a_head, first, s) * chunks);
   load(from);
-  for (i32 j = from; j < after;) {
+  for (i32 j = from; j < after; j += wide) {
     copy_wait<0>();
     sync(); // these rows have arrived, and the previous ones are no longer read
     load(j + wide);
@@ -244,7 +251,7 @@ INLINE void backward(float *a_gradient, float *v_gradient, i64 ld, const u32x4 *
     compare<width, high, wide>(ds, own + size + top * chunks, other + wide * chunks);
 #pragma unroll
     for (i32 e = 0; e < wide / 4; e++) {
-      Row theirs = of_keys ? rows[index(b_head, j + lane % 4 * 2) + e / 2 * 8 + e % 2] : Row{};
+      Row theirs = of_keys ? rows[j + e / 2 * 8 + lane % 4 * 2 + e % 2] : Row{};
 #pragma unroll
       for (i32 i = 0; i < high * 2; i++) {
         Row of = of_keys ? theirs : mine_of[i / 2][i % 2];
@@ -255,14 +262,10 @@ INLINE void backward(float *a_gradient, float *v_gradient, i64 ld, const u32x4 *
     }
     mix<width, high, wide>(out, ds, other);
     if (of_keys) mix<width, high, wide>(dv, p, other + wide * chunks);
-    j += wide;
-    if (of_keys && j >= after && ++b_head < (block_x() + 1) * s.sharing) {
-      sync(); // the last head's rows are no longer read
-      load(j = from);
-    }
   }
 
-  i64 to = block_x() / s.heads * (s.t * ld) + block_x() % s.heads * s.size;
+  i32 head = late(block_x());
+  i64 to = head / s.heads * (s.t * ld) + head % s.heads * s.size;
   float scale[high][2], one[high][2];
   for (i32 i = 0; i < high * 2; i++) scale[i / 2][i % 2] = s.scale, one[i / 2][i % 2] = 1;
   put_head<width, high>(a_gradient + to, ld, out, scale, row, s);
@@ -328,3 +331,13 @@ BACKWARD(fast_attention_dq_64, 64, 2, 32, false)
 BACKWARD(fast_attention_dq_128, 128, 1, 16, false)
 BACKWARD(fast_attention_dkv_64, 64, 2, 32, true)
 BACKWARD(fast_attention_dkv_128, 128, 1, 16, true)
+
+// Adds up the query heads' shares (n / size, sharing, size) of dk or dv, in order.
+KERNEL(256, fast_add_heads, float *x, const float *shares, i64 n, i32 sharing, i32 size) {
+  each(n, [=](i64 i) {
+    const float *share = shares + i / size * sharing * size + i % size;
+    float sum = 0;
+    for (i32 h = 0; h < sharing; h++) sum += share[h * size];
+    return sum;
+  }, [=](i64 i, float sum) { x[i] = sum; });
+}
