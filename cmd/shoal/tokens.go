@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"shoal/internal/pretrained"
+	"shoal/internal/text"
 	"shoal/internal/tokenizer"
 )
 
@@ -45,13 +45,10 @@ func (a *app) tokensCommand() *cobra.Command {
 const maxTokensLine = 64 << 20
 
 func printTokens(w io.Writer, r io.Reader, t *tokenizer.Tokenizer) error {
-	lines := bufio.NewScanner(transform.NewReader(r, unicode.BOMOverride(transform.Nop)))
+	lines := bufio.NewScanner(text.Clean(transform.NewReader(r, unicode.BOMOverride(transform.Nop))))
 	lines.Buffer(nil, maxTokensLine)
 	n := 1
-	for ; lines.Scan(); n++ {
-		if !utf8.Valid(lines.Bytes()) {
-			return wrongInput{fmt.Errorf("line %d is not valid UTF-8: save the text as UTF-8", n)}
-		}
+	for ; lines.Scan() && lines.Err() == nil; n++ { // after an error, Scan would still yield half a line
 		ids := slices.Concat(t.Prefix(), t.Encode(lines.Text()), t.Suffix())
 		if err := json.NewEncoder(w).Encode(append([]int32{}, ids...)); err != nil { // nil would print as null
 			return err
@@ -60,5 +57,8 @@ func printTokens(w io.Writer, r io.Reader, t *tokenizer.Tokenizer) error {
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		return wrongInput{fmt.Errorf("line %d has more than 64 MiB: break it into shorter lines", n)}
 	}
-	return lines.Err()
+	if err := lines.Err(); err != nil {
+		return wrongInput{fmt.Errorf("standard input: %w", err)}
+	}
+	return nil
 }

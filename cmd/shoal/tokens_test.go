@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"shoal/internal/reftest"
+	"shoal/runfile"
 )
 
 func TestTokens(t *testing.T) {
@@ -19,14 +20,24 @@ func TestTokens(t *testing.T) {
 	}{
 		{dir, "1<|im_end|>\n\n 2", ids, exitOK},
 		{dir, "\ufeff1<|im_end|>\r\n\r\n 2\r\n", ids, exitOK},
+		{dir, "1<|im_end|>\r\r 2", ids, exitOK},
 		{dir, string(inPowerShell("1<|im_end|>\n\n 2\n")), ids, exitOK},
-		{dir, "1\ncaf\xe9\n", "line 2 is not valid UTF-8", exitWrongInput},
+		{dir, "1\ncaf\xe9\n", "line 2: it is not valid UTF-8", exitWrongInput},
 		{t.TempDir(), "1", "tokenizer.json", exitWrongInput},
 	} {
 		var out bytes.Buffer
 		code := run(t.Context(), []string{"tokens", c.dir}, strings.NewReader(c.input), &out, &out)
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: exit code %d and %q, want %d and %q", c.input, code, &out, c.code, c.want)
+		}
+	}
+}
+
+func TestChatsAreGuessedForAPretrainedModel(t *testing.T) {
+	for file, want := range map[string]string{"model: {from: smol}": "chat", "{}": "text"} {
+		d := runfile.Read([]byte(file))
+		if err := setData(t.Context(), d, []string{"../../examples/log.jsonl"}); err != nil || d.Data().Source != want {
+			t.Errorf("%s: got %q and %v, want %q", file, d.Data().Source, err, want)
 		}
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"shoal/internal/text"
 )
 
 const (
 	byteOrderMark = "\ufeff"
 	jsonSpace     = " \t\r\n"
 )
-
-var errNotUTF8 = errors.New("it is not valid UTF-8: save the file as UTF-8")
 
 // eachRecord calls f with each value of a file of JSON Lines or a JSON array, and its offset. Errors name the line.
 func (in *input) eachRecord(f func(offset int64, value []byte) error) error {
@@ -64,7 +64,7 @@ func nextRecord(d *json.Decoder, limited *io.LimitedReader) (value json.RawMessa
 	case err != nil:
 		return nil, fmt.Errorf("it is not JSON (%w): %s", err, onePerLine)
 	case !utf8.Valid(value):
-		return nil, errNotUTF8
+		return nil, text.ErrNotUTF8
 	}
 	return value, nil
 }

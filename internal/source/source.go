@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"shoal/internal/data"
+	"shoal/internal/text"
 	"shoal/internal/tokenizer"
 )
 
@@ -58,6 +59,7 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	if err := f.loadTokenizer(); err != nil {
 		return nil, err
 	}
+	f.announceTokenizing()
 	s := &Set{Name: f.name()}
 	parts, err := f.parts(ctx, s)
 	if err != nil && f.Kind != "chat" && isFolder(f.Paths[0]) && ctx.Err() == nil {
@@ -156,8 +158,8 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 		s.Notes = append(s.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
 	}
 	if f.tokenizer != nil {
-		text := newCleanText(in.from(0))
-		in, err = in.convert(ctx, func(w io.Writer) error { return tokenWriter{w, f.tokenizer}.add(text) })
+		content := text.Clean(in.from(0))
+		in, err = in.convert(ctx, func(w io.Writer) error { return tokenWriter{w, f.tokenizer}.add(content) })
 		if err != nil {
 			return nil, err
 		}

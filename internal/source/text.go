@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/text"
 	"shoal/internal/tokenizer"
 )
 
@@ -147,7 +148,7 @@ func (f *corpus) add(ctx context.Context, j documentWriter, path string) error {
 	defer in.Close()
 	content := in.from(0)
 	if f.tokenizer != nil {
-		content = newCleanText(content)
+		content = text.Clean(content)
 	}
 	json, _ := isJSON(in.head())
 	switch {

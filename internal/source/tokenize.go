@@ -1,14 +1,13 @@
 package source
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"slices"
-	"unicode/utf8"
 
 	"shoal/internal/data"
 	"shoal/internal/tokenizer"
@@ -62,39 +61,22 @@ func endOfText(t *tokenizer.Tokenizer) []int32 {
 	return t.Encode("\n\n")
 }
 
-// cleanText reads UTF-8 with Unix line endings and without a byte order mark, so that the tokens don't depend on the
-// editor. It fails on other encodings.
-type cleanText struct {
-	r       *bufio.Reader
-	lines   int
-	last    rune   // 0 at the start
-	pending []byte // converted, but not yet read
-}
+// muchText is the number of bytes that take more than a few seconds to tokenize.
+const muchText = 8 << 20
 
-func newCleanText(r io.Reader) *cleanText { return &cleanText{r: bufio.NewReader(r)} }
-
-func (c *cleanText) Read(p []byte) (n int, err error) {
-	for len(c.pending) < len(p) && err == nil {
-		err = c.convertRune()
+// announceTokenizing tells the user if tokenizing will be slow. Errors are reported when the files are read.
+func (f *Files) announceTokenizing() {
+	if f.Notice == nil || f.tokenizer == nil && f.Kind != "chat" {
+		return
 	}
-	n = copy(p, c.pending)
-	c.pending = slices.Delete(c.pending, 0, n)
-	return n, err
-}
-
-func (c *cleanText) convertRune() error {
-	r, size, err := c.r.ReadRune()
-	switch {
-	case err != nil:
-		return err
-	case r == utf8.RuneError && size == 1:
-		return fmt.Errorf("line %d: %w", c.lines+1, errNotUTF8)
-	case r == '\ufeff' && c.last == 0, r == '\n' && c.last == '\r':
-	case r == '\r', r == '\n':
-		c.pending, c.lines = append(c.pending, '\n'), c.lines+1
-	default:
-		c.pending = utf8.AppendRune(c.pending, r)
+	train, held, _, _ := gather(f.Paths)
+	size := int64(0)
+	for _, path := range slices.Concat(train, held) {
+		if st, err := os.Stat(path); err == nil {
+			size += st.Size()
+		}
 	}
-	c.last = r
-	return nil
+	if size >= muchText {
+		f.Notice(fmt.Sprintf("tokenizing %d MiB, which takes a while", size>>20))
+	}
 }
