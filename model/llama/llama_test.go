@@ -28,10 +28,10 @@ func scaled(kind string, factor, low, high float64, positions int) change {
 
 func TestGradients(t *testing.T) {
 	for name, change := range map[string]change{
-		"wide MLP":                 func(c *llama.Config) { c.Dim, c.Hidden = 4, 0 },
-		"one token":                func(c *llama.Config) { c.Context, c.Depth = 1, 2 },
-		"narrow heads with biases": func(c *llama.Config) { c.KVHeads, c.HeadDim, c.QKVBias, c.Untied = 1, 2, true, true },
-		"wide heads with norms":    func(c *llama.Config) { c.Dim, c.Heads, c.KVHeads, c.HeadDim, c.QKNorm = 3, 4, 2, 4, true },
+		"wide MLP":             func(c *llama.Config) { c.Dim, c.Hidden = 4, 0 },
+		"one token":            func(c *llama.Config) { c.Context, c.Depth = 1, 2 },
+		"narrow heads, biases": func(c *llama.Config) { c.KVHeads, c.HeadDim, c.QKVBias, c.Untied = 1, 2, true, true },
+		"wide heads, norms":    func(c *llama.Config) { c.Dim, c.Heads, c.KVHeads, c.HeadDim, c.QKNorm = 3, 4, 2, 4, true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, err := small(change)
