@@ -43,11 +43,11 @@ func saveAs(t *testing.T, dir, name, content string) string {
 	return path
 }
 
-// chatLine returns a chat with the system text "Go." as a line of JSONL.
+// chatLine returns a chat with the system text "Go." as a line of JSONL. The turns are not escaped.
 func chatLine(turns ...string) string {
 	line := `{"messages": [{"role": "system", "content": "Go."}`
 	for i, turn := range turns {
-		line += fmt.Sprintf(`, {"role": %q, "content": %q}`, []string{"user", "assistant"}[i%2], turn)
+		line += fmt.Sprintf(`, {"role": %q, "content": "%s"}`, []string{"user", "assistant"}[i%2], turn)
 	}
 	return line + "]}\n"
 }
@@ -103,7 +103,7 @@ func TestTunedFolder(t *testing.T) {
 	skipShort(t)
 	parent := downloaded(t, "llama")
 	saveAs(t, parent, "tokenizer_config.json", `{"eos_token": "<|endoftext|>"}`)
-	data := "chat:" + saveAs(t, t.TempDir(), "chats.jsonl", strings.Repeat(chatLine("hi", "\x1böl", "hi", "two"), 20))
+	data := "chat:" + saveAs(t, t.TempDir(), "chats.jsonl", strings.Repeat(chatLine("hi", `\u001böl`, "hi", "two"), 20))
 	first, second := savingPeer(t, tuningRun(t, parent, data, 100, 1e-2)), savingPeer(t, nil)
 	first.Peers, first.Checkpoint, first.RunFile.Checkpoint.Every = 2, t.TempDir(), 100
 	second.Checkpoint = first.Checkpoint

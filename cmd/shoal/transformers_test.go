@@ -70,7 +70,7 @@ func TestReferenceFoldersInTransformers(t *testing.T) {
 	cases := folderCases(t)
 	var args []string
 	for _, c := range cases {
-		c.run.Precision.Params = "fp32"
+		c.run.Precision.Params = "fp32" // the default with a parent
 		cfg := savingPeer(t, c.run)
 		if _, err := shoal.Run(t.Context(), cfg); err != nil {
 			t.Fatalf("%s: %v", c.name, err)
