@@ -166,13 +166,10 @@ func hasCode(err error, code string) bool {
 func (c *client) decode(response *http.Response, answer any) error {
 	body, code := json.NewDecoder(io.LimitReader(response.Body, maxAnswer)), response.StatusCode
 	status := fmt.Sprintf("%s answers %d %s", c.base, code, http.StatusText(code))
-	if answer == nil {
-		answer = &struct{}{}
-	}
 	var refused apiError
 	switch {
 	case code == http.StatusOK:
-		if body.Decode(answer) != nil {
+		if answer != nil && body.Decode(answer) != nil {
 			return c.notMLflow()
 		}
 		return nil

@@ -63,6 +63,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch method := strings.TrimPrefix(r.URL.Path, "/api/2.0/mlflow/"); {
 	case r.Method == http.MethodPut:
 		s.files[path.Base(method)] = string(body)
+		return
 	case method == "experiments/create":
 		s.experiment = q.Name
 	case method == "experiments/get-by-name" && r.FormValue("experiment_name") != s.experiment,
