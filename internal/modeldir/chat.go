@@ -37,7 +37,7 @@ func (m *Model) Chats() (bool, error) {
 
 // System returns the system text that all training chats had, or "".
 func (m *Model) System() string {
-	if id := m.config.Data; id != nil && id.Chat != nil {
+	if id := m.Config.Data; id != nil && id.Chat != nil {
 		return id.Chat.System
 	}
 	return ""

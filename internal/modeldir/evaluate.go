@@ -20,7 +20,7 @@ import (
 func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, other string, err error) {
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"
-	in.Original, in.EvalOnly = m.config.Data, true
+	in.Original, in.EvalOnly = m.Config.Data, true
 	if !m.byteTokens() {
 		in.Parent = m.folder
 	}
@@ -40,7 +40,7 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, oth
 		t.Close()
 		return nil, "", err
 	}
-	if got, want := t.Identity(), m.config.Data; m.own() && got != nil && want != nil {
+	if got, want := t.Identity(), m.Config.Data; m.own() && got != nil && want != nil {
 		other = want.Compare(*got)
 	}
 	return t, other, nil

@@ -18,9 +18,10 @@ import (
 
 // Model is an open model folder.
 type Model struct {
+	Config Config
+
 	folder     fs.FS
 	companions map[string][]byte
-	config     Config
 	run        runfile.Run // the run that trained the model, or else the result of defaultRun
 	network    model.Model
 	weights    *pretrained.Weights
@@ -61,14 +62,14 @@ func (m *Model) readRun(dir string) error {
 	if m.companions, err = pretrained.Companions(m.folder); err != nil {
 		return err
 	}
-	if m.config, err = readConfig(dir); err != nil {
+	if m.Config, err = readConfig(dir); err != nil {
 		return fmt.Errorf("%s: %w", pretrained.ConfigFile, err)
 	}
 	if !m.own() {
 		m.run = defaultRun(architecture)
 		return m.run.Validate()
 	}
-	m.run, err = runfile.Parse([]byte(m.config.RunFile))
+	m.run, err = runfile.Parse([]byte(m.Config.RunFile))
 	m.run = m.run.WithoutPaths()
 	return err
 }
@@ -103,14 +104,14 @@ func (m *Model) openWeights() (err error) {
 }
 
 // own reports whether Shoal wrote the folder.
-func (m *Model) own() bool { return m.config.RunFile != "" }
+func (m *Model) own() bool { return m.Config.RunFile != "" }
 
 func (m *Model) hasTokenizer() bool { return m.companions[pretrained.TokenizerFile] != nil }
 
 // byteTokens reports whether each byte is a token. Folders of release 1 don't say so.
 func (m *Model) byteTokens() bool {
-	return m.config.ByteTokens || m.own() &&
-		(m.run.Data.Bytes() && len(m.config.Files) == 0 || m.run.Model.Vocab == 256 && !m.hasTokenizer())
+	return m.Config.ByteTokens || m.own() &&
+		(m.run.Data.Bytes() && len(m.Config.Files) == 0 || m.run.Model.Vocab == 256 && !m.hasTokenizer())
 }
 
 // Close frees the model's memory and closes its files.
@@ -145,10 +146,10 @@ func (m *Model) verify(ctx context.Context) error {
 		return err
 	}
 	hash, err := fsdp.NewLayout(m.network, frozen).StateHash(m.reader(ctx))
-	if err == nil && hash != m.config.StateHash {
+	if err == nil && hash != m.Config.StateHash {
 		err = fmt.Errorf("%s has state hash %s, %s says %s: the parameters were changed, or the two files come from "+
 			"different runs (if you changed them, remove shoal_run_file from %[3]s)",
-			pretrained.WeightsFile, hash, pretrained.ConfigFile, m.config.StateHash)
+			pretrained.WeightsFile, hash, pretrained.ConfigFile, m.Config.StateHash)
 	}
 	return err
 }
