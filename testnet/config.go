@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/fsdp"
 	"shoal/internal/device"
 	"shoal/internal/setting"
 	"shoal/internal/sysinfo"
+	"shoal/internal/task"
 	"shoal/report"
 )
 
@@ -147,8 +149,22 @@ func (c *Config) all() int { return c.Peers + c.Browsers }
 // browser reports whether peer i (from 0) is a tab.
 func (c *Config) browser(i int) bool { return i >= c.Peers && i < c.all() }
 
-// maxTabMemory limits a tab's offer, in MiB, because a tab allocates all of it at once.
-const maxTabMemory = 1 << 10
+// Limits of a tab's offer, in MiB.
+const (
+	usualTabMemory = 1 << 10 // modest, because a tab allocates all of it at once
+	maxTabMemory   = 4000    // WebAssembly addresses 4 GiB, and the compute workers need some of it
+)
+
+// tabMemory returns the most MiB that a tab offers. For a large model that is twice what a peer alone would need, which
+// leaves room for activations and for tensors in flight.
+func (c *Config) tabMemory() int64 {
+	m, err := task.BuildModel(c.RunFile.Model)
+	if err != nil { // Validate reports it
+		return usualTabMemory
+	}
+	_, need := fsdp.Need(&fsdp.Config{Model: m})
+	return min(max(2*need>>20, usualTabMemory), maxTabMemory)
+}
 
 // memory returns the MiB that peer i (from 0) offers: its weighted share of the memory available for tensors. Peers
 // that join later offer the average.
@@ -166,7 +182,7 @@ func (c *Config) memory(i int) int64 {
 	}
 	most := sysinfo.ForTensors(c.all()) * int64(c.all()) >> 20
 	if c.Browsers > 0 { // scale every offer down, to keep the proportions
-		most = min(most, int64(maxTabMemory*sum/c.heaviest()))
+		most = min(most, int64(float64(c.tabMemory())*sum/c.heaviest()))
 	}
 	return max(1, int64(float64(most)*weight/sum))
 }

@@ -30,9 +30,14 @@ func TestCores(t *testing.T) {
 
 // A tab allocates its whole offer at once, so offers are capped. They must still be proportional to the weights.
 func TestMemoryOfTabs(t *testing.T) {
-	cfg := Config{Peers: 1, Browsers: 2, Weights: []int{4, 2, 1}}
-	if a, b, c := cfg.memory(0), cfg.memory(1), cfg.memory(2); a > maxTabMemory || a/2 != b || b/2 != c && b/2 != c+1 {
+	run := runfile.Default()
+	cfg := Config{RunFile: &run, Peers: 1, Browsers: 2, Weights: []int{4, 2, 1}}
+	if a, b, c := cfg.memory(0), cfg.memory(1), cfg.memory(2); a > usualTabMemory || a/2 != b || b/2 != c && b/2 != c+1 {
 		t.Errorf("they offer %d, %d and %d MiB", a, b, c)
+	}
+	run.Model = runfile.Model{Type: "gpt", Vocab: 50257, Context: 256, Dim: 768, Depth: 12, Heads: 12}
+	if got := cfg.tabMemory(); got != maxTabMemory {
+		t.Errorf("with GPT-2 a tab may offer %d MiB, want %d", got, maxTabMemory)
 	}
 }
 
