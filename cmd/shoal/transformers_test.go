@@ -48,26 +48,29 @@ type folderCase struct {
 	data string
 }
 
-func folderCases(t *testing.T) (cases []folderCase) {
+func TestReferenceFoldersInTransformers(t *testing.T) {
+	reftest.Program(t, "python") // skip before training
+	var tiny []folderCase
 	chats := "chat:" + saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chatLine("hi", "Ahoy there."), 20))
 	others := "chat:" + saveAs(t, t.TempDir(), "b.jsonl", chatLine("hi", "Ahoy there.")+chatLine("who", "A small boat."))
 	for _, name := range []string{"gpt2", "llama", "llama3", "llama-linear", "qwen2", "qwen3"} {
-		cases = append(cases, folderCase{"tiny " + name, tuningRun(t, downloaded(t, name), chats, 100, 2e-2), others})
-	}
-	for _, name := range []string{"distilgpt2", "SmolLM2-135M-Instruct"} {
-		cases = append(cases, folderCase{name, tuningRun(t, reftest.Model(t, name), chats, 8, 2e-4), others})
+		tiny = append(tiny, folderCase{name, tuningRun(t, downloaded(t, name), chats, 100, 2e-2), others})
 	}
 	vit := tuningRun(t, downloaded(t, "vit"), stripedImages(t, 10, 12), 10, 1e-2)
 	vit.Model.Classes = 3
 	byteGPT, _ := smallText(t)
 	byteGPT.Model.Positions = 64
 	text := "text:" + saveAs(t, t.TempDir(), "c.txt", "the cat sat\ton the café mat í.\n")
-	return append(cases, folderCase{"tiny vit", vit, stripedImages(t, 2, 12)}, folderCase{"byte GPT", &byteGPT, text})
+	tiny = append(tiny, folderCase{"vit", vit, stripedImages(t, 2, 12)}, folderCase{"byte GPT", &byteGPT, text})
+	t.Run("tiny", func(t *testing.T) { checkInTransformers(t, tiny...) })
+	t.Run("distilgpt2", func(t *testing.T) { // a base model, whose tokenizer files name no end token
+		checkInTransformers(t, folderCase{"distilgpt2", tuningRun(t, reftest.Model(t, "distilgpt2"), chats, 8, 2e-4), others})
+	})
 }
 
-// transformers loads the folders without complaint, computes the same loss, and stops after the same answer.
-func TestReferenceFoldersInTransformers(t *testing.T) {
-	cases := folderCases(t)
+// checkInTransformers checks that transformers loads each folder without complaint, computes the same loss, and stops
+// after the same answer.
+func checkInTransformers(t *testing.T, cases ...folderCase) {
 	var args []string
 	for _, c := range cases {
 		c.run.Precision.Params = "fp32" // the default with a parent

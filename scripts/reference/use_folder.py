@@ -1,4 +1,4 @@
-"""Uses a folder that Shoal wrote as a user of transformers would: use_folder.py FOLDER KIND:DATA [FOLDER KIND:DATA ...].
+"""Uses a folder that Shoal wrote as a user of transformers would: use_folder.py FOLDER KIND:DATA ...
 
 For each pair it prints a line of JSON with all warnings and the mean loss. KIND is chat, text or images. For chats it
 adds the greedy answer to the first one, and whether generation stopped by itself.
@@ -20,7 +20,7 @@ Result = dict[str, Any]
 MAX_ANSWER = 100
 
 
-def on_chats(model: Any, folder: str, path: Path) -> Result:
+def on_chats(model: transformers.PreTrainedModel, folder: str, path: Path) -> Result:
     tokenizer = AutoTokenizer.from_pretrained(folder)
     chats = [json.loads(line)["messages"] for line in path.read_text().splitlines()]
     prompts = [tokenizer.apply_chat_template(c[:-1], add_generation_prompt=True, return_tensors="pt") for c in chats]
@@ -38,19 +38,19 @@ def on_chats(model: Any, folder: str, path: Path) -> Result:
     }
 
 
-def on_text(model: Any, folder: str, path: Path) -> Result:
+def on_text(model: transformers.PreTrainedModel, folder: str, path: Path) -> Result:
     """The text must fit in one sample."""
     ids = AutoTokenizer.from_pretrained(folder)(path.read_bytes().decode())["input_ids"]
     return {"loss": token_losses(model, ids).mean().item()}
 
 
-def token_losses(model: Any, ids: list[int]) -> Any:
+def token_losses(model: transformers.PreTrainedModel, ids: list[int]) -> torch.Tensor:
     inputs = torch.tensor([ids[:-1]])
     logits = model(inputs, attention_mask=torch.ones_like(inputs)).logits[0]
     return torch.nn.functional.cross_entropy(logits, torch.tensor(ids[1:]), reduction="none")
 
 
-def on_images(model: Any, folder: str, path: Path) -> Result:
+def on_images(model: transformers.PreTrainedModel, folder: str, path: Path) -> Result:
     files = sorted(path.glob("*/*.png"))
     inputs = AutoImageProcessor.from_pretrained(folder)([Image.open(f) for f in files], return_tensors="pt")
     labels = torch.tensor([model.config.label2id[f.parent.name] for f in files])
