@@ -418,6 +418,26 @@ func (n *Node) SetPhase(name string, unit int) { n.doing.Store(&phase{name, unit
 // Untimed is called regularly. The call is cheap.
 func (n *Node) Untimed() { n.untimed.Add(1) }
 
+// Prepared announces that this member can begin its first attempt, and waits until the rest of the view can too.
+// Call it if they may take long. Tensors that reach a member early stay unread, so they are no sign of life, but on a
+// slow link they still delay the heartbeats.
+func (n *Node) Prepared(ctx context.Context) error {
+	n.SetPhase(member.PhaseStart, -1)
+	for {
+		all := false
+		if n.call(func() { all = n.core.Prepared() }); all {
+			return nil
+		}
+		select {
+		case <-time.After(n.cfg.Tick):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-n.ctx.Done():
+			return context.Cause(n.ctx)
+		}
+	}
+}
+
 // Heard reports that bytes have arrived from a peer on a stream of the caller's, as a sign of life. The call is cheap.
 func (n *Node) Heard(peer string) { n.heard.LoadOrStore(peer, true) }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/runfile"
@@ -75,7 +76,7 @@ func TestParentOnSlowLinks(t *testing.T) {
 // If the only peer with the parent dies during the download, the others wait for one that has a copy.
 func TestLostParent(t *testing.T) {
 	s := newSlowStart(t)
-	s.peers[0].safe(t, 1)
+	s.peers[0].until(t, "all three vote", func(s *shoal.Status) bool { return s.Survives == 1 })
 	s.peers[0].cmd.Process.Kill()
 	s.peers[1].says(t, "can run shoal join LINK --from DIR")
 	s.start(0, "join", s.link, "--cores", "1", "--from", s.parent)

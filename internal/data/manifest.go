@@ -149,6 +149,12 @@ func (m *Manifest) Place(i int) (file int, offset int64, n int) {
 	return file, offset, int(min(ChunkSize, m.Files[file].Size-offset))
 }
 
+// Common reports whether every peer needs chunk i: it has a file's header, or belongs to a model's small files.
+func (m *Manifest) Common(i int) bool {
+	file, offset, _ := m.Place(i)
+	return offset == 0 || m.Kind == ModelKind && !m.Files[file].Weights()
+}
+
 // chunkAt returns the index of the chunk that holds the byte at offset in a file.
 func (m *Manifest) chunkAt(file int, offset int64) int {
 	i := int(offset / ChunkSize)

@@ -30,22 +30,17 @@ func newMemory(limit int, keep func(i int) bool) *memory {
 const modelMemory = 16
 
 // memoryFor returns the cache for a manifest's chunks. It never evicts what a newcomer needs, because this peer may be
-// the only member that it knows: each file's header, and a model's small files.
+// the only member that it knows.
 func memoryFor(m *data.Manifest, limit int) *memory {
-	model := m.Kind == data.ModelKind
-	keep := func(i int) bool {
-		file, offset, _ := m.Place(i)
-		return offset == 0 || model && !m.Files[file].Weights()
-	}
-	if model {
+	if m.Kind == data.ModelKind {
 		limit = min(limit, modelMemory)
 		for i := range m.Leaves {
-			if keep(i) {
+			if m.Common(i) {
 				limit++
 			}
 		}
 	}
-	return newMemory(limit, keep)
+	return newMemory(limit, m.Common)
 }
 
 // get returns a chunk and marks it as used. It returns nil if the chunk is not cached.

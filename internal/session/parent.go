@@ -100,9 +100,9 @@ func (s *session) onParentMissing(why error) {
 }
 
 // startEngine creates the engine, with the parent's weights if this peer has ranges to initialize. A peer that resumes
-// or joins late reads none, and so fetches none.
+// or joins late reads none, and so fetches none. The first step waits until all members have their weights.
 func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
-	if s.task.Origin == nil {
+	if s.task.Origin == nil || cfg.Resume != nil {
 		return fsdp.NewEngine(cfg)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -123,7 +123,11 @@ func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engin
 		}
 		return weights.Read(name, first, dst)
 	}
-	return fsdp.NewEngine(cfg)
+	engine, err := fsdp.NewEngine(cfg)
+	if err == nil && cfg.Start.Payload == nil {
+		err = s.node.Prepared(ctx)
+	}
+	return engine, err
 }
 
 // downloadProgress returns a function that tells the user, and the members that wait, that the download advances.

@@ -18,6 +18,7 @@ const (
 	textContext    = 256        // tokens per sample of running text
 	maxChatContext = 2048       // longer chats need a model.context in the run file
 	smallModel     = 10_000_000 // parameters up to which the usual batch and evaluation take seconds on a CPU
+	manySamples    = 1000       // with fewer, the usual batch would repeat them too often
 	assumedSamples = 400        // if the data is not named yet
 )
 
@@ -48,10 +49,12 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	if err != nil {
 		return nil
 	}
-	if err := fitBatch(d, run); err != nil {
+	samples, err := fitToData(ctx, d, run)
+	if err != nil {
 		return err
 	}
-	if err := fitToData(ctx, d, run); err != nil {
+	d.Default("train.steps", tuningSteps(samples))
+	if err := fitBatch(d, run, samples); err != nil {
 		return err
 	}
 	if run, err = d.Run(); err == nil {
@@ -65,12 +68,12 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 func tuningRate(dim int) string { return strconv.FormatFloat(min(1e-3, 0.06/float64(dim)), 'e', 0, 64) }
 
 // fitBatch keeps steps and evaluations short, with enough microbatches for four peers.
-func fitBatch(d *runfile.Draft, run runfile.Run) error {
+func fitBatch(d *runfile.Draft, run runfile.Run, samples int) error {
 	m, err := BuildModel(run.Model)
 	if err != nil {
 		return err
 	}
-	if run.Data.Source != "chat" && fsdp.NewLayout(m, nil).Parameters() <= smallModel {
+	if run.Data.Source != "chat" && samples >= manySamples && fsdp.NewLayout(m, nil).Parameters() <= smallModel {
 		return nil
 	}
 	microbatch := 1
@@ -83,29 +86,29 @@ func fitBatch(d *runfile.Draft, run runfile.Run) error {
 	return nil
 }
 
-// fitToData chooses the steps and a chat's context. It reads the data only if one of them is missing.
-func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) error {
-	d.Default("train.steps", tuningSteps(assumedSamples))
+// fitToData chooses a chat's context and counts the samples. It reads the data only if a default depends on it.
+func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples int, err error) {
 	measure := run.Data.Source == "chat" && !d.Has("model.context")
-	if d.Has("train.steps") && !measure || run.Data.Files() && run.Data.Path == "" {
-		return nil
+	complete := d.Has("train.steps") && d.Has("train.batch") && d.Has("train.microbatch") && d.Has("train.eval_every") &&
+		d.Has("data.eval")
+	if complete && !measure || run.Data.Files() && run.Data.Path == "" {
+		return assumedSamples, nil
 	}
 	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short for them
 	t, err := New(ctx, run, Inputs{DataOnly: true})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer t.Close()
-	d.Default("train.steps", tuningSteps(t.Data.Len()))
 	if t.Eval == nil {
 		d.Default("train.eval_every", 0)
 	}
 	if !measure {
-		return nil
+		return t.Data.Len(), nil
 	}
 	longest, err := longestSample(t.Data, t.Eval)
 	d.Default("model.context", min(run.Model.Context, (longest/16+1)*16))
-	return err
+	return t.Data.Len(), err
 }
 
 // tuningSteps grows with the root of the number of samples, so that a first run stays short: 30 steps for 400 samples,

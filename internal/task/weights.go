@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"slices"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/data"
@@ -11,8 +12,12 @@ import (
 	"shoal/internal/pretrained"
 )
 
-// chunksAhead is how many of the parent's chunks are requested before they are read.
-const chunksAhead = 6
+// While chunks arrive within quickChunk, chunksAhead are requested before they are read. On a slower link, more than
+// one request would gain little, and the replies would time out behind each other.
+const (
+	chunksAhead = 6
+	quickChunk  = 500 * time.Millisecond
+)
 
 func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
 	return pretrained.Open(folder, t.Model, pretrained.Options{Classes: t.Classes})
@@ -47,13 +52,15 @@ func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
 		return 0, err
 	}
 	defer w.Close()
+	m := t.ParentChunks.Manifest()
 	for _, v := range views[1:] {
-		most = max(most, chunkBytes(t.ParentChunks.Manifest(), t.heldChunks(w, &v)))
-	}
-	for _, f := range t.Origin.Files.Files {
-		if !f.Weights() {
-			most += f.Size
+		chunks := t.heldChunks(w, &v)
+		for i := range m.Leaves {
+			if m.Common(i) && !slices.Contains(chunks, i) {
+				chunks = append(chunks, i)
+			}
 		}
+		most = max(most, chunkBytes(m, chunks))
 	}
 	return most, nil
 }
@@ -103,6 +110,7 @@ func chunkBytes(m *data.Manifest, chunks []int) (sum int64) {
 type download struct {
 	*dataserve.Fetcher
 	left        []int // the chunks that have not been read yet
+	ahead       int   // how many of them are requested
 	done, total int64 // bytes
 	progress    func(done, total int64)
 }
@@ -112,11 +120,18 @@ func (d *download) Chunk(ctx context.Context, i int) ([]byte, error) {
 	if at < 0 {
 		return d.Fetcher.Chunk(ctx, i)
 	}
-	d.Follow(slices.Values(d.left[at:min(len(d.left), at+chunksAhead)]))
+	start, before := time.Now(), d.Stats().Received
 	b, err := d.Fetcher.Chunk(ctx, i)
-	if err == nil {
-		d.left, d.done = slices.Delete(d.left, at, at+1), d.done+int64(len(b))
-		d.progress(d.done, d.total)
+	if err != nil {
+		return nil, err
 	}
-	return b, err
+	if time.Since(start) > quickChunk {
+		d.ahead = 0
+	} else if d.Stats().Received-before >= data.ChunkSize { // a cached or short chunk says nothing about the link
+		d.ahead = chunksAhead
+	}
+	d.left, d.done = slices.Delete(d.left, at, at+1), d.done+int64(len(b))
+	d.Follow(slices.Values(d.left[:min(len(d.left), d.ahead)]))
+	d.progress(d.done, d.total)
+	return b, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -156,6 +157,8 @@ type peer struct {
 	hasReady bool
 	readyAt  uint64   // tick
 	gone     *Message // its claim that this member was removed; its next heartbeat clears this
+
+	prepared bool // a heartbeat of it has named a phase
 }
 
 // waits says what a member is doing in an attempt, and whom it waits for.
@@ -272,6 +275,7 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 	p.index, p.gone = max(p.index, m.Index), nil
 	c.snapshotArrived(m.From, m.Index)
 	p.waits, p.saved = waits{m.Fence, m.Phase, m.Unit, m.IDs}, m.Saved
+	p.prepared = p.prepared || m.Phase != ""
 	if m.Untimed != p.untimed {
 		p.untimed, c.pace.untimed = m.Untimed, c.tick
 	}
@@ -358,6 +362,14 @@ func (c *Core) SetWaiting(fence uint64, phase string, unit int, ids []uint64) {
 	c.waits = waits{fence, phase, unit, ids[:min(len(ids), wire.MaxIDs)]}
 }
 
+// PhaseStart is the phase of a member that is about to begin its first attempt, and so has no fence yet.
+const PhaseStart = "start"
+
+// Prepared reports whether every other member of the view has named a phase with SetWaiting.
+func (c *Core) Prepared() bool {
+	return !slices.ContainsFunc(c.st.ViewIDs, func(id uint64) bool { return c.peers[id] != nil && !c.peers[id].prepared })
+}
+
 // SetUntimed records this member's progress on work outside the steps: a checkpoint, the evaluation or the final model.
 // Step times can't predict how long that takes, so nobody is late while n grows. The next heartbeat carries n.
 func (c *Core) SetUntimed(n uint64) {
@@ -385,7 +397,7 @@ func (c *Core) beatTo(id uint64) {
 	m := &Message{Kind: wire.ControlBeat, To: id, Fence: c.st.Fence, Index: c.log.applied,
 		Reason: c.leaving, Saved: c.saved, Untimed: c.untimed}
 	m.Have = c.isLeader() && p.hasReady && p.fence == c.st.Fence
-	if w := c.waits; w.fence == c.st.Fence {
+	if w := c.waits; w.fence == c.st.Fence || w.phase == PhaseStart {
 		m.Phase, m.Unit, m.IDs = w.phase, w.unit, w.ids
 	}
 	c.send(m)
