@@ -24,31 +24,25 @@ func (a *attempt) export() error {
 func (a *attempt) exportUnit(unit int) error {
 	e := a.e
 	u := e.units[unit]
-	everywhere := e.place.units[unit].everywhere
-	if everywhere && !e.exports() {
-		return nil
+	if e.place.units[unit].everywhere {
+		return e.exportWhole(unit, nil, true)
 	}
 	staging := e.lend(kernel.Gathered, 4*u.Len)
-	given := func() error { return nil }
-	if !everywhere {
-		parts := e.staged(unit, staging, 4)
-		var err error
-		e.eachFinal(u.own, func(_, at int, p kernel.Buffer) {
-			err = errors.Join(err, e.dev.Download(parts[e.rank][4*at:][:4*p.Len], p))
-		})
-		if err != nil {
-			return err
-		}
-		a.tag++
-		var wait func() error
-		wait, given = e.peers.AllGather(a.ctx, a.tag, 4, parts[e.rank], nil, parts)
-		if err := wait(); err != nil {
-			a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
-			return interrupted{fmt.Errorf("fsdp: gather unit %s for the final model: %w", u.Name, err)}
-		}
+	parts := e.staged(unit, staging, 4)
+	var err error
+	e.eachFinal(u.own, func(_, at int, p kernel.Buffer) {
+		err = errors.Join(err, e.dev.Download(parts[e.rank][4*at:][:4*p.Len], p))
+	})
+	if err != nil {
+		return err
 	}
+	a.tag++
+	wait, given := e.peers.AllGather(a.ctx, a.tag, 4, parts[e.rank], nil, parts)
 	a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
-	if err := e.exportWhole(unit, staging, everywhere); err != nil {
+	if err := wait(); err != nil {
+		return interrupted{fmt.Errorf("fsdp: gather unit %s for the final model: %w", u.Name, err)}
+	}
+	if err := e.exportWhole(unit, staging, false); err != nil {
 		return err
 	}
 	return a.reclaim(&a.giving, 0)
