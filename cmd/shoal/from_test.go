@@ -58,6 +58,13 @@ precision: {params: fp32}`, dir, tasktest.Path(t, "examples/log.jsonl")))
 	}
 }
 
+func TestInitFromWithLittleText(t *testing.T) {
+	run := initFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), "--data", tasktest.WriteFiles(t, "text"))
+	if train := run.Train; run.Model.Context != 256 || train.Steps != 10 || train.Warmup != 1 || train.Batch != 4 {
+		t.Errorf("got %+v", run)
+	}
+}
+
 // A run file needs only the parent's path, which is relative to the file.
 func TestFromInRunFile(t *testing.T) {
 	dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)

@@ -34,7 +34,7 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	d.Set("model.from", base.Path) // a folder's newest checkpoint may change
 	d.Inherit(base.Model)
 	if d.Data().Source == "chat" {
-		d.Default("model.context", min(maxChatContext, base.Model.Positions))
+		d.Default("model.context", min(textContext, base.Model.Positions)) // until the chats are measured
 	} else {
 		d.Default("model.context", cmp.Or(base.Model.Context, min(textContext, base.Model.Positions)))
 	}
@@ -42,8 +42,10 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	d.Default("train.weight_decay", 0)
 	// With bf16, the run would evaluate rounded parameters but export exact ones.
 	d.Default("precision.params", "fp32")
+	// Until the steps are known, these two must not conflict with any other key.
+	d.Default("train.warmup", 0)
 	if d.Data().Eval > 0 {
-		d.Default("train.eval_every", 1) // until the steps are known; train.keep may need one
+		d.Default("train.eval_every", 1)
 	}
 	run, err := d.Run()
 	if err != nil {
@@ -95,6 +97,9 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples 
 		return assumedSamples, nil
 	}
 	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short for them
+	if measure {
+		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
+	}
 	t, err := New(ctx, run, Inputs{DataOnly: true})
 	if err != nil {
 		return 0, err
