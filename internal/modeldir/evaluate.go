@@ -73,6 +73,7 @@ func (m *Model) Evaluate(ctx context.Context, dev kernel.Device, t *task.Task) (
 	}
 	c := t.EngineConfig()
 	c.Hyper.Steps, c.Device, c.Initial = 0, dev, m.reader(ctx)
+	c.Hyper.EvalEvery, c.Hyper.KeepBest = 0, false // a copy for the best step would only take memory
 	d := t.NewDecider()
 	d.Hyper = c.Hyper
 	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)
