@@ -62,6 +62,7 @@ gpu-bundle:
 
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
+NEEDS_models     := reference build
 NEEDS_wire       := bench-python
 NEEDS_mesh       := bench-python build
 NEEDS_browser    := bench-npm

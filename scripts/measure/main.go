@@ -25,6 +25,7 @@ import (
 	"shoal/scripts/measure/faults"
 	"shoal/scripts/measure/growth"
 	"shoal/scripts/measure/mesh"
+	"shoal/scripts/measure/models"
 	"shoal/scripts/measure/strategies"
 	"shoal/scripts/measure/wire"
 )
@@ -32,12 +33,13 @@ import (
 type measurement struct {
 	name  string
 	setup job.Setup
-	page  string // the default page, in docs/bench
+	page  string // the default page, relative to docs/bench
 	about string
 }
 
 var measurements = []measurement{
 	{"compute", compute.Setup, "epyc-avx512.md", "products, ops and training steps against OpenBLAS and PyTorch"},
+	{"models", models.Setup, "../speed.md", "training steps of pretrained models against transformers"},
 	{"wire", wire.Setup, "epyc-avx512.md", "streams and collectives against plain TCP and gloo"},
 	{"mesh", mesh.Setup, "epyc-avx512.md", "several peers against one peer, DDP and FSDP2"},
 	{"browser", browser.Setup, "browser.md", "a browser against other web libraries and native code"},

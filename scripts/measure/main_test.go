@@ -32,6 +32,8 @@ func TestBadArguments(t *testing.T) {
 		"strategies -page main.go": "no section",
 		"wire -page - -elements 1": "-elements 1",
 		"mesh -page - -cores 0":    "-cores 0",
+		"models -page - -steps 0":  "-steps 0",
+		"models -page - -only xyz": "no case",
 		"faults -page - -only xyz": "no case",
 	} {
 		if err := run(t.Context(), strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {

@@ -1,0 +1,91 @@
+// Package models times full training steps of pretrained models on one core, in the shoal program and in PyTorch.
+package models
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"shoal/scripts/internal/job"
+	"shoal/scripts/internal/torch"
+)
+
+// A step has batch samples of this many tokens.
+const batch, tokens = 4, 256
+
+var names = []string{"SmolLM2-135M", "gpt2"}
+
+type config struct {
+	program, python string
+	steps           int // including the first, which is not timed
+}
+
+// side is one program's run.
+type side struct {
+	Software   string
+	Parameters int64
+	Clocks     []clock // at the end of each step
+	Memory     int64   // peak RSS
+}
+
+// clock is a time in seconds.
+type clock struct{ Wall, CPU float64 }
+
+// Setup is a [job.Setup].
+func Setup(f *job.Flags) job.Run {
+	program, only := f.Program(), f.Only("gpt2")
+	python := f.String("python", "build/venv-reference/bin/python", "a Python `interpreter` with transformers")
+	folder := f.String("models", "build/models", "the `folder` that scripts/reference/download.py has filled")
+	steps := f.Int("steps", 1, "number of steps to time, after one to warm up")
+	return func(ctx context.Context) (*job.Result, error) {
+		if *steps < 1 {
+			return nil, fmt.Errorf("-steps %d: want at least 1", *steps)
+		}
+		c := config{*program, *python, 1 + *steps}
+		var rows []row
+		for _, name := range names {
+			if !strings.Contains(name, *only) {
+				continue
+			}
+			r, err := c.compare(ctx, filepath.Join(*folder, name))
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+			rows = append(rows, r)
+		}
+		if len(rows) == 0 {
+			return nil, fmt.Errorf("-only %q: no case has this name; use %s", *only, strings.Join(names, " or "))
+		}
+		return &job.Result{Tables: table(rows), Partial: len(rows) < len(names), Missed: check(rows)}, nil
+	}
+}
+
+// compare trains the model in a folder with one program after the other.
+func (c config) compare(ctx context.Context, folder string) (r row, err error) {
+	r.name = filepath.Base(folder)
+	fmt.Fprintf(os.Stderr, "%s in Shoal\n", r.name)
+	if r.ours, err = c.ours(ctx, folder); err != nil {
+		return r, err
+	}
+	fmt.Fprintf(os.Stderr, "%s in PyTorch\n", r.name)
+	if r.theirs, err = c.theirs(ctx, folder); err != nil {
+		return r, err
+	}
+	if r.ours.Parameters != r.theirs.Parameters || len(r.ours.Clocks) != len(r.theirs.Clocks) {
+		return r, fmt.Errorf("%d steps of %d parameters in Shoal, but %d of %d in PyTorch",
+			len(r.ours.Clocks), r.ours.Parameters, len(r.theirs.Clocks), r.theirs.Parameters)
+	}
+	return r, nil
+}
+
+func (c config) theirs(ctx context.Context, folder string) (s side, err error) {
+	p, err := torch.Start(ctx, c.python, "scripts/reference/timed_steps.py", 1)
+	if err != nil {
+		return s, err
+	}
+	err = p.Ask(map[string]any{"folder": folder, "batch": batch, "context": tokens, "steps": c.steps}, &s)
+	return s, errors.Join(err, p.Close())
+}

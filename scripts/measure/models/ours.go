@@ -1,0 +1,75 @@
+package models
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"time"
+
+	"shoal"
+	"shoal/runfile"
+	"shoal/testnet"
+)
+
+// ours trains on one peer and saves the model, so that the peak memory covers all of a real run.
+func (c config) ours(ctx context.Context, folder string) (s side, err error) {
+	run, err := c.runFile(ctx, folder)
+	if err != nil {
+		return s, err
+	}
+	out, err := os.MkdirTemp("", "shoal-measure-")
+	if err != nil {
+		return s, err
+	}
+	defer os.RemoveAll(out)
+	var pid int
+	var clockErr error
+	start := time.Now()
+	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: 1, Cores: 1, Program: c.program, Out: out,
+		OnStart: func(_, id int) { pid = id },
+		Progress: func(p shoal.Progress) {
+			if p.Step > len(s.Clocks) {
+				cpu, err := cpuSeconds(pid)
+				s.Clocks, clockErr = append(s.Clocks, clock{time.Since(start).Seconds(), cpu}), cmp.Or(clockErr, err)
+			}
+		}})
+	if err != nil {
+		return s, err
+	}
+	s.Software = fmt.Sprintf("%s built with %s", r.Peers[0].Backend, runtime.Version())
+	s.Parameters, s.Memory = r.ModelParameters, r.Peers[0].RSSPeakBytes
+	return s, clockErr
+}
+
+// runFile returns what `shoal init` writes for the folder, with the batch and steps of this measurement.
+func (c config) runFile(ctx context.Context, folder string) (runfile.Run, error) {
+	cmd := exec.CommandContext(ctx, c.program, "init", "--from", folder, "--data", "text:examples/harbour.txt",
+		"--steps", fmt.Sprint(c.steps))
+	cmd.Stderr = os.Stderr
+	text, err := cmd.Output()
+	if err != nil {
+		return runfile.Run{}, fmt.Errorf("%s init: %w", c.program, err)
+	}
+	run, err := runfile.Parse(text)
+	run.Model.Context, run.Data.Eval = tokens, 1
+	t := &run.Train
+	t.Batch, t.Microbatch, t.Warmup, t.EvalEvery, t.Keep = batch, batch, 0, 0, "last"
+	return run, err
+}
+
+// cpuSeconds returns the user and system time that a running process has used.
+func cpuSeconds(pid int) (float64, error) {
+	const ticks = 100 // per second: Linux's USER_HZ
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0, fmt.Errorf("this measurement needs Linux: %w", err)
+	}
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // the name before them may contain spaces
+	var user, system float64
+	_, err = fmt.Sscan(string(fields[11])+" "+string(fields[12]), &user, &system)
+	return (user + system) / ticks, err
+}
