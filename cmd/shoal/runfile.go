@@ -166,6 +166,7 @@ func (f faultyFile) list() string {
 type overrides struct {
 	set  []func(*runfile.Draft) // one per flag, except --data and --from
 	data *[]string              // the values of --data; nil if the command has no such flag
+	from *string                // the same for --from
 	cmd  *cobra.Command
 }
 
@@ -182,7 +183,7 @@ func override[T any](o *overrides, name, key, help string, register func(name st
 
 // overrideFrom adds the flag that sets model.from.
 func overrideFrom(o *overrides) {
-	o.cmd.Flags().String("from", "", "`folder` of the model to start from, overriding model.from: "+
+	o.from = o.cmd.Flags().String("from", "", "`folder` of the model to start from, overriding model.from: "+
 		"a Hugging Face model, or a model or checkpoint that shoal wrote")
 }
 
@@ -204,11 +205,11 @@ func addOverrides(cmd *cobra.Command) *overrides {
 
 // apply applies the flags to d, which was read from path, and returns the validated run file.
 func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error) {
-	if from := o.cmd.Flag("from"); from != nil && from.Changed { // first, because it affects how data is read
-		if from.Value.String() == "" {
+	if o.from != nil && o.cmd.Flags().Changed("from") { // first, because it affects how data is read
+		if *o.from == "" {
 			return nil, wrongInput{errors.New("--from: the folder's name is empty, give one or leave the flag out")}
 		}
-		d.Set("model.from", from.Value)
+		d.Set("model.from", *o.from)
 	}
 	if o.data != nil {
 		if err := setData(o.cmd.Context(), d, *o.data); err != nil {
@@ -224,11 +225,13 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	for _, set := range o.set {
 		set(d)
 	}
-	if err := shoal.FineTune(o.cmd.Context(), d); err != nil {
-		return nil, err
-	}
-	if data := d.Data(); d.From() != "" && data.Path != "" {
-		d.DefaultName(nameFor(&data))
+	if d.From() != "" {
+		if err := shoal.FineTune(o.cmd.Context(), d); err != nil {
+			return nil, err
+		}
+		if data := d.Data(); data.Path != "" {
+			d.DefaultName(nameFor(&data))
+		}
 	}
 	r, err := d.Run()
 	var faults runfile.Faults
