@@ -36,7 +36,7 @@ func (r row) met() bool { return r.speedup() >= target && r.ours.Memory <= r.the
 func check(rows []row) (err error) {
 	for _, r := range rows {
 		if !r.met() {
-			err = errors.Join(err, fmt.Errorf("%s misses the target: %v times PyTorch's speed in no more memory", r.name, target))
+			err = errors.Join(err, fmt.Errorf("%s: want %v times PyTorch's speed in no more memory", r.name, target))
 		}
 	}
 	return err
