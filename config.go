@@ -65,7 +65,7 @@ type Config struct {
 	// Identity is the file that holds this peer's key. It is created if missing. Empty means a new key for this run.
 	Identity string
 
-	// Out is the folder that receives the trained model, as model.safetensors and config.json (see OpenTrained). Empty
+	// Out is the folder that receives the trained model, in Hugging Face's format (see OpenTrained). Empty
 	// means that this peer doesn't keep the model.
 	Out string
 

@@ -105,9 +105,9 @@ func (a *app) checkpointExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "export DIR --out FOLDER",
 		Example: "  shoal checkpoint export kept/ --out my-model/ --step 200",
-		Short:   "Write a checkpoint's model as model.safetensors and config.json",
-		Long: "Write a checkpoint's model as model.safetensors and config.json, as `up --out`\n" +
-			"does at the end of a run. You can pass the result to `sample` and `eval`.",
+		Short:   "Write a checkpoint's model to a folder in Hugging Face's format",
+		Long: "Write a checkpoint's model to a folder in Hugging Face's format, as `up --out`\n" +
+			"does at the end of a run. Use it with `chat`, `sample` and `eval`.",
 		Args: takes(1, aCheckpointFolder),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if out == "" {
