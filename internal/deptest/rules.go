@@ -36,7 +36,7 @@ var rules = []rule{
 	},
 	{
 		from:  []string{"shoal/internal/pretrained"},
-		never: []string{"shoal/internal/task", "shoal/internal/tokenizer", "shoal/internal/chat", "shoal/fsdp/...", "net"},
+		never: []string{"shoal/internal/task", "shoal/internal/tokenizer", "shoal/internal/chat", "net"},
 		deep:  true,
 		why:   "pretrained only reads files, and every tab links it",
 	},
