@@ -7,7 +7,7 @@ import (
 )
 
 func TestInherit(t *testing.T) {
-	parent, err := Parse([]byte("model: {type: qwen3, dim: 50, head_dim: 8, rope_scaling: llama3, untied: true}"))
+	parent, err := Parse([]byte("model: {type: qwen3, dim: 50, heads: 4, head_dim: 8, rope_scaling: llama3}"))
 	if err != nil {
 		t.Fatal(err)
 	}
