@@ -122,6 +122,7 @@ func (a *app) root() *cobra.Command {
 		Long: "Shoal trains one neural network on many devices, fully sharded: each peer holds\n" +
 			"a part of the model, and the result does not depend on how many peers there are.",
 		Example: "  shoal testnet                        try it out on this machine\n" +
+			"  shoal train my-notes.txt             train on a text, then try the model\n" +
 			"  shoal init > run.yaml                write a run file to start from\n" +
 			"  shoal plan run.yaml --peers 3        predict memory use and speed\n" +
 			"  shoal up run.yaml --peers 3          start a run; prints a link\n" +
@@ -148,7 +149,7 @@ func (a *app) root() *cobra.Command {
 		return expandHomeInPaths(cmd, args)
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
-	root.AddCommand(a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
+	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.benchCommand(), a.tabCommand(), &cobra.Command{

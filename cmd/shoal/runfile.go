@@ -36,21 +36,13 @@ func (a *app) initCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			paths := r.Data.Paths()
-			for i := range paths {
-				// An MNIST path may be a prefix of the file names, so it need not exist.
-				if _, err = os.Stat(paths[i]); err == nil || r.Data.Source == "mnist" {
-					paths[i], err = filepath.Abs(paths[i]) // the run file may be saved in another folder
-				}
-				if err != nil {
-					return wrongInput{fmt.Errorf("--data: %w", err)}
-				}
+			if err := makePathsAbsolute(r); err != nil {
+				return err
 			}
-			r.Data.Path, r.Model.From = strings.Join(paths, "\n"), absolute(r.Model.From)
 			if r.Data.Source != "digits" {
 				r.Name = nameFor(&r.Data)
 			}
-			if len(paths) > 0 || r.Model.From != "" && !r.Data.Files() {
+			if r.Data.Path != "" || r.Model.From != "" && !r.Data.Files() {
 				notes, err := shoal.CheckData(cmd.Context(), *r)
 				if err != nil {
 					return err
@@ -65,6 +57,20 @@ func (a *app) initCommand() *cobra.Command {
 	}
 	o = addOverrides(cmd)
 	return cmd
+}
+
+// makePathsAbsolute lets the run file be saved in any folder.
+func makePathsAbsolute(r *shoal.RunFile) error {
+	paths := r.Data.Paths()
+	for i, path := range paths {
+		// An MNIST path may be a prefix of the file names, so it need not exist.
+		if _, err := os.Stat(path); err != nil && r.Data.Source != "mnist" {
+			return wrongInput{fmt.Errorf("--data: %w", err)}
+		}
+		paths[i] = absolute(path)
+	}
+	r.Data.Path, r.Model.From = strings.Join(paths, "\n"), absolute(r.Model.From)
+	return nil
 }
 
 // nameFor derives a run's name from its first data file or folder, using only the allowed characters. It falls back to

@@ -16,7 +16,7 @@ func (a *app) upCommand() *cobra.Command {
 	var o *overrides
 	cmd := &cobra.Command{
 		Use:        "up RUN.yaml",
-		SuggestFor: []string{"train", "run", "start", "launch", "fit", "serve", "begin", "create"},
+		SuggestFor: []string{"run", "start", "launch", "fit", "serve", "begin", "create"},
 		Short:      "Start a run and print a link for others to join",
 		Long: "Start the run that RUN.yaml describes, print a link for others to join, wait for\n" +
 			"them, and train. Use - to read the run file from stdin.",
@@ -32,8 +32,8 @@ func (a *app) upCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if peers < 1 || peers > shoal.MaxPeers {
-				return wrongInput{fmt.Errorf("--peers: %d is not allowed here, use 1 to %d", peers, shoal.MaxPeers)}
+			if err := checkPeers(peers); err != nil {
+				return err
 			}
 			if cmd.Flags().Changed("lan") && n.lan == "" {
 				return noName
@@ -69,4 +69,11 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().StringVar(&plan, "plan", "",
 		"`file` from shoal plan --json, to compare with in the report (default: none)")
 	return cmd
+}
+
+func checkPeers(n int) error {
+	if n < 1 || n > shoal.MaxPeers {
+		return wrongInput{fmt.Errorf("--peers: %d is not allowed here, use 1 to %d", n, shoal.MaxPeers)}
+	}
+	return nil
 }

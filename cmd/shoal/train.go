@@ -1,0 +1,176 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"shoal"
+	"shoal/internal/durable"
+	"shoal/internal/recipe"
+	"shoal/internal/setting"
+	"shoal/internal/text"
+	"shoal/report"
+	"shoal/runfile"
+)
+
+func (a *app) trainCommand() *cobra.Command {
+	var n nodeFlags
+	var peers int
+	o := &overrides{}
+	cmd := &cobra.Command{
+		Use:        "train FILE...",
+		SuggestFor: []string{"learn", "tune", "finetune", "fine-tune"},
+		Short:      "Train a model on your files, then try it at a prompt",
+		Long: "Look at the files, choose a model and the number of steps, say how long it will\n" +
+			"take, train, and end at a prompt. The choices are saved as a run file, which you\n" +
+			"can edit and start with `shoal up`. Others can help through the printed link.",
+		Example: "  shoal train my-notes.txt\n" +
+			"  shoal train my-texts/ --steps 10000\n" +
+			"  shoal train my-chats.jsonl --from smol --out tuned/",
+		Args: takesData,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, err := n.config(a)
+			if err != nil {
+				return err
+			}
+			if err := checkPeers(peers); err != nil {
+				return err
+			}
+			cfg.Peers, o.data = peers, &args
+			return a.train(o, &n, cfg)
+		},
+	}
+	n.add(cmd)
+	f := cmd.Flags()
+	f.Lookup("out").Usage += ", or none (default: a new folder named after the data)"
+	f.IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
+	o.cmd = cmd
+	overrideFrom(o)
+	override(o, "steps", "train.steps", "number of steps (default: chosen for the data)", f.Int)
+	override(o, "seed", "train.seed", "random seed (default: 1)", f.Uint64)
+	return cmd
+}
+
+// takesData requires files to train on. A run file is text too, but nobody means to train on it.
+func takesData(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return takes(1, "a file or folder to train on")(cmd, args)
+	}
+	kind, path := runfile.CutSource(args[0])
+	if ext := strings.ToLower(filepath.Ext(path)); kind == "" && len(args) == 1 && (ext == ".yaml" || ext == ".yml") {
+		return wrongInput{fmt.Errorf("%s looks like a run file: use `shoal up`, or write text:%[1]s to train on it", path)}
+	}
+	return nil
+}
+
+func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
+	ctx, out := o.cmd.Context(), a.progressTo(n.json)
+	r, err := chooseRecipe(ctx, o)
+	if err != nil {
+		return err
+	}
+	cfg.RunFile = &r.Run
+	if err := cfg.Check(); err != nil {
+		return err
+	}
+	if err := printForecast(ctx, out, r, &cfg); err != nil {
+		return err
+	}
+	path, err := saveRunFile(&r.Run)
+	if err != nil {
+		return wrongInput{fmt.Errorf("save the run file: %w: run this command in a folder that you can write to", err)}
+	}
+	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and this link:\n", text.Line(path))
+	n.resumeCommand = func(dir string) string {
+		up, _, _ := o.cmd.Root().Find([]string{"up"})
+		return resumeLine(o.cmd, up, []string{absolute(path)}, dir)
+	}
+	if err := a.node(ctx, n, cfg); err != nil || n.json || n.modelDir == "" || !writesText(n.modelDir) {
+		return err
+	}
+	fmt.Fprintln(out)
+	return a.promptLoop(ctx, n.modelDir)
+}
+
+func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
+	d := runfile.Read([]byte("{}"))
+	if _, err := o.apply("", d); err != nil {
+		return nil, err
+	}
+	r, err := recipe.Choose(ctx, d)
+	if _, ok := errors.AsType[*recipe.NeedsParentError](err); ok {
+		return nil, wrongInput{fmt.Errorf("%w: start from a trained model with --from FOLDER; "+
+			"`hf download HuggingFaceTB/SmolLM2-135M-Instruct --local-dir smol` fetches a small one", err)}
+	}
+	if err != nil {
+		return nil, setting.Wrap(ctx, err)
+	}
+	return r, makePathsAbsolute(&r.Run)
+}
+
+// printForecast measures a few steps, and prints what will be trained and for how long.
+func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoal.Config) error {
+	fmt.Fprintln(w, "measuring this machine's speed")
+	p, err := shoal.MakePlan(ctx, shoal.PlanConfig{RunFile: cfg.RunFile, Peers: cfg.Peers,
+		Memory: cfg.Memory, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device})
+	if err != nil {
+		return err
+	}
+	where := "on this machine"
+	if cfg.Peers > 1 {
+		where = fmt.Sprintf("on %d machines like this one, plus the time for the network", cfg.Peers)
+	}
+	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
+	fmt.Fprintf(w, "time        %s in about %s %s\n",
+		counted(r.Run.Train.Steps, "step"), roughly(r.Duration(p.StepSeconds)), where)
+	return nil
+}
+
+// roughly formats an estimate in a unit that keeps the rounding error small.
+func roughly(d time.Duration) string {
+	switch {
+	case d < 100*time.Second:
+		return counted(max(1, int(d.Seconds())), "second")
+	case d < 10*time.Minute:
+		return fmt.Sprintf("%.1f minutes", d.Minutes())
+	case d < 100*time.Minute:
+		return fmt.Sprintf("%.0f minutes", d.Minutes())
+	}
+	return fmt.Sprintf("%.1f hours", d.Hours())
+}
+
+// saveRunFile writes r to the current folder. It never replaces a file, because the user may have edited it.
+func saveRunFile(r *shoal.RunFile) (path string, err error) {
+	content, name := runfile.Marshal(*r), folderName(r.Name)
+	path = name + ".yaml"
+	for i := 2; ; i++ {
+		old, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return path, durable.Write(path, content, 0o666)
+		}
+		if err != nil || bytes.Equal(old, content) {
+			return path, err
+		}
+		path = fmt.Sprintf("%s-%d.yaml", name, i)
+	}
+}
+
+// writesText reports whether dir holds a model that can answer a prompt.
+func writesText(dir string) bool {
+	t, err := shoal.OpenTrained(dir)
+	if err != nil {
+		return false
+	}
+	defer t.Close()
+	return t.Continues()
+}

@@ -1,0 +1,129 @@
+package recipe
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"shoal/internal/source"
+	"shoal/internal/task"
+	"shoal/report"
+	"shoal/runfile"
+)
+
+// A size is a byte-level GPT and its training budget, for texts of at least minBytes.
+type size struct {
+	minBytes                   int64
+	context, dim, depth, heads int
+	batch                      int
+	lr                         float64
+	maxSteps                   int
+}
+
+// sizes is sorted by minBytes. Each takes minutes on a laptop. Below the first, a model only memorizes its text.
+var sizes = []size{
+	{minBytes: 50_000, context: 64, dim: 96, depth: 3, heads: 3, batch: 16, lr: 4e-3, maxSteps: 2000},
+	{minBytes: 1_000_000, context: 64, dim: 128, depth: 4, heads: 4, batch: 16, lr: 3e-3, maxSteps: 2500},
+	{minBytes: 20_000_000, context: 128, dim: 192, depth: 6, heads: 6, batch: 16, lr: 2e-3, maxSteps: 5000},
+}
+
+const (
+	maxEpochs   = 8   // the held-out loss stops falling at about this many passes over a short text
+	evaluations = 10  // during a run
+	heldSamples = 500 // per evaluation of a text
+)
+
+// Recipe is a run that was chosen for some data.
+type Recipe struct {
+	Run  runfile.Run
+	held int // samples in each evaluation
+}
+
+// NeedsParentError says why the data can't train a model from scratch.
+type NeedsParentError struct{ Reason string }
+
+func (e *NeedsParentError) Error() string { return e.Reason }
+
+// Choose completes a draft that names its data. Keys that are already set keep their values. A draft with model.from
+// must have been through task.FineTune.
+func Choose(ctx context.Context, d *runfile.Draft) (*Recipe, error) {
+	run, err := d.Run()
+	if err != nil {
+		return nil, err
+	}
+	scratch := d.From() == ""
+	if scratch && source.IsChat(run.Data.Paths()) {
+		return nil, &NeedsParentError{"chats need a model that already knows the language"}
+	}
+	text := scratch && run.Data.Bytes()
+	if text { // samples of one byte fit any text, however short
+		run.Model.Context = 1
+	}
+	t, err := task.New(ctx, run, task.Inputs{DataOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	defer t.Close()
+	r := &Recipe{}
+	if text {
+		r.held, err = fitText(d, t.Manifest.Files[0].Size)
+	} else if t.Eval != nil {
+		r.held = t.Eval.Len()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if scratch && t.Eval != nil {
+		keepBest(d)
+	}
+	r.Run, err = d.Run()
+	return r, err
+}
+
+// fitText sets the defaults for a text of n bytes. It returns the approximate number of held-out samples.
+func fitText(d *runfile.Draft, n int64) (held int, err error) {
+	s := sizes[0]
+	if n < s.minBytes {
+		return 0, &NeedsParentError{fmt.Sprintf("the text is too short to learn a language from (%s bytes, at least %s)",
+			report.Grouped(n, ","), report.Grouped(s.minBytes, ","))}
+	}
+	for _, larger := range sizes {
+		if n >= larger.minBytes {
+			s = larger
+		}
+	}
+	samples := n / int64(s.context)
+	steps := min(int64(s.maxSteps), maxEpochs*samples/int64(s.batch)/100*100)
+	for key, value := range map[string]any{
+		"model.context": s.context, "model.dim": s.dim, "model.depth": s.depth, "model.heads": s.heads,
+		"train.steps": steps, "train.batch": s.batch, "train.microbatch": s.batch / 4, "train.lr": s.lr,
+		"train.weight_decay": 0.1, "data.eval": heldSamples,
+	} {
+		d.Default(key, value)
+	}
+	return int(min(heldSamples, samples/10)), nil
+}
+
+// keepBest makes the run evaluate regularly and keep its best step, in case it starts to memorize the data.
+func keepBest(d *runfile.Draft) {
+	run, err := d.Run()
+	if err != nil {
+		return // the caller's own d.Run reports it
+	}
+	d.Default("train.warmup", min(100, run.Train.Steps/10))
+	d.Default("train.eval_every", max(10, run.Train.Steps/evaluations))
+	d.Default("train.keep", "best")
+}
+
+// Duration predicts how long the run takes, given the seconds that one step takes.
+func (r *Recipe) Duration(stepSeconds float64) time.Duration {
+	train := r.Run.Train
+	passes := 1.0
+	if train.EvalEvery > 0 {
+		passes += math.Ceil(float64(train.Steps) / float64(train.EvalEvery))
+	}
+	// The first step runs twice to find the gradients' scale. A forward pass alone costs a third of a step.
+	steps := float64(train.Steps+1) + passes*float64(r.held)/float64(train.Batch)/3
+	return time.Duration(steps * stepSeconds * float64(time.Second))
+}

@@ -1,0 +1,45 @@
+package recipe
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"shoal/runfile"
+)
+
+func textDraft() *runfile.Draft { return runfile.Read([]byte("data: {source: text}")) }
+
+func TestSizeFollowsText(t *testing.T) {
+	for _, c := range []struct {
+		bytes      int64
+		dim, steps int
+	}{
+		{50_000, 96, 300},
+		{200_000, 96, 1500},
+		{5_000_000, 128, 2500},
+		{1 << 40, 192, 5000},
+	} {
+		d := textDraft()
+		if _, err := fitText(d, c.bytes); err != nil {
+			t.Fatal(err)
+		}
+		keepBest(d)
+		r, err := d.Run()
+		if err != nil || r.Model.Dim != c.dim || r.Train.Steps != c.steps || r.Train.Keep != "best" {
+			t.Errorf("%d bytes: %+v, %+v, %v; want width %d and %d steps", c.bytes, r.Model, r.Train, err, c.dim, c.steps)
+		}
+	}
+	_, err := fitText(textDraft(), 49_999)
+	if _, ok := errors.AsType[*NeedsParentError](err); !ok {
+		t.Errorf("a short text gives %v", err)
+	}
+}
+
+func TestDurationCountsEvaluations(t *testing.T) {
+	r := Recipe{Run: runfile.Run{Train: runfile.Train{Steps: 25, Batch: 4, EvalEvery: 10}}, held: 24}
+	// 26 attempts, and evaluations at steps 0, 10, 20 and 25 that each cost two steps.
+	if got := r.Duration(2); got != 68*time.Second {
+		t.Errorf("got %v, want 68 s", got)
+	}
+}
