@@ -16,7 +16,7 @@ type tree map[string]string
 var (
 	sourceName = regexp.MustCompile(`\.(go|md|m?js|py|sh|c|cc|cpp|h|cu|cuh|css|html|yaml)$|^Makefile$`)
 	generated  = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
-	outputDirs = []string{".git", ".venv", "build", "node_modules", "shoal-report", "__pycache__"}
+	outputDirs = []string{".git", ".venv", "build", "node_modules", "shoal-report", "smol", "__pycache__"}
 )
 
 func readTree(t *testing.T) tree {
@@ -32,8 +32,7 @@ func readTree(t *testing.T) tree {
 			return nil
 		}
 		files[name] = ""
-		// The README has users write run.yaml into the checkout.
-		if !sourceName.MatchString(name) || strings.Contains(name, "testdata/") || name == "run.yaml" {
+		if !sourceName.MatchString(name) || strings.Contains(name, "testdata/") || isUsersRunFile(name) {
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)
@@ -50,6 +49,9 @@ func readTree(t *testing.T) tree {
 	}
 	return files
 }
+
+// isUsersRunFile reports whether a file is a run file in the root, where the README has users write theirs.
+func isUsersRunFile(name string) bool { return path.Dir(name) == "." && path.Ext(name) == ".yaml" }
 
 // hasExamples reports whether a file is one of these tests, which hold bad examples on purpose.
 func hasExamples(name string) bool { return path.Dir(name) == "internal/repotest" }
