@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/generate"
 	"shoal/internal/golden"
 	"shoal/internal/pretrained"
 	"shoal/internal/reftest"
@@ -131,6 +132,26 @@ func TestReferenceLogits(t *testing.T) {
 			m, r := loadFolder(t, dev, dir)
 			got := golden.Floats(t, dev, golden.Logits(dev, m, r, readBatch(t, f, m)))
 			t.Logf("relative error: %.2g", golden.Near(t, "logits", got, tensor[float32](t, f, "logits"), 1e-4))
+			if lm, ok := m.(model.LanguageModel); ok {
+				compareCached(t, dev, lm, r, tensor[int32](t, f, "tokens"), got)
+			}
 		})
+	}
+}
+
+// compareCached checks that a KV cache gives the same logits, bit for bit, for a prompt and the tokens after it.
+func compareCached(t *testing.T, dev kernel.Device, m model.LanguageModel, r *modeltest.Runner, text []int32,
+	logits []float32) {
+	g, err := generate.New(dev, m, func(name string, first int, dst []float32) error {
+		return dev.Download(kernel.Bytes(dst), r.Param(name).Slice(first, len(dst)))
+	})
+	must(t, err)
+	defer g.Close()
+	for last := 62; last < 66; last++ {
+		got, err := g.Scores(t.Context(), text[:last+1])
+		must(t, err)
+		if !slices.Equal(got, logits[last*m.Vocab():][:m.Vocab()]) {
+			t.Errorf("the cache changes the logits at position %d", last)
+		}
 	}
 }
