@@ -64,6 +64,9 @@ func gradients(t *testing.T, d kernel.Device, m model.Model) map[string][]byte {
 	for i := range b.Labels {
 		b.Labels[i] = int32(ref.Counter(3, uint64(i)) % 10)
 	}
+	if _, ok := m.(*llama.Model); ok {
+		b.Lengths = []int32{3, 9, 9, 1, 6}
+	}
 	all := map[string]kernel.Buffer{}
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
