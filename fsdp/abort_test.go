@@ -58,7 +58,7 @@ func TestAbortedAttempts(t *testing.T) {
 				defer mu.Unlock()
 				if at--; at < 0 && count < attempts {
 					count++
-					at = count * 7 % 15 // another point each time
+					at = count * 7 % 15 // a different point each time
 					d.mesh.Late(slices.Repeat([]int64{10}, 3))
 				}
 			}

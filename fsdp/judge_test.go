@@ -299,7 +299,7 @@ func TestWhoIsWaitedFor(t *testing.T) {
 	waits("roll call", absent)
 }
 
-// A fast member with one bad step must not take the microbatch that measures a slow one.
+// Every member suspected of being slow gets a microbatch to be timed on, even if another suspect is much faster.
 func TestEverySuspectIsMeasured(t *testing.T) {
 	work, suspects := []int64{1895, 5970, 8480}, []int{0, 2}
 	oneEach(4, work, suspects)

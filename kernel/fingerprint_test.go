@@ -7,7 +7,7 @@ import (
 	"shoal/kernel/ref"
 )
 
-// A new op changes the fingerprint, which could hide a change to an old op. Stored runs depend on those.
+// Adding an op changes the fingerprint, which could hide a change to the older ops that stored runs depend on.
 func TestOpsOfTheFirstReleaseKeepTheirBits(t *testing.T) {
 	const want = "56ee28d45c3cbf35"
 	d := ref.New()

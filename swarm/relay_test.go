@@ -184,7 +184,7 @@ func TestRelayAroundSilence(t *testing.T) {
 	}
 }
 
-// A member that is silent towards everybody has no better path, and is removed as usual.
+// If nobody hears from a member, relaying can't help, and the member is removed as usual.
 func TestNoRelayAroundTheSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)

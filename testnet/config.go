@@ -155,8 +155,8 @@ const (
 	maxTabMemory   = 4000    // WebAssembly addresses 4 GiB, and the compute workers need some of it
 )
 
-// tabMemory returns the most MiB that a tab offers. For a large model that is twice what a peer alone would need, which
-// leaves room for activations and for tensors in flight.
+// tabMemory returns the maximum memory that a tab offers, in MiB. For a large model that is twice what a single peer
+// would need, which leaves room for activations and for tensors in flight.
 func (c *Config) tabMemory() int64 {
 	m, err := task.BuildModel(c.RunFile.Model)
 	if err != nil { // Validate reports it

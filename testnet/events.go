@@ -123,7 +123,7 @@ func (e *Events) Progress(p shoal.Progress) {
 	_ = e.tell(event{Step: &s})
 }
 
-// history sends the steps before this peer's first.
+// history sends the steps that were committed before this peer's first step.
 func (e *Events) history(h report.History) { _ = e.tell(event{History: &h}) }
 
 // Notice sends a message for the user.

@@ -68,7 +68,7 @@ type network struct {
 	gone     chan *process // gets each process that has exited
 	done     chan struct{} // closed when nobody listens any more
 	finish   sync.Once
-	watchers sync.WaitGroup // senders to gone
+	watchers sync.WaitGroup // goroutines that send on the gone channel
 	later    []timed
 
 	injections []*injection

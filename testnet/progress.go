@@ -17,8 +17,8 @@ func (e *stepEvent) order() int {
 	return 0
 }
 
-// show passes the speaker's progress to Config.Progress, each step and evaluation once. A peer that is ahead of the
-// speaker keeps its events, so that none is missing if it becomes the speaker.
+// show passes one peer's progress to Config.Progress (see speaker), reporting each step and evaluation once. It buffers
+// events from peers that are further ahead, so that nothing is missed if one of them becomes the speaker.
 func (n *network) show(p *peerState, e *stepEvent) {
 	if n.cfg.Progress == nil {
 		return
@@ -28,7 +28,7 @@ func (n *network) show(p *peerState, e *stepEvent) {
 		return
 	}
 	for _, e := range p.ahead {
-		if e.order() > n.shown { // not so for steps that are repeated after a rollback
+		if e.order() > n.shown { // false for steps that are repeated after a rollback
 			n.shown = e.order()
 			n.cfg.Progress(e.progress())
 		}

@@ -474,7 +474,7 @@ func TestTabsOfStoppedRun(t *testing.T) {
 	}
 }
 
-// A tab would make the steps of a small run longer, so it holds nothing from the start.
+// A tab would slow a small run down, so it is on standby from the start and holds no shards.
 func TestTabStandsBy(t *testing.T) {
 	needBrowser(t)
 	want := runTestnet(t, testnet.Config{RunFile: smallRun(40), Peers: 1}).StateHash

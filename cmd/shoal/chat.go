@@ -84,7 +84,7 @@ type conversation struct {
 	sampling  shoal.Sampling
 	system    string
 	noHistory bool
-	history   []shoal.Message // without the system text
+	history   []shoal.Message // without the system prompt
 }
 
 func (c *conversation) open(dir string) (err error) {

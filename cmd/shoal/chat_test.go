@@ -43,7 +43,7 @@ func saveAs(t *testing.T, dir, name, content string) string {
 	return path
 }
 
-// chatLine returns a chat with the system text "Go." as a line of JSONL. The turns are not escaped.
+// chatLine returns one JSONL line: a chat whose system prompt is "Go.". The turns are not escaped.
 func chatLine(turns ...string) string {
 	line := `{"messages": [{"role": "system", "content": "Go."}`
 	for i, turn := range turns {
@@ -98,7 +98,8 @@ func chatWith(t *testing.T, input string, args ...string) (code int, stdout, std
 	return code, out.String(), errs.String()
 }
 
-// A base model learns a chat on two peers. Both save the same folder as the checkpoint gives, and `chat` can use it.
+// Two peers fine-tune a base model on a chat. Each saves a folder that matches the exported checkpoint and works with
+// `chat`.
 func TestTunedFolder(t *testing.T) {
 	skipShort(t)
 	parent := downloaded(t, "llama")
@@ -107,7 +108,7 @@ func TestTunedFolder(t *testing.T) {
 	first, second := savingPeer(t, tuningRun(t, parent, data, 100, 1e-2)), savingPeer(t, nil)
 	first.Peers, first.Checkpoint, first.RunFile.Checkpoint.Every = 2, t.TempDir(), 100
 	second.Checkpoint = first.Checkpoint
-	first.RunFile.Train.Frozen = "*.0.mlp.up_proj.weight" // frozen tensors are hashed apart
+	first.RunFile.Train.Frozen = "*.0.mlp.up_proj.weight" // frozen tensors are hashed separately
 	joined := make(chan error, 1)
 	first.OnLink = func(link string) {
 		second.Link = link

@@ -85,8 +85,8 @@ func quote(word string) string {
 // only.
 var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan"}
 
-// resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The line runs
-// the command to, which may be cmd itself, with args and with those flags of cmd that to accepts.
+// resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The parameter
+// `to` is the command to run, and may be cmd itself. The line includes args and any of cmd's flags that `to` accepts.
 func resumeLine(cmd, to *cobra.Command, args []string, dir string) string {
 	words := append([]string{invokedAnywhere(), to.Name()}, args...)
 	f := cmd.Flags()

@@ -12,7 +12,7 @@ import (
 	"shoal/runfile"
 )
 
-// slowStart is a run whose two joiners have begun to fetch a parent of 16 MiB over links of 2 Mbit/s.
+// slowStart is a run whose two joiners have begun to download a 16 MiB parent model over 2 Mbit/s links.
 type slowStart struct {
 	*slowLAN
 	peers        []*program
@@ -54,7 +54,7 @@ func (s *slowStart) finish(t *testing.T, peers ...*program) {
 	}
 }
 
-// A download that fills the links for over a minute costs no member its place, and raises no alarm.
+// A download may saturate the links for over a minute without causing a warning or a member's removal.
 func TestParentOnSlowLinks(t *testing.T) {
 	s := newSlowStart(t)
 	var lines []string
@@ -73,7 +73,7 @@ func TestParentOnSlowLinks(t *testing.T) {
 	s.finish(t, s.peers...)
 }
 
-// If the only peer with the parent dies during the download, the others wait for one that has a copy.
+// If the only peer with the parent model dies during the download, the others wait for a peer that has a copy.
 func TestLostParent(t *testing.T) {
 	s := newSlowStart(t)
 	s.peers[0].until(t, "all three vote", func(s *shoal.Status) bool { return s.Survives == 1 })

@@ -65,7 +65,7 @@ func TestInitFromWithLittleText(t *testing.T) {
 	}
 }
 
-// A run file needs only the parent's path, which is relative to the file.
+// A run file needs only the parent model's path, which is relative to the file.
 func TestFromInRunFile(t *testing.T) {
 	dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
 	file := filepath.Join(dir, "..", "run.yaml")

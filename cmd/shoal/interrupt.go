@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// An interrupted process has patience to leave its run. While it saves a checkpoint, each sign of progress resets the
-// deadline to savePatience.
+// patience is how long an interrupted process may take to leave its run. While it saves a checkpoint, each sign of
+// progress resets the deadline to savePatience.
 const (
 	patience     = 4500 * time.Millisecond
 	savePatience = time.Minute

@@ -10,7 +10,7 @@ import (
 	"shoal/internal/track"
 )
 
-// trackFlags holds the flags for experiment trackers, which every command that trains has.
+// trackFlags holds the experiment tracker flags that all training commands share.
 type trackFlags struct{ tensorboard, mlflow string }
 
 func (t *trackFlags) add(cmd *cobra.Command) {
@@ -39,7 +39,7 @@ func (t *tracking) Progress(p shoal.Progress) {
 	t.display.Progress(p)
 }
 
-// ended records what the run returned. model is the folder that it was to write, or empty.
+// ended records the run's result. model is the folder where the model should have been saved, or empty.
 func (t *tracking) ended(r *shoal.Report, err error, model string) {
 	if _, paused := errors.AsType[*shoal.PausedError](err); paused || errors.Is(err, errInterrupted) {
 		t.result.Stopped = true
@@ -50,5 +50,5 @@ func (t *tracking) ended(r *shoal.Report, err error, model string) {
 	}
 }
 
-// close sends the rest to the trackers. It comes last, so that they don't delay the report.
+// close flushes the remaining data to the trackers. Call it last, so that a slow tracker doesn't delay the report.
 func (t *tracking) close() { t.Close(t.result) }

@@ -104,7 +104,8 @@ func startMLflow(t *testing.T) string {
 	return url
 }
 
-// The run is killed, resumes from behind its logs, is interrupted, and resumes in a testnet that loses its first peer.
+// The run is killed and resumes from a checkpoint older than its last logged step. It is then interrupted, and resumes
+// in a testnet that loses its first peer.
 func TestReferenceTrackers(t *testing.T) {
 	logs, kept, downloads := t.TempDir(), t.TempDir(), t.TempDir()
 	mlflow := startMLflow(t)

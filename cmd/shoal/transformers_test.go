@@ -73,7 +73,7 @@ func TestReferenceFoldersInTransformers(t *testing.T) {
 func checkInTransformers(t *testing.T, cases ...folderCase) {
 	var args []string
 	for _, c := range cases {
-		c.run.Precision.Params = "fp32" // the default with a parent
+		c.run.Precision.Params = "fp32" // the default with a parent model
 		cfg := savingPeer(t, c.run)
 		if _, err := shoal.Run(t.Context(), cfg); err != nil {
 			t.Fatalf("%s: %v", c.name, err)

@@ -125,7 +125,7 @@ func TestOrdersAreUniform(t *testing.T) {
 					pairs[s*(n-1)+(next-s+n)%n-1]++
 				}
 			}
-			// Rows and columns of places have fixed sums, so its statistic is a little below the usual one.
+			// The matrix `places` has fixed row and column sums, so its statistic is slightly lower than usual.
 			if z := chiSquare(places); math.Abs(z) > 4 {
 				t.Errorf("samples and positions: %.1f deviations from uniform", z)
 			}

@@ -40,7 +40,7 @@ func TestModelConfig(t *testing.T) {
 	}
 }
 
-// A base model's template may end answers with another token than its files name.
+// A base model's chat template may use a different end token from the one named in the model's files.
 func TestNewEndToken(t *testing.T) {
 	c, err := newCompanions(&task.Task{
 		Run:      runfile.Run{Model: runfile.Model{Type: "llama", Heads: 1}},

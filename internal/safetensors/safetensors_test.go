@@ -205,7 +205,7 @@ func TestAbortLeavesTheOldFile(t *testing.T) {
 	}
 }
 
-// After a write that failed, Close fails with its error, though the bytes may have been written later.
+// After a failed write, Close returns that write's error, even if the same bytes were written successfully later.
 func TestFailedWriteIsRemembered(t *testing.T) {
 	dir := t.TempDir()
 	w, err := Create(filepath.Join(dir, "x"), []Tensor{{"a", U8, []int{4}}}, nil)
@@ -257,7 +257,7 @@ func TestCreateRefuses(t *testing.T) {
 	}
 }
 
-// file returns a file with the given header, followed by data zero bytes.
+// file returns a file with the given header, followed by zeros. data is the number of zero bytes.
 func file(head string, data int) []byte {
 	b := binary.LittleEndian.AppendUint64(nil, uint64(len(head)))
 	return append(append(b, head...), make([]byte, data)...)

@@ -16,7 +16,7 @@ func joined(qkv kernel.Buffer, s kernel.AttentionShape) operands {
 	return operands{x, x[c:], x[2*c:]}
 }
 
-// attn is what both passes of an attention op work with.
+// attn holds the arguments that the forward and backward passes of attention share.
 type attn struct {
 	*ops
 	s             kernel.GroupedShape
@@ -46,7 +46,7 @@ type scores struct {
 	j0, keys int
 }
 
-// group returns the scores that the chains of the group of rows at t0 cover. head counts through all sequences.
+// group returns the range of scores needed by the row group that starts at t0. head is sequence*H + query head.
 func (a *attn) group(head, t0 int) scores {
 	s := &a.s
 	g := scores{b: head / s.H, h: head % s.H, t0: t0, rows: min(attentionGroup, s.T-t0), keys: s.Past + s.T}

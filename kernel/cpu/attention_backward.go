@@ -2,8 +2,8 @@ package cpu
 
 import "shoal/kernel"
 
-// attentionBackward computes ref.AttentionBackward with matrix products over groups of rows. Its items are the key and
-// value heads, because the chains of dk and dv run through all query heads that share one.
+// attentionBackward computes ref.AttentionBackward with matrix products over groups of rows. It splits the work by
+// key/value head, because dk and dv are summed in order over all query heads that share that head.
 type attentionBackward struct {
 	attn
 	grads  operands
@@ -41,8 +41,9 @@ func (a *attentionBackward) Do(w, lo, hi int) {
 	}
 }
 
-// attentionApart is for when attentionBackward would leave half the workers idle. An item is one group of a key and
-// value head: dq of its rows, and dk and dv of its positions. The price is that the weights are computed twice.
+// attentionApart splits the work more finely, for shapes where attentionBackward would leave half the workers idle.
+// Each work item is one row group of one key/value head. It computes dq for those rows, and dk and dv for the same
+// positions. The cost is that the softmax weights are computed twice.
 type attentionApart struct {
 	attentionBackward
 	groups int // per head

@@ -5,7 +5,7 @@ import "shoal/kernel"
 // multiplyGrain is how many multiply-adds a piece of a product should have: about 10 us of work.
 const multiplyGrain = 1 << 19
 
-// readCost is how many multiply-adds take as long as reading an element of B. It decides the time of few rows.
+// readCost is the cost of reading one element of B, in multiply-adds. It dominates in products with few rows.
 const readCost = 8
 
 // matMul cuts C into a grid of pieces, one gemm call each.

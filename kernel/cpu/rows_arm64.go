@@ -4,7 +4,7 @@ package cpu
 
 import "shoal/kernel/ref"
 
-// NEON for the loops over rows. It takes the widths that real models have, and leaves the others to plain Go.
+// NEON versions of the row loops. They handle the widths that real models use; other widths fall back to plain Go.
 
 func fillsLanes(n int) bool { return n > 0 && n%len(lanes{}) == 0 }
 

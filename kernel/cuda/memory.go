@@ -88,8 +88,8 @@ func (g *card) Alloc(c kernel.Class, t kernel.DType, n int) kernel.Buffer {
 	return kernel.Buffer{Mem: m, Len: n, Generation: m.generation}
 }
 
-// reuse returns cached memory for a buffer of this size, or nil. The sizes of activations change with the lengths of
-// the samples, so they accept up to four times the size, as long as the GPU can easily afford the waste.
+// reuse returns cached memory for a buffer of this size, or nil. Activation sizes vary with sample length, so an
+// activation may reuse an allocation up to four times its size if the GPU has plenty of free memory.
 func (g *card) reuse(c kernel.Class, bytes int) *memory {
 	most := bytes
 	if c == kernel.Activations {

@@ -35,7 +35,7 @@ func TestCacheWithChangingSizes(t *testing.T) {
 	}
 }
 
-// On a GPU that is nearly full, a small buffer must not block a large allocation from the cache.
+// On a nearly full GPU, a small buffer must not tie up a large cached allocation.
 func TestFullGPUWastesNothing(t *testing.T) {
 	load(t)
 	t.Setenv("SHOAL_TESTDRIVER", "memory=1000000")

@@ -19,8 +19,8 @@ var (
 	wide   = headKernels{128, "fast_attention_128", "fast_attention_dq_128", "fast_attention_dkv_128", 64}
 )
 
-// kernelsFor returns the kernels for s, or false if it is left to the exact ones. That includes the few queries that
-// follow a KV cache, which aren't worth rounding the whole cache for.
+// kernelsFor returns the fast kernels for s, or false if the exact kernels should be used. One such case is attention
+// with a KV cache: it has too few queries to justify rounding the whole cache.
 func kernelsFor(s kernel.GroupedShape) (by headKernels, ok bool) {
 	by = wide
 	if s.D <= narrow.width {

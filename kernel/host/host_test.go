@@ -68,7 +68,7 @@ func (h *Heap) kept() (n int) {
 	return n
 }
 
-// The samples of a language model differ in length, so hardly a size comes twice.
+// A language model's samples differ in length, so buffer sizes rarely repeat.
 func TestChangingSizesReuseMemory(t *testing.T) {
 	h, r := New(false), rand.New(rand.NewPCG(1, 2))
 	alloc := func(n int) kernel.Buffer { return h.Alloc(kernel.Activations, kernel.F32, n) }
@@ -93,7 +93,7 @@ func TestChangingSizesReuseMemory(t *testing.T) {
 	}
 }
 
-// Shards change their size with each view. The old ones must not pile up, or be pinned by smaller ones.
+// Shard sizes change with each view. Memory from old shards must not pile up or be pinned by smaller shards.
 func TestOldShardsAreDropped(t *testing.T) {
 	h := New(false)
 	for i := range 10 {

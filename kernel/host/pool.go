@@ -10,7 +10,7 @@ import (
 // pool takes segments of memory from Go's heap and keeps them, so that training steps make no garbage. Buffers of any
 // length and type can follow each other in a segment.
 type pool struct {
-	// Oldest first. A step that repeats the requests of the one before it then finds room in the same places.
+	// Oldest first, so that a step that repeats the previous step's allocations gets the same addresses.
 	segments []*segment
 	size     int // bytes in all segments
 }
@@ -26,7 +26,7 @@ type block struct {
 	span    arena.Span
 }
 
-// take finds room for size bytes. With whole, it accepts only a segment that they fill.
+// take allocates size bytes. If whole is set, it only uses a segment that the allocation fills completely.
 func (p *pool) take(size int, whole bool) (block, bool) {
 	for _, s := range p.segments {
 		if whole && s.Size() != arena.RoundUp(int64(size)) {

@@ -27,7 +27,7 @@ func fastGroupedPasses(r *rand.Rand, s kernel.GroupedShape) []fastCall {
 	n := s.B * all.T * c
 	q, k, v := held.operands(r, n), held.operands(r, n/shared), held.operands(r, n/shared)
 	a := fastAttention{all, held, make([]float32, 3*n), held.operands(r, n), make([]float32, n), make([]float32, n/s.D*2)}
-	joined := func(i, part int) int { return (i/c*3+part)*c + i%c } // from an index of q to one of qkv
+	joined := func(i, part int) int { return (i/c*3+part)*c + i%c } // maps an index in q to an index in qkv
 	for i := range n {
 		j := i/s.D/shared*s.D + i%s.D
 		a.qkv[joined(i, 0)], a.qkv[joined(i, 1)], a.qkv[joined(i, 2)] = q[i], k[j], v[j]

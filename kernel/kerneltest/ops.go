@@ -201,7 +201,7 @@ func rowCalls(r *rand.Rand) (calls []call) {
 					func(o kernel.Ops, b []kernel.Buffer) { o.AddRows(b[0], b[0], b[1], rows, cols, period) }},
 				call{name("SumRows"), []any{out(period * cols), floats(r, kind, n)},
 					func(o kernel.Ops, b []kernel.Buffer) { o.SumRows(b[0], b[1], rows, cols, period) }},
-				// a group of period rows each
+				// Here period is the number of rows per group.
 				call{name("MeanRows"), []any{out(n), floats(r, kind, n*period)},
 					func(o kernel.Ops, b []kernel.Buffer) { o.MeanRows(b[0], b[1], rows, period, cols) }},
 				call{name("MeanRowsBackward"), []any{out(n * period), floats(r, kind, n)},

@@ -56,7 +56,7 @@ func TestAcross(t *testing.T) {
 		types   []kernel.DType // of the buffers; the first one is the output
 		out     int            // its length
 		compute func(d kernel.Device, b []kernel.Buffer)
-		stays   int // how many of the last buffers are always on the side of the first
+		stays   int // number of trailing buffers that stay on the output's device
 	}{
 		{"Zero", []kernel.DType{kernel.F32}, n, func(d kernel.Device, b []kernel.Buffer) { d.Zero(b[0]) }, 0},
 		{"Copy", []kernel.DType{kernel.I32, kernel.I32}, n, func(d kernel.Device, b []kernel.Buffer) {

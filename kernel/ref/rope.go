@@ -26,8 +26,8 @@ func RoPEFrequencies(d int, theta float64) []float32 {
 	return freqs
 }
 
-// RoPETable fills dst (positions, 2*len(freqs)) with RoPE's table for the positions from first on. An angle is the
-// float32 product of position and frequency, because pretrained models have learned with that rounding. Angles beyond
+// RoPETable fills dst (positions, 2*len(freqs)) with RoPE's table, starting at position `first`. Each angle is the
+// float32 product of position and frequency, because pretrained models were trained with that rounding. Angles beyond
 // 2^24 give NaN: float32 can't tell such positions apart.
 func RoPETable(dst, freqs []float32, first int) {
 	half := len(freqs)

@@ -285,7 +285,7 @@ func compare(m model.Model, single, exact *result) error {
 	return nil
 }
 
-// near reports the element that differs most if the distance of got from want is above tol.
+// near returns an error if the norm of got - want exceeds tol. The error names the element that differs most.
 func near(what string, got, want []float64, tol float64) error {
 	diff, worst := make([]float64, len(got)), 0
 	for i := range got {

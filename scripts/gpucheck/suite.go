@@ -10,7 +10,7 @@ import (
 )
 
 // suite runs package kerneltest on the GPU, through the test binary next to this program. A rehearsal runs only the
-// subtest one, because the tests of kernel/cuda already run them all on the same driver.
+// subtest named by `one`, because kernel/cuda's tests already run the whole suite on the same driver.
 func suite(test, one string) func(context.Context, *check) error {
 	return func(ctx context.Context, c *check) error {
 		run := "^" + test + "$"

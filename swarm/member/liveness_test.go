@@ -361,7 +361,7 @@ func TestTickGap(t *testing.T) {
 	}
 }
 
-// The control for TestTickGap: without Resume, the same gap does cost members.
+// The control case for TestTickGap: without Resume, the same gap does cause members to be removed.
 func TestTicksWithoutInputLoseEverybody(t *testing.T) {
 	s := newCluster(t, 2)
 	s.train = false

@@ -191,7 +191,8 @@ func (p *proc) end(how string) {
 	p.w.tell("%d %s", p.id, how)
 }
 
-// reads reports whether p can read the checkpoint before a step. Unless setup.disks is set, it lacks one in four.
+// reads reports whether p can read the checkpoint before a step. Unless setup.disks is set, p lacks one checkpoint in
+// four.
 func (p *proc) reads(step int64) bool {
 	return p.disk && (p.w.setup.disks || mix(p.w.toy.seed, 13, p.id, uint64(step))%4 > 0)
 }

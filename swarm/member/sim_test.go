@@ -24,7 +24,7 @@ func seeds(n uint64) uint64 {
 	return n
 }
 
-// schedule is a world with random faults until the moment calm. After that, the run must finish correctly.
+// schedule is a world with random faults, which stop at time `calm`. After that, the run must finish correctly.
 type schedule struct {
 	*world
 	calm int64      // moment after which nothing more goes wrong

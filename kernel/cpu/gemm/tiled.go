@@ -170,8 +170,8 @@ func tilePanel(tiles []tileFunc, kc int, a, b, c operand, rows, cols int, load b
 	}
 }
 
-// tileRows splits rows into count tiles, none higher than most. Tiles with an index below taller have low+1 rows, and
-// the rest have low. The heights are nearly equal because very short tiles are slow.
+// tileRows splits rows into `count` tiles of up to `most` rows each. The first `taller` tiles have low+1 rows, and the
+// rest have `low` rows. The heights are nearly equal because very short tiles are slow.
 func tileRows(rows, most int) (count, low, taller int) {
 	count = (rows + most - 1) / most
 	return count, rows / count, rows % count

@@ -6,8 +6,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// strip is a function that walks along 8 stored rows of B, 16 elements at a time, for a product with one row. Memory
-// limits its speed, so AVX-512 uses it too.
+// strip is a generated function for single-row products. It walks along 8 stored rows of B, 16 elements at a time. It
+// is memory-bound, so the AVX-512 path uses the same AVX2 code.
 type strip struct {
 	c, a, blocks reg.GPVirtual
 	b            [4]reg.GPVirtual // rows 0, 4, 8 and 12; the last two are for prefetching

@@ -147,7 +147,7 @@ func (l *loop) end(n string) {
 	l.f.Op("RET")
 }
 
-// endSum is like end for a row reduction. It adds up the terms in 16 lanes, and stores them at the address in to.
+// endSum is like end for a row reduction. It sums the terms in 16 lanes, and stores them where register `to` points.
 func (l *loop) endSum(n, to string, term func() vector) {
 	first := l.fixed
 	for range 2 {

@@ -2,7 +2,7 @@ package main
 
 import "shoal/scripts/gen/internal/a64"
 
-// The strips of a product with one row walk along 8 stored rows of B, 8 elements at a time.
+// Single-row products are computed in strips. Each strip walks along 8 stored rows of B, 8 elements at a time.
 
 const (
 	stripA, stripRow = "R1", "R2"
