@@ -17,7 +17,7 @@ import (
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
 	ControlProtocol = "/shoal/1/control"
-	ControlVersion  = 3
+	ControlVersion  = 4
 
 	// RelayProtocol is the protocol id of streams that a third member carries between two that can't reach each other.
 	RelayProtocol = "/shoal/1/relay"
