@@ -237,7 +237,7 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 	return func(dir string) string {
 		up, files := cmd, slices.Clone(args)
 		if cmd.Name() == "join" {
-			up, _, _ = cmd.Root().Find([]string{"up"})
+			up = findUp(cmd)
 		}
 		beside := up != cmd || len(args) == 1 && args[0] == "-"
 		if beside {

@@ -55,6 +55,10 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 		return err
 	case exact != "":
 		return fmt.Errorf("%w, use --%s", err, flags[exact])
+	case cmd.Name() == "train" && typed == "data":
+		return fmt.Errorf("%w, give the files without a flag: %s FILE", err, cmd.CommandPath())
+	case cmd.Name() == "train" && findUp(cmd).Flag(typed) != nil:
+		return fmt.Errorf("%w, use the run file that train saves: shoal up RUN.yaml --%s", err, typed)
 	case text.Near(typed, []string{"run", "config"}, 0) != "" && strings.Contains(cmd.Use, "RUN.yaml"):
 		return fmt.Errorf("%w, give the run file without a flag: %s RUN.yaml", err, cmd.CommandPath())
 	case key != "" && flags[inner] != "":

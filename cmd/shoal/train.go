@@ -92,8 +92,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 	}
 	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and this link:\n", text.Line(path))
 	n.resumeCommand = func(dir string) string {
-		up, _, _ := o.cmd.Root().Find([]string{"up"})
-		return resumeLine(o.cmd, up, []string{absolute(path)}, dir)
+		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir)
 	}
 	if err := a.node(ctx, n, cfg); err != nil || n.json || n.modelDir == "" || !writesText(n.modelDir) {
 		return err
@@ -133,6 +132,9 @@ func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoa
 	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
 	fmt.Fprintf(w, "time        %s in about %s %s\n",
 		counted(r.Run.Train.Steps, "step"), roughly(r.Duration(p.StepSeconds)), where)
+	if all := r.StepsPerEpoch(); r.Run.Train.Steps < all {
+		fmt.Fprintf(w, "data        these steps see %d%% of it; --steps %d sees it all\n", 100*r.Run.Train.Steps/all, all)
+	}
 	return nil
 }
 

@@ -31,7 +31,7 @@ func TestTrainEndsAtAPrompt(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, out, errs := trainOn(t, "my notes.txt", strings.Repeat("High tide at noon.\n", 3000), "Low ti\n", "--steps", "3")
-	inOrder := regexp.MustCompile(`(?s)3 steps in about \d.*my-notes-2.yaml.*shoal:.*` + linkWarning +
+	inOrder := regexp.MustCompile(`(?s)3 steps in about \d.*--steps 51 .*my-notes-2.yaml.*shoal:.*` + linkWarning +
 		`.*state hash +([0-9a-f]{64}).*\nLow ti.{20}`).FindStringSubmatch(out)
 	if code != exitOK || inOrder == nil {
 		t.Fatalf("exit code %d\n%s%s", code, out, errs)

@@ -77,3 +77,9 @@ func checkPeers(n int) error {
 	}
 	return nil
 }
+
+// findUp returns the `up` command of cmd's program.
+func findUp(cmd *cobra.Command) *cobra.Command {
+	up, _, _ := cmd.Root().Find([]string{"up"})
+	return up
+}

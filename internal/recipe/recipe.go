@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"shoal/internal/data"
 	"shoal/internal/source"
 	"shoal/internal/task"
 	"shoal/report"
@@ -36,8 +37,9 @@ const (
 
 // Recipe is a run that was chosen for some data.
 type Recipe struct {
-	Run  runfile.Run
-	held int // samples in each evaluation
+	Run   runfile.Run
+	train int // samples in an epoch
+	held  int // samples in each evaluation
 }
 
 // NeedsParentError says why the data can't train a model from scratch.
@@ -58,34 +60,36 @@ func Choose(ctx context.Context, d *runfile.Draft) (*Recipe, error) {
 	}
 	text := scratch && run.Data.Bytes()
 	if text { // samples of one byte fit any text, however short
-		run.Model.Context = 1
+		run.Model.Context, run.Data.Eval = 1, heldSamples*sizes[len(sizes)-1].context
 	}
 	t, err := task.New(ctx, run, task.Inputs{DataOnly: true})
 	if err != nil {
 		return nil, err
 	}
 	defer t.Close()
-	r := &Recipe{}
 	if text {
-		r.held, err = fitText(d, t.Manifest.Files[0].Size)
-	} else if t.Eval != nil {
-		r.held = t.Eval.Len()
+		if err := fitText(d, t.Manifest.Files[0].Size); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
+	r := &Recipe{train: t.Data.Len()}
+	if t.Eval != nil {
+		if r.held = t.Eval.Len(); scratch {
+			keepBest(d)
+		}
 	}
-	if scratch && t.Eval != nil {
-		keepBest(d)
+	if r.Run, err = d.Run(); err == nil && text {
+		n := r.Run.Model.Context
+		r.train, r.held = (r.train+n-1)/n, min(heldSamples, r.held/n)
 	}
-	r.Run, err = d.Run()
 	return r, err
 }
 
-// fitText sets the defaults for a text of n bytes. It returns the approximate number of held-out samples.
-func fitText(d *runfile.Draft, n int64) (held int, err error) {
+// fitText sets the defaults for a text of n bytes.
+func fitText(d *runfile.Draft, n int64) error {
 	s := sizes[0]
 	if n < s.minBytes {
-		return 0, &NeedsParentError{fmt.Sprintf("the text is too short to learn a language from (%s bytes, at least %s)",
+		return &NeedsParentError{fmt.Sprintf("the text is too short to learn a language from (%s bytes, at least %s)",
 			report.Grouped(n, ","), report.Grouped(s.minBytes, ","))}
 	}
 	for _, larger := range sizes {
@@ -102,7 +106,7 @@ func fitText(d *runfile.Draft, n int64) (held int, err error) {
 	} {
 		d.Default(key, value)
 	}
-	return int(min(heldSamples, samples/10)), nil
+	return nil
 }
 
 // keepBest makes the run evaluate regularly and keep its best step, in case it starts to memorize the data.
@@ -115,6 +119,9 @@ func keepBest(d *runfile.Draft) {
 	d.Default("train.eval_every", max(10, run.Train.Steps/evaluations))
 	d.Default("train.keep", "best")
 }
+
+// StepsPerEpoch returns the number of steps that see each sample once.
+func (r *Recipe) StepsPerEpoch() int { return data.StepsPerEpoch(r.train, r.Run.Train.Batch) }
 
 // Duration predicts how long the run takes, given the seconds that one step takes.
 func (r *Recipe) Duration(stepSeconds float64) time.Duration {

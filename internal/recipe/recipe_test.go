@@ -21,7 +21,7 @@ func TestSizeFollowsText(t *testing.T) {
 		{1 << 40, 192, 5000},
 	} {
 		d := textDraft()
-		if _, err := fitText(d, c.bytes); err != nil {
+		if err := fitText(d, c.bytes); err != nil {
 			t.Fatal(err)
 		}
 		keepBest(d)
@@ -30,7 +30,7 @@ func TestSizeFollowsText(t *testing.T) {
 			t.Errorf("%d bytes: %+v, %+v, %v; want width %d and %d steps", c.bytes, r.Model, r.Train, err, c.dim, c.steps)
 		}
 	}
-	_, err := fitText(textDraft(), 49_999)
+	err := fitText(textDraft(), 49_999)
 	if _, ok := errors.AsType[*NeedsParentError](err); !ok {
 		t.Errorf("a short text gives %v", err)
 	}
