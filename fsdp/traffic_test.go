@@ -9,8 +9,8 @@ import (
 	"shoal/kernel"
 )
 
-// counting counts the tensor bytes that a member receives. As on real streams, 4-byte elements count as 2 bytes if they
-// fit.
+// counting is a Comm that adds up the tensor bytes that a member receives. Real streams send 4-byte elements as 2 bytes
+// each when that loses nothing, so it counts them the same way.
 type counting struct {
 	Comm
 	rank int
@@ -51,7 +51,7 @@ func (c counting) AllGather(ctx context.Context, tag uint32, width int, mine []b
 	}, given
 }
 
-// count counts elements of 4 bytes.
+// count adds the wire size of data, which holds 4-byte elements. The size is halved if all are int16 or all are bf16.
 func (c counting) count(data []byte) {
 	ints, halves := true, true
 	for i := 0; i < len(data); i += 4 {

@@ -8,7 +8,7 @@ type StepEval struct {
 	StateHash string  `json:"state_hash"` // of the parameters that were evaluated
 }
 
-// ModelHash returns the state hash of the model that the run hands over.
+// ModelHash returns the state hash of the run's resulting model: that of the kept step, or else of the last step.
 func (r *Report) ModelHash() string {
 	if r.Kept != nil {
 		return r.Kept.StateHash
@@ -24,5 +24,5 @@ type History struct {
 	Loss       Losses     `json:"loss"`         // of each step so far
 	LR         []float64  `json:"lr"`           // the learning rate of each of these steps
 	Evals      []StepEval `json:"evals"`
-	Samples    int64      `json:"samples"` // where shoal.Progress.Samples continues
+	Samples    int64      `json:"samples"` // samples so far; shoal.Progress.Samples counts on from here
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Resolved returns m with the derived sizes in place of the zeros that stand for them.
+// Resolved returns a copy of m in which each size that was left at zero is derived from the other keys.
 func (m Model) Resolved() Model {
 	if m.Language() {
 		m.Positions = cmp.Or(m.Positions, m.Context)
@@ -48,8 +48,8 @@ func (m Model) CheckParent(parent Model) error {
 // From returns model.from as set so far.
 func (d *Draft) From() string { return d.run.Model.From }
 
-// Inherit gives the model the architecture of the model that it starts from. [Draft.Run] reports keys that were set to
-// something else.
+// Inherit copies the parent's architecture into the draft. If a key was already set to a different value, [Draft.Run]
+// reports the conflict.
 func (d *Draft) Inherit(parent Model) {
 	parent = parent.Resolved()
 	own := inherited(&d.run.Model)

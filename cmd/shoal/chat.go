@@ -17,7 +17,7 @@ import (
 	"shoal/internal/text"
 )
 
-// answerTokens is the default limit for an answer.
+// answerTokens is the default limit on the length of an answer, in tokens.
 const answerTokens = 512
 
 // maxPrompt limits a line of input, in bytes.
@@ -80,7 +80,7 @@ func (a *app) promptLoop(ctx context.Context, dir string) error {
 type conversation struct {
 	*app
 	model     *shoal.Trained
-	chats     bool // otherwise the model continues each line
+	chats     bool // whether lines are chat messages; if false, they are texts to continue
 	sampling  shoal.Sampling
 	system    string
 	noHistory bool

@@ -27,7 +27,8 @@ type tracking struct {
 	result  track.Result
 }
 
-// open checks the trackers. Use the result's History and Progress as the run's callbacks, and defer its close.
+// open checks that the trackers are usable. The caller should use the result's History and Progress methods as the
+// run's callbacks, and defer a call to its close method.
 func (t *trackFlags) open(ctx context.Context, d *display, joins bool) (*tracking, error) {
 	cfg := track.Config{TensorBoard: t.tensorboard, MLflow: t.mlflow, Joins: joins, Notice: d.Notice}
 	tracker, err := track.Open(ctx, cfg)

@@ -61,7 +61,8 @@ func (a *app) trainCommand() *cobra.Command {
 	return cmd
 }
 
-// takesData requires files to train on. A run file is text too, but nobody means to train on it.
+// takesData checks that the arguments name files to train on. It rejects a run file, which would otherwise be mistaken
+// for a training text.
 func takesData(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return takes(1, "a file or folder to train on")(cmd, args)

@@ -1,6 +1,6 @@
 package chat
 
-// This file closes the gaps between the Jinja library and Jinja as transformers sets it up.
+// This file makes the Go Jinja library behave like the Jinja environment in Hugging Face's transformers.
 
 import (
 	"errors"
@@ -38,7 +38,8 @@ func compile(source string) (t *jinja.Template, err error) {
 	return jinja.Compile(adapted.String() + source[done:])
 }
 
-// adaptTerm replaces the tojson filter with ours, and resolves the escapes in a string that the library doesn't know.
+// adaptTerm replaces the tojson filter with ours. In string literals, it resolves the escape sequences that the library
+// doesn't support.
 func adaptTerm(term string) string {
 	if term[0] == '|' {
 		return "| python_json"
@@ -62,7 +63,7 @@ func execute(t *jinja.Template, vars map[string]jinja.Value) (text string, err e
 	return t.RenderValues(vars)
 }
 
-// templateError is deferred. It names the template as the cause of an error, or of a panic in the library.
+// templateError must be called with defer. It attributes an error, or a panic in the library, to the template.
 func templateError(err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("%v", r)
@@ -72,7 +73,7 @@ func templateError(err *error) {
 	}
 }
 
-// dateFields spells 26 July 2024, the day that Llama 3's templates use when they have no clock.
+// dateFields holds the parts of the date 26 July 2024, which Llama 3's templates use when they have no clock.
 var dateFields = strings.NewReplacer("%Y", "2024", "%y", "24", "%m", "07", "%-m", "7", "%B", "July", "%b", "Jul",
 	"%d", "26", "%-d", "26", "%A", "Friday", "%a", "Fri", "%H", "00", "%I", "12", "%M", "00", "%S", "00", "%p", "AM",
 	"%%", "%")

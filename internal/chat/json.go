@@ -45,7 +45,8 @@ func nextValue(d *json.Decoder) (v jinja.Value) {
 	return v
 }
 
-// toJSON is the tojson filter of transformers. The library's own sorts keys when it indents, and writes 1.0 as 1.
+// toJSON implements the tojson filter as transformers defines it. The Jinja library's version differs: it sorts keys
+// when it indents, and writes 1.0 as 1.
 func toJSON(args []jinja.Value, options map[string]jinja.Value) (jinja.Value, error) {
 	if len(args) != 1 {
 		return jinja.None(), errors.New("tojson takes its options by name")

@@ -32,7 +32,7 @@ func (m Message) value() jinja.Value {
 	return v
 }
 
-// roles maps the names that data sets use to those that templates know.
+// roles maps the role names found in data sets to the role names that templates expect.
 var roles = map[string]string{
 	"system": "system", "developer": "system",
 	"user": "user", "human": "user",
@@ -84,7 +84,7 @@ func parseMessage(v jinja.Value) (m Message, err error) {
 func parseToolCalls(message jinja.Value) (bool, error) {
 	calls, err := getList(message, "tool_calls")
 	if len(calls) == 0 {
-		message.AsDict().Set("tool_calls", jinja.None()) // templates take even an empty list for a call
+		message.AsDict().Set("tool_calls", jinja.None()) // templates would mistake an empty list for a call
 		return false, err
 	}
 	for _, call := range calls {

@@ -22,7 +22,7 @@ type Record struct {
 // FormText is the form of a record that holds a plain text.
 const FormText = "text"
 
-// forms lists the forms of chats. The first whose keys a record has applies.
+// forms lists the supported forms of chats. A record is parsed as the first form that matches its keys.
 var forms = []struct {
 	keys  []string
 	parse func(record jinja.Value) ([]Message, error)

@@ -24,9 +24,9 @@ func (t *Template) Prompt(messages []Message) ([]int32, error) {
 	return t.Tokenizer.Encode(text), err
 }
 
-// Samples tokenizes a chat. Each answer is learned up to and including its end token, after exactly the prompt that
-// generation would use. That usually takes one sample. It takes more if the template rewrites earlier turns, as Qwen3's
-// does, and none if the chat has no answer.
+// Samples tokenizes a chat. Each answer is learned up to and including its end token, and is preceded by exactly the
+// prompt that generation would use. A chat usually yields one sample. It yields several if the template rewrites
+// earlier turns, as Qwen3's does. A chat without an answer yields no samples.
 func (t *Template) Samples(r Record) ([]Sample, error) {
 	if err := t.check(r.Messages, r.tools); err != nil {
 		return nil, err
@@ -57,14 +57,15 @@ func (t *Template) Samples(r Record) ([]Sample, error) {
 	return samples, nil
 }
 
-// extend appends ids, which are learned from the index answer on. Unless s is empty, ids[0] repeats its last token.
+// extend appends ids to s and marks ids[answer:] as learned. Unless s is empty, ids[0] repeats the last token of s.
 func (s *Sample) extend(ids []int32, answer int) {
 	for i := min(1, len(s.IDs)); i < len(ids); i++ {
 		s.IDs, s.Learned = append(s.IDs, ids[i]), append(s.Learned, i >= answer)
 	}
 }
 
-// renderAnswer returns the text of messages through the end token of the last one, and the part before that answer.
+// renderAnswer renders messages, the last of which is an answer. It returns the text up to and including that answer's
+// end token, and also the text that precedes the answer.
 func (t *Template) renderAnswer(messages []Message, tools []jinja.Value) (prompt, whole string, err error) {
 	earlier := messages[:len(messages)-1]
 	prompt, promptErr := t.render(earlier, tools, true)

@@ -78,7 +78,7 @@ func readSource(folder fs.FS) (string, error) {
 	return string(config.Template), nil
 }
 
-// A sourceOrList is written as a template, or as a list of named templates.
+// A sourceOrList is a JSON value that holds either one template or a list of named templates.
 type sourceOrList string
 
 func (s *sourceOrList) UnmarshalJSON(b []byte) error {

@@ -8,11 +8,12 @@
 //	DIR/step-000000020/history.k7qxw2ma.safetensors
 //	                             the losses so far
 //	DIR/step-000000020/manifest.json
-//	                             written last: the position, and the SHA-256 of every file
+//	                             written last: the run's progress (fsdp.Position) and each file's SHA-256
 //
 // A checkpoint without a manifest is partial. It is never read, and Sweep removes it. Peers may share one DIR or have
 // one each, but resuming needs the files of all owners in one DIR.
 //
-// Every file is written under a temporary name, synced and renamed. The random letters in its name identify the writer.
-// They are needed because the view may change during a save, and other members then save the same step again.
+// Every file is written under a temporary name, synced and renamed. The name of each safetensors file includes a random
+// tag (k7qxw2ma above) that identifies the writer. If the view changes during a save, other members save the same step
+// again, and the tags keep them from overwriting each other's files.
 package checkpoint

@@ -10,11 +10,11 @@ import (
 	"shoal/internal/data"
 )
 
-// parentFolder holds the small files of the model that the run started from, such as its tokenizer. With them, a
-// checkpoint can be resumed and exported when that model is gone.
+// parentFolder holds the configuration and tokenizer of the model that the run started from (the parent). With these
+// files, a checkpoint can be resumed and exported even after the parent is gone.
 const parentFolder = "parent"
 
-// SaveParent stores the parent's small files, given by name, in a folder of checkpoints.
+// SaveParent stores the parent's configuration and tokenizer files, keyed by name, in a folder of checkpoints.
 func SaveParent(dir string, files map[string][]byte) error {
 	dir = filepath.Join(dir, parentFolder)
 	if err := os.MkdirAll(dir, 0o777); err != nil {

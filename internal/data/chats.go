@@ -8,7 +8,7 @@ import (
 
 // Chat is what users of a model must know about the chats that it was trained on.
 type Chat struct {
-	System   string `json:"system,omitempty"`   // the system text, if all chats have the same
+	System   string `json:"system,omitempty"`   // the system text, if all chats share one
 	Template string `json:"template,omitempty"` // the chat template, unless it is the parent's own
 	EndToken string `json:"end_token"`          // the token that ends an answer
 	EndID    int32  `json:"end_id"`
@@ -17,14 +17,14 @@ type Chat struct {
 // Learned is the bit that marks a token in a "chat" data set as counting in the loss. The other bits are its id.
 const Learned = 1 << 31
 
-// maxChats limits the samples in a file, because their positions are kept in memory.
+// maxChats limits the number of samples in a file, because their offsets are kept in memory.
 const maxChats = 1 << 26
 
 // chats reads samples of different lengths from two files of little-endian uint32. The first has the samples' tokens
 // back to back, and the second has their lengths.
 type chats struct {
 	*store
-	file           int // the first of the two
+	file           int // index of the first of the two files
 	vocab, context int
 	offsets        []int64 // sample i has the bytes from offsets[i] to offsets[i+1]
 }

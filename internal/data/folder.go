@@ -47,7 +47,7 @@ func (p *Parent) Compare(other *Parent) string {
 	return p.Files.Compare(other.Files)
 }
 
-// Weights reports whether f holds or lists a model's tensors. The other files of a model folder are small.
+// Weights reports whether f is a file of tensors or an index of such files. A model's other files are small.
 func (f File) Weights() bool { return strings.Contains(f.Name, ".safetensors") }
 
 // checkModelNames accepts only sorted names without a path.
@@ -98,7 +98,7 @@ func (id Identity) index(name string) int {
 	return slices.IndexFunc(id.Files, func(f File) bool { return f.Name == name })
 }
 
-// ChunksOf returns the chunks that hold n bytes at offset in the named file, which must have them.
+// ChunksOf returns the chunks that hold n bytes at offset in the named file. The range must lie within the file.
 func (m *Manifest) ChunksOf(name string, offset, n int64) []int {
 	return m.span(nil, m.index(name), offset, n)
 }

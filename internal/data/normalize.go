@@ -2,8 +2,8 @@ package data
 
 import "math"
 
-// Normalize converts images from the scale that this package reads them in to a pretrained model's. A value v from 0
-// to 1 in channel c becomes (v - means[c]) / stds[c]. pixels is the size of one channel of one image.
+// Normalize converts images from this package's pixel scale to the scale that a pretrained model expects. A value v
+// from 0 to 1 in channel c becomes (v - means[c]) / stds[c]. pixels is the size of one channel of one image.
 func Normalize(images []float32, pixels int, means, stds []float32) {
 	for i, x := range images {
 		c := i / pixels % len(means)

@@ -17,13 +17,13 @@ type Options struct {
 	MaxTokens   int     // the most tokens to add
 	Temperature float64 // 0 always takes the likeliest token
 	TopK        int     // choose among this many of the likeliest tokens; 0 means all
-	TopP        float64 // then among the fewest whose probabilities add up to this; 0 means all
+	TopP        float64 // of those, keep the fewest whose probabilities add up to TopP; 0 means all
 	Seed        uint64  // different seeds give different texts
 	Stop        []int32 // tokens that end the text; they are not emitted
 	Vocab       int     // only ids below this are chosen; 0 means all
 
-	// Slide lets the text outgrow the model's positions, by showing the model only its end. Each further token then
-	// costs as much as a prompt of that length.
+	// Slide lets the text grow beyond the model's maximum length, by showing the model only the end of the text. Each
+	// further token then costs as much as a prompt of the maximum length.
 	Slide bool
 }
 
@@ -51,7 +51,7 @@ const (
 	Full                        // the text has outgrown the model's positions
 )
 
-// Generate continues prompt, and calls emit with each new token. An error from emit ends it and is returned.
+// Generate continues prompt, and calls emit with each new token. If emit fails, Generate returns its error.
 //
 // For a chat, pass the whole conversation in each turn: what the previous call computed is reused.
 func (g *Generator) Generate(ctx context.Context, prompt []int32, o Options, emit func(int32) error) (Reason, error) {

@@ -71,8 +71,8 @@ func (g *Generator) Close() {
 	g.params, g.cached = nil, nil
 }
 
-// Scores returns the logits of the token after text. It skips the start that text has in common with the previous
-// call's text.
+// Scores returns the logits of the token that follows text. If text shares a prefix with the previous call's text, that
+// prefix is not computed again.
 func (g *Generator) Scores(ctx context.Context, text []int32) ([]float32, error) {
 	if err := g.check(text); err != nil {
 		return nil, err

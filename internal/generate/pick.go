@@ -51,8 +51,8 @@ func rank(scores []float32) []int32 {
 	return order
 }
 
-// nucleus returns the shortest start of weights whose sum reaches least, and that sum (Holtzman et al. 2020, arXiv
-// 1904.09751).
+// nucleus returns the shortest prefix of weights that sums to `least` or more, along with its sum (Holtzman et al.
+// 2020, arXiv 1904.09751).
 func nucleus(weights []float64, least float64) ([]float64, float64) {
 	sum := 0.0
 	for i, w := range weights {

@@ -99,7 +99,7 @@ func list(t *testing.T, want int) []Process {
 	t.Helper()
 	l, err := List()
 	if err != nil || len(l) != want {
-		t.Fatalf("%+v, %v: want %d processes", l, err, want)
+		t.Fatalf("List() = %+v, %v; want %d processes", l, err, want)
 	}
 	return l
 }
@@ -112,28 +112,28 @@ func TestAsk(t *testing.T) {
 	s := serve(t, f)
 	p := list(t, 1)[0]
 	if p.RunID != "5f0c" || p.Name != "digits" || p.PID != os.Getpid() || len(p.Token) < 26 {
-		t.Errorf("it is %+v", p)
+		t.Errorf("listed process = %+v; want run 5f0c, name digits, this PID and a full-length token", p)
 	}
 	st, err := p.Status(testContext(t))
 	if err != nil || st.Step != 7 || len(st.Members) != 1 || st.Stuck != "who knows" {
-		t.Errorf("%+v, %v", st, err)
+		t.Errorf("Status() = %+v, %v; want the fake run's status", st, err)
 	}
 	if st, err = p.Recover(testContext(t)); err != nil || st.Generation != 1 || f.recovered != 1 {
-		t.Errorf("%+v, %v", st, err)
+		t.Errorf("Recover() = %+v, %v; want generation 1 after exactly one recovery", st, err)
 	}
 	f.err = errors.New("it is not stuck")
 	if _, err = p.Recover(testContext(t)); err == nil || !strings.Contains(err.Error(), "it is not stuck") {
-		t.Errorf("Recover says %v", err)
+		t.Errorf("Recover() error = %v; want the run's own error", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if entries, err := os.ReadDir(os.Getenv("HOME")); err != nil || len(entries) > 0 && runtime.GOOS != "darwin" {
-		t.Errorf("it left %v, %v", entries, err)
+		t.Errorf("home folder after Close has %v (error %v); want it empty", entries, err)
 	}
 	list(t, 0)
 	if _, err := p.Status(testContext(t)); err == nil || !strings.Contains(err.Error(), "does not answer") {
-		t.Errorf("a closed one: %v", err)
+		t.Errorf("Status() after Close: error = %v; want 'does not answer'", err)
 	}
 }
 
@@ -144,11 +144,11 @@ func TestToken(t *testing.T) {
 	s := serve(t, f)
 	p := list(t, 1)[0]
 	if info, err := os.Stat(s.file); err != nil || runtime.GOOS != "windows" && info.Mode() != 0o600 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("process file has mode %v (error %v); want 0600", info.Mode(), err)
 	}
 	if info, err := os.Stat(filepath.Dir(s.file)); err != nil ||
 		runtime.GOOS != "windows" && info.Mode() != fs.ModeDir|0o700 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("process folder has mode %v (error %v); want 0700", info.Mode(), err)
 	}
 	for _, token := range []string{"", p.Token[1:], p.Token + "x", strings.ToLower(p.Token)} {
 		for _, c := range []struct{ method, path string }{{"GET", statusPath}, {"POST", recoverPath}, {"GET", "/"}} {
@@ -165,19 +165,19 @@ func TestToken(t *testing.T) {
 			}
 			a.Body.Close()
 			if a.StatusCode != http.StatusUnauthorized {
-				t.Errorf("%s %s with token %q: %s", c.method, c.path, token, a.Status)
+				t.Errorf("%s %s with token %q: got %s, want 401", c.method, c.path, token, a.Status)
 			}
 		}
 	}
 	if f.recovered > 0 {
-		t.Error("it recovered without the token")
+		t.Error("a request without the right token triggered a recovery")
 	}
 	// The token is never sent to another machine, whatever the file says.
 	for _, address := range []string{"192.0.2.1:80", "example.org:80", "", "0.0.0.0:1"} {
 		p.Address = address
 		if _, err := p.Status(testContext(t)); err == nil ||
 			!strings.Contains(err.Error(), "not an address of this machine") {
-			t.Errorf("%q: %v", address, err)
+			t.Errorf("Status() at %q: error = %v; want 'not an address of this machine'", address, err)
 		}
 	}
 }
@@ -202,16 +202,16 @@ func TestTwoProcesses(t *testing.T) {
 	out.Read(make([]byte, 6))
 	both := list(t, 2)
 	if both[0].RunID != "aa11" || both[1].RunID != "bb22" || both[1].PID != c.Process.Pid {
-		t.Errorf("they are %+v", both)
+		t.Errorf("List() = %+v; want run aa11, then the child process's run bb22", both)
 	}
 	if st, err := both[1].Status(testContext(t)); err != nil || st.Name != "other" {
-		t.Errorf("the other says %+v, %v", st, err)
+		t.Errorf("child process's Status() = %+v, %v; want the name 'other'", st, err)
 	}
 	in.Close()
 	c.Wait()
 	list(t, 1)
 	if _, err := os.Stat(filepath.Join(filepath.Dir(own.file), fileName(c.Process.Pid))); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a dead process's file: %v", err)
+		t.Errorf("Stat of a dead process's file: error = %v; want ErrNotExist", err)
 	}
 	dead := both[1]
 	dead.PID = os.Getppid()
@@ -240,11 +240,11 @@ func TestForeignFiles(t *testing.T) {
 	list(t, 1)
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 6 { // only the file with the implausible process id is removed
-		t.Errorf("%v, %v", entries, err)
+		t.Errorf("folder after List has %v (error %v); want 6 entries", entries, err)
 	}
 	far.Host = hostname()
 	if err := far.write(filepath.Join(dir, fileName(far.PID))); err == nil || !strings.Contains(err.Error(), "elsewhere") {
-		t.Errorf("another machine's file is written over: %v", err)
+		t.Errorf("overwriting another machine's file: error = %v; want a refusal that mentions 'elsewhere'", err)
 	}
 }
 
@@ -274,7 +274,7 @@ func TestNoCacheFolder(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	if _, err := Serve(&fake{}); err == nil || !strings.Contains(err.Error(), "no cache folder") {
-		t.Errorf("without one: %v", err)
+		t.Errorf("Serve() without a cache folder: error = %v; want 'no cache folder'", err)
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -284,7 +284,7 @@ func TestNoCacheFolder(t *testing.T) {
 		t.Setenv(name, file)
 	}
 	if _, err := Serve(&fake{}); err == nil || !strings.Contains(err.Error(), "no cache folder") {
-		t.Errorf("with a file in its place: %v", err)
+		t.Errorf("Serve() with a file in place of the cache folder: error = %v; want 'no cache folder'", err)
 	}
 }
 
@@ -312,13 +312,13 @@ func TestPick(t *testing.T) {
 		}
 		if c.err == "" && err != nil ||
 			c.err != "" && (err == nil || !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), c.err)) {
-			t.Errorf("%d %q: error %v", c.pid, c.run, err)
+			t.Errorf("Pick(pid %d, run %q) returned the wrong error: %v", c.pid, c.run, err)
 		}
 		if len(pids) != len(c.want) || len(pids) > 0 && pids[0] != c.want[0] {
-			t.Errorf("%d %q: %v, want %v", c.pid, c.run, pids, c.want)
+			t.Errorf("Pick(pid %d, run %q) chose PIDs %v, want %v", c.pid, c.run, pids, c.want)
 		}
 	}
 	if _, err := Pick(nil, 0, ""); !errors.Is(err, ErrNone) {
-		t.Errorf("of none: %v", err)
+		t.Errorf("Pick() with no processes: error = %v; want ErrNone", err)
 	}
 }

@@ -24,7 +24,8 @@ type byteDecoder struct{}
 func (byteDecoder) Next(id int32) string { return string([]byte{byte(id)}) }
 func (byteDecoder) Flush() string        { return "" }
 
-// byteTokenizer returns the files that tell other programs that a token is a byte: a byte-level BPE without merges.
+// byteTokenizer returns the files of a byte-level BPE without merges. They tell other programs that each token is one
+// byte.
 func byteTokenizer(positions int) map[string][]byte {
 	vocab, substitute := object{}, rune(256)
 	for b := range rune(256) {

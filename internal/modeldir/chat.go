@@ -43,7 +43,7 @@ func (m *Model) System() string {
 	return ""
 }
 
-// Chat verifies the model, then writes to w its answer to s.Prompt, which follows the history.
+// Chat verifies the model, then writes its answer to w. The model sees the history, followed by s.Prompt.
 func (m *Model) Chat(ctx context.Context, w io.Writer, history []Message, s Sampling) (a Answer, err error) {
 	t, err := m.template()
 	if err := cmp.Or(err, s.Check()); err != nil {
@@ -69,8 +69,8 @@ func (m *Model) Chat(ctx context.Context, w io.Writer, history []Message, s Samp
 	return Answer{Text: text.String(), Complete: complete, Dropped: dropped}, err
 }
 
-// fit encodes a chat. It drops the oldest turns, but not the system text, to leave room for the answer. The answer
-// claims at most a quarter of the positions, since its limit is usually far above its length.
+// fit encodes a chat. It drops the oldest turns, but not the system text, to leave room for the answer. It reserves at
+// most a quarter of the model's positions, because most answers are far shorter than their token limit.
 func (t *template) fit(messages []Message, positions, answer int) (ids []int32, dropped int, err error) {
 	byUser := func(m Message) bool { return m.Role == "user" }
 	first := slices.IndexFunc(messages, byUser)

@@ -79,8 +79,8 @@ func (c *companions) inheritTokenIDs() error {
 	return err
 }
 
-// describeChat records the template and the token that ends an answer. Programs differ in where they look for these,
-// and a model whose end token they miss never stops.
+// describeChat records the template and the token that ends an answer. Different programs look for these in different
+// places, and a program that doesn't find the end token never stops generating.
 func (c *companions) describeChat(chat *data.Chat) error {
 	ends, err := endTokens(c.files)
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *companions) describeChat(chat *data.Chat) error {
 	return cmp.Or(err, c.set(pretrained.GenerationFile, generation), c.set(pretrained.TokenizerConfigFile, tokenizer))
 }
 
-// endTokens returns the ids at which a folder's files say that generation stops.
+// endTokens returns the ids of the tokens that end generation, according to a folder's files.
 func endTokens(files map[string][]byte) (ids []int32, err error) {
 	for _, name := range []string{pretrained.GenerationFile, pretrained.ConfigFile} {
 		o, err := parseObject(files, name)

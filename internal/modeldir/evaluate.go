@@ -15,8 +15,9 @@ import (
 	"shoal/runfile"
 )
 
-// OpenData returns the task that evaluates the model on in.Files. Of the training data it takes the held-out part, and
-// other data it takes whole. other describes how the data differs from the training data, if that is known.
+// OpenData returns the task that evaluates the model on in.Files. If these are the model's training data, the task uses
+// only the held-out part. Any other data is used in full. The result `other` describes how the data differs from the
+// training data, if that is known.
 func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, other string, err error) {
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"

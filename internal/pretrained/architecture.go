@@ -26,7 +26,8 @@ func Architecture(fsys fs.FS) (runfile.Model, error) {
 	return m, config.err
 }
 
-// parseOwn returns the model of the embedded run file. Other programs go by the other keys, so these must agree.
+// parseOwn returns the model described by the run file that Shoal embeds in config.json. Other programs read the
+// standard keys instead, so those keys must agree with the run file.
 func parseOwn(c *object) runfile.Model {
 	run, err := runfile.Parse([]byte(get(c, "shoal_run_file", "")))
 	if err != nil {
@@ -151,7 +152,7 @@ func requireFullAttention(c *object, kind string) {
 	}
 }
 
-// parseRoPE reads rope_theta and rope_scaling of transformers 4, or rope_parameters of transformers 5.
+// parseRoPE reads the RoPE keys: rope_theta and rope_scaling in transformers 4, or rope_parameters in version 5.
 func parseRoPE(c *object, m *runfile.Model) {
 	require(c, "rope_interleaved", false)
 	require(c, "partial_rotary_factor", 1.0)
@@ -200,7 +201,7 @@ func parseViT(c *object) runfile.Model {
 	}
 }
 
-// side reads the size of a square, which is a number or a pair.
+// side reads the side length of a square, which may be written as one number or as a pair.
 func side(c *object, key string, fallback int) int {
 	var pair []int
 	if json.Unmarshal(c.keys[key], &pair) != nil || len(pair) != 2 {

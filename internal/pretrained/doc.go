@@ -1,4 +1,4 @@
-// Package pretrained reads a model folder in Hugging Face's format, which Shoal's own folders have too. It reads
+// Package pretrained reads a model folder in Hugging Face's format, the format that Shoal also writes. It reads
 // through an fs.FS whose files implement io.ReaderAt, so the files may be local or come from other peers. Errors name a
 // file, and callers add the folder.
 //

@@ -161,7 +161,8 @@ type file interface {
 	io.ReaderAt
 }
 
-// open opens a regular file and returns its size. It refuses the stand-ins that a clone without Git LFS leaves.
+// open opens a regular file and returns its size. It refuses Git LFS pointer files, which take the place of the real
+// files in a repository that was cloned without LFS.
 func open(fsys fs.FS, name string) (file, int64, error) {
 	info, err := fs.Stat(fsys, name)
 	switch {

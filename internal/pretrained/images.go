@@ -28,8 +28,8 @@ func classNames(c *object) (names []string) {
 	return names
 }
 
-// Normalization returns the mean and standard deviation for each channel. A ViT takes a pixel p as (p/255 - mean) /
-// std. Both are 0.5 unless preprocessor_config.json says otherwise. fsys may be nil.
+// Normalization returns the mean and standard deviation for each channel. Both are 0.5 unless preprocessor_config.json
+// says otherwise. A ViT's input for a pixel p is (p/255 - mean) / std. fsys may be nil.
 func Normalization(fsys fs.FS, channels int) (mean, std []float32, err error) {
 	c := &object{}
 	if fsys != nil && has(fsys, PreprocessorFile) {

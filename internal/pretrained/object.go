@@ -57,7 +57,7 @@ func get[T any](o *object, key string, fallback T) T {
 	return value
 }
 
-// positive is get for a number above 0. With a fallback of 0, the key is required.
+// positive is like get, but requires a number above 0. If fallback is 0, the key must be present.
 func positive[T int | float64](o *object, key string, fallback T) T {
 	value := get(o, key, fallback)
 	if value <= 0 {
@@ -67,7 +67,7 @@ func positive[T int | float64](o *object, key string, fallback T) T {
 	return value
 }
 
-// require refuses a key unless it is absent or has one of the supported values, which all mean the same.
+// require checks that a key is absent or has one of the supported values. Those values must be synonyms.
 func require[T comparable](o *object, key string, supported ...T) {
 	if !slices.Contains(supported, get(o, key, supported[0])) {
 		o.fail("%s is %.40s, but only %v is supported: choose another model",

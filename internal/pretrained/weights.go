@@ -16,7 +16,7 @@ import (
 
 // Weights gives the stored values of a model's parameters.
 type Weights struct {
-	// NewClassifier is set if the folder has no classifier for the data's classes. It then starts at zero.
+	// NewClassifier is set if the folder has no classifier for the data's classes. The new one is all zeros.
 	NewClassifier bool
 
 	tensors map[string]tensor // by parameter name
@@ -97,7 +97,8 @@ func (w *Weights) openFiles(fsys fs.FS) (map[string]tensor, error) {
 	return stored, nil
 }
 
-// needsClassifier reports whether the model has a classifier that is not stored, or stored for other classes.
+// needsClassifier reports whether the model needs a new classifier, because the stored one is missing or was trained on
+// different classes.
 func needsClassifier(fsys fs.FS, stored map[string]tensor, params []model.Param, classes []string) (bool, error) {
 	i := slices.IndexFunc(params, func(p model.Param) bool { return slices.Contains(classifier, p.Name) })
 	if i < 0 {
@@ -108,7 +109,8 @@ func needsClassifier(fsys fs.FS, stored map[string]tensor, params []model.Param,
 	return renamed || !slices.Equal(stored[params[i].Name].Shape, params[i].Shape), err
 }
 
-// tieHead handles a tied head that is stored anyway, beside the embedding or in its place.
+// tieHead handles a head that shares the embedding's weights but is still stored under its own name, either in addition
+// to the embedding or instead of it.
 func tieHead(stored map[string]tensor, params []model.Param) error {
 	head, ok := stored[languageHead]
 	i := slices.IndexFunc(params, func(p model.Param) bool { return slices.Contains(embeddings, bare(p.Name)) })
@@ -121,7 +123,7 @@ func tieHead(stored map[string]tensor, params []model.Param) error {
 		stored[bare(params[i].Name)] = head
 		return nil
 	}
-	// Matrices that were trained apart differ throughout, so a peer needn't fetch them whole to tell.
+	// Compare only the start, to avoid downloading both matrices. If trained separately, they would differ everywhere.
 	n := min(head.Elements(), embedding.Elements(), 1<<14)
 	a, b := make([]float32, n), make([]float32, n)
 	if err := cmp.Or(head.read(0, a), embedding.read(0, b)); err != nil {
@@ -178,7 +180,8 @@ func (w *Weights) Read(name string, first int, dst []float32) error {
 	return t.read(first, dst)
 }
 
-// Locate returns the bytes that Read needs for n values, so that they can be fetched ahead. size is 0 if it needs none.
+// Locate returns the byte range that Read needs for n values, so that it can be prefetched. size is 0 if Read needs no
+// stored bytes.
 func (w *Weights) Locate(name string, first, n int) (file string, offset, size int64) {
 	t, ok := w.tensors[name]
 	if !ok {

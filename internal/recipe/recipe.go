@@ -22,7 +22,8 @@ type size struct {
 	maxSteps                   int
 }
 
-// sizes is sorted by minBytes. Each takes minutes on a laptop. Below the first, a model only memorizes its text.
+// sizes is sorted by minBytes. Each size trains in minutes on a laptop. A text too short for the first size would only
+// be memorized.
 var sizes = []size{
 	{minBytes: 50_000, context: 64, dim: 96, depth: 3, heads: 3, batch: 16, lr: 4e-3, maxSteps: 2000},
 	{minBytes: 1_000_000, context: 64, dim: 128, depth: 4, heads: 4, batch: 16, lr: 3e-3, maxSteps: 2500},

@@ -1,7 +1,7 @@
 // Package reftest gives tests the real models and the Python programs that Shoal is compared with.
 //
-// These take gigabytes, so such tests run only in `make long-reference`, which installs what they need. It finds them
-// by the word Reference at the start of their names.
+// The models and programs take gigabytes, so the tests that use them run only in `make long-reference`, which installs
+// them. That target selects the tests whose names start with TestReference.
 package reftest
 
 import (

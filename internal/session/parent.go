@@ -19,8 +19,8 @@ import (
 // transferEvery is the time between two notices about a transfer of the parent.
 const transferEvery = 10 * time.Second
 
-// prepareParent names the model that the run starts from. A daemon also fetches its small files now, because it may
-// have to save them when the peers that have them are gone.
+// prepareParent tells the user which model the run starts from (the parent). A daemon also fetches the parent's
+// configuration and tokenizer now. It may need to save these files later, when no peer is left to fetch them from.
 func (s *session) prepareParent() error {
 	if s.task.Origin == nil {
 		return nil
@@ -42,7 +42,7 @@ func sameFolder(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
-// saveParent stores the parent's small files in a folder of checkpoints.
+// saveParent stores the parent's configuration and tokenizer in a folder of checkpoints.
 func (s *session) saveParent(dir string) error {
 	if s.task.Origin == nil {
 		return nil
@@ -54,7 +54,7 @@ func (s *session) saveParent(dir string) error {
 	return checkpoint.SaveParent(dir, files)
 }
 
-// serveParent starts serving the chunks of the parent that this peer has.
+// serveParent lets other peers fetch whichever chunks of the parent this peer has.
 func (s *session) serveParent() {
 	chunks := s.task.ParentChunks
 	if chunks == nil {
@@ -69,7 +69,8 @@ func (s *session) serveParent() {
 		Manifest: chunks.Manifest(), Store: &upload{Store: store, session: s}, Log: s.cfg.Log})
 }
 
-// upload is a Store that tells the user how much it has served, since the first step waits for that.
+// upload is a Store that tells the user how many bytes it has served. Training can't start until the other peers have
+// their weights, so the run would otherwise look stuck.
 type upload struct {
 	dataserve.Store
 	session *session
@@ -99,8 +100,9 @@ func (s *session) onParentMissing(why error) {
 		"the model that the run starts from: a peer that has it "+setting.JoinWithFrom+"DIR")
 }
 
-// startEngine creates the engine, with the parent's weights if this peer has ranges to initialize. A peer that resumes
-// or joins late reads none, and so fetches none. The first step waits until all members have their weights.
+// startEngine creates the engine, and initializes this peer's ranges from the parent's weights. A peer that resumes or
+// joins late gets its state from a checkpoint or from other members, so it never downloads those weights. The first
+// step waits until all members have their weights.
 func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
 	if s.task.Origin == nil || cfg.Resume != nil {
 		return fsdp.NewEngine(cfg)
@@ -130,7 +132,8 @@ func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engin
 	return engine, err
 }
 
-// downloadProgress returns a function that tells the user, and the members that wait, that the download advances.
+// downloadProgress returns a callback that shows the download's progress to the user. The callback also signals
+// progress to the other members, so that they don't time out while waiting for this peer.
 func (s *session) downloadProgress() func(done, total int64) {
 	var told time.Time
 	return func(done, total int64) {
@@ -152,7 +155,7 @@ func (s *session) parentBytes() int64 {
 	return 0
 }
 
-// reportParent returns the parent as the report names it, or nil.
+// reportParent returns the report's description of the parent, or nil if the run has no parent.
 func (s *session) reportParent() *report.Parent {
 	p := s.task.Origin
 	if p == nil {

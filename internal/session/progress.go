@@ -51,7 +51,7 @@ func (p *progress) tell(phase Phase) {
 	}
 }
 
-// at is the engine's callback for points. It announces evaluations.
+// at is called by the engine at each fsdp.Point of a step. It announces the start of an evaluation.
 func (p *progress) at(point fsdp.Point) {
 	if p.evaluating {
 		p.s.onSaveProgress() // a pause waits for the evaluation, which may take many times as long as a step
@@ -64,7 +64,7 @@ func (p *progress) at(point fsdp.Point) {
 	}
 }
 
-// decided is the engine's callback for outcomes.
+// decided is called by the engine with the outcome of an attempt.
 func (p *progress) decided(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
 	s := p.s
 	switch {

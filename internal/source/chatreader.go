@@ -30,10 +30,10 @@ type chatReader struct {
 	unanswered, rewritten, cut, tooLong tally
 }
 
-// A tally counts the chats to which something applies.
+// A tally counts the chats that meet some condition, such as being too long.
 type tally struct {
 	n     int
-	first string // its file and line
+	first string // the file and line of the first such chat
 }
 
 func newChatReader(parent fs.FS, context int) (*chatReader, error) {
@@ -161,7 +161,7 @@ func (r *chatReader) count(t *tally) {
 	}
 }
 
-// hasChats reports whether any record was more than a plain text.
+// hasChats reports whether any record was a chat rather than a plain text.
 func (r *chatReader) hasChats() bool { return !slices.Equal(r.forms, []string{chat.FormText}) }
 
 // contents describes the records for the user.
@@ -172,7 +172,7 @@ func (r *chatReader) contents() string {
 	return "chats as " + strings.Join(r.forms, " and ")
 }
 
-// maxSystem limits the system text that is passed on, because every peer gets it with the run's description.
+// maxSystem limits the size of the saved system text, because every peer receives it with the run's description.
 const maxSystem = 32 << 10
 
 // usage returns what users of the trained model must know, or nil if there were no chats.

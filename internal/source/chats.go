@@ -65,7 +65,8 @@ func IsChat(paths []string) bool {
 	return err == nil && hasChats(string(head))
 }
 
-// chatKeys matches the keys of a chat. It needs no whole record, so a damaged or very long chat is recognized too.
+// chatKeys matches the JSON keys of a chat. It works on a partial record, so it also recognizes a damaged or very long
+// chat.
 var chatKeys = regexp.MustCompile(`[{,\s]"(messages|conversations|prompt|completion|instruction)"\s*:\s*["\[]`)
 
 // hasChats reports whether a file that starts with head holds chats.
@@ -82,7 +83,7 @@ func hasChats(head string) bool {
 	return first.Form != chat.FormText && chatKeys.MatchString(head)
 }
 
-// heldOutSuffix matches what sets log-held.jsonl apart from log.jsonl.
+// heldOutSuffix matches the suffix that marks a held-out file, such as "-held" in log-held.jsonl.
 var heldOutSuffix = regexp.MustCompile(`(?i)[-_.](held|held[-_]?out|val|valid|validation|dev|eval|test)(\.|$)`)
 
 // gatherChats returns the list of training files, followed by that of the held-out files if there are any.

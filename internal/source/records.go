@@ -17,7 +17,8 @@ const (
 	jsonSpace     = " \t\r\n"
 )
 
-// eachRecord calls f with each value of a file of JSON Lines or a JSON array, and its offset. Errors name the line.
+// eachRecord reads a file that holds JSON Lines or a JSON array, and calls f with each value and its offset. Errors
+// include the line number.
 func (in *input) eachRecord(f func(offset int64, value []byte) error) error {
 	head := in.head()
 	body := strings.TrimLeft(head, byteOrderMark+jsonSpace)
@@ -69,7 +70,7 @@ func nextRecord(d *json.Decoder, limited *io.LimitedReader) (value json.RawMessa
 	return value, nil
 }
 
-// lineAt returns the number of the line on which the first value from offset on begins.
+// lineAt returns the line number of the first value that starts at or after offset.
 func (in *input) lineAt(offset int64) int {
 	r, line := bufio.NewReader(in.from(0)), 1
 	for at := int64(0); ; at++ {

@@ -28,7 +28,7 @@ func (f *Files) loadTokenizer() (err error) {
 		return nil
 	}
 	f.tokenizer, err = tokenizer.Load(f.Parent)
-	if err == nil || errors.Is(err, fs.ErrNotExist) && f.Vocab == 256 { // bytes mean nothing to a larger vocabulary
+	if err == nil || errors.Is(err, fs.ErrNotExist) && f.Vocab == 256 { // only a byte-level model needs no tokenizer
 		return nil
 	}
 	return fmt.Errorf("model.from: %w", err)
@@ -61,7 +61,7 @@ func endOfText(t *tokenizer.Tokenizer) []int32 {
 	return t.Encode("\n\n")
 }
 
-// muchText is the number of bytes that take more than a few seconds to tokenize.
+// muchText is the size in bytes above which a text takes more than a few seconds to tokenize.
 const muchText = 8 << 20
 
 // announceTokenizing tells the user if tokenizing will be slow. Errors are reported when the files are read.

@@ -17,12 +17,12 @@ import (
 const (
 	textContext    = 256        // tokens per sample of running text
 	maxChatContext = 2048       // longer chats need a model.context in the run file
-	smallModel     = 10_000_000 // parameters up to which the usual batch and evaluation take seconds on a CPU
-	manySamples    = 1000       // with fewer, the usual batch would repeat them too often
+	smallModel     = 10_000_000 // up to this many parameters, the usual batch and evaluation take seconds on a CPU
+	manySamples    = 1000       // with fewer samples, the usual batch size would repeat each too often
 	assumedSamples = 400        // if the data is not named yet
 )
 
-// FineTune implements shoal.FineTune. Faults in the draft are left for Draft.Run to report.
+// FineTune implements shoal.FineTune. Errors in the draft are left for Draft.Run to report.
 func FineTune(ctx context.Context, d *runfile.Draft) error {
 	if d.From() == "" {
 		return nil
@@ -42,7 +42,7 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	d.Default("train.weight_decay", 0)
 	// With bf16, the run would evaluate rounded parameters but export exact ones.
 	d.Default("precision.params", "fp32")
-	// Until the steps are known, these two must not conflict with any other key.
+	// The number of steps isn't known yet, so the next two defaults are placeholders that conflict with no other key.
 	d.Default("train.warmup", 0)
 	if d.Data().Eval > 0 {
 		d.Default("train.eval_every", 1)
@@ -65,8 +65,8 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	return nil
 }
 
-// tuningRate returns a learning rate with one digit. The rate that AdamW tolerates falls with the model's width: this
-// gives 1e-4 for a width of 576, and 1e-5 for 4096.
+// tuningRate returns a learning rate, rounded to one significant digit. Wider models need a lower rate with AdamW, so
+// the result is 1e-4 for a width of 576 and 1e-5 for 4096.
 func tuningRate(dim int) string { return strconv.FormatFloat(min(1e-3, 0.06/float64(dim)), 'e', 0, 64) }
 
 // fitBatch keeps steps and evaluations short, with enough microbatches for four peers.
@@ -88,7 +88,8 @@ func fitBatch(d *runfile.Draft, run runfile.Run, samples int) error {
 	return nil
 }
 
-// fitToData chooses a chat's context and counts the samples. It reads the data only if a default depends on it.
+// fitToData counts the samples and, for chats, chooses the context length. It reads the data only if a default depends
+// on it.
 func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples int, err error) {
 	measure := run.Data.Source == "chat" && !d.Has("model.context")
 	complete := d.Has("train.steps") && d.Has("train.batch") && d.Has("train.microbatch") && d.Has("train.eval_every") &&
@@ -96,7 +97,7 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples 
 	if complete && !measure || run.Data.Files() && run.Data.Path == "" {
 		return assumedSamples, nil
 	}
-	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short for them
+	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short to hold out any samples
 	if measure {
 		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
 	}
@@ -116,11 +117,11 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples 
 	return t.Data.Len(), err
 }
 
-// tuningSteps grows with the root of the number of samples, so that a first run stays short: 30 steps for 400 samples,
-// and 150 for 10,000.
+// tuningSteps returns the default number of steps. It grows with the square root of the number of samples, so that a
+// first run stays short: 30 steps for 400 samples, and 150 for 10,000.
 func tuningSteps(samples int) int { return 10 * int(math.Ceil(math.Sqrt(float64(samples))/7)) }
 
-// longestSample returns the most tokens that a sample has. A set may be nil.
+// longestSample returns the length of the longest sample, in tokens. Any of the data sets may be nil.
 func longestSample(sets ...fsdp.Dataset) (longest int, err error) {
 	var b model.Batch
 	for _, set := range slices.DeleteFunc(sets, func(s fsdp.Dataset) bool { return s == nil }) {
@@ -137,7 +138,7 @@ func longestSample(sets ...fsdp.Dataset) (longest int, err error) {
 	return longest, nil
 }
 
-// fitToSteps chooses the warmup and the evaluations.
+// fitToSteps chooses the warmup length and the evaluation interval from the number of steps.
 func fitToSteps(d *runfile.Draft, run runfile.Run) {
 	steps := run.Train.Steps
 	d.Default("train.warmup", min(100, (steps+9)/10))
@@ -146,7 +147,7 @@ func fitToSteps(d *runfile.Draft, run runfile.Run) {
 	}
 }
 
-// StepsSummary returns a line for the user that compares the run's length with the data's.
+// StepsSummary returns a line that tells the user how much of the data the run's steps cover.
 func (t *Task) StepsSummary() string {
 	train := t.Run.Train
 	return fmt.Sprintf("train.steps is %d; one pass over the data takes %s",

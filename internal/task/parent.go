@@ -64,7 +64,8 @@ func checkpointBase(e *checkpoint.Entry) (*Base, error) {
 	return &Base{Path: e.Path, Name: name, Model: run.Model.Resolved(), checkpoint: e}, nil
 }
 
-// folderName names a model without revealing its path. Hugging Face's cache has models--OWNER--NAME/snapshots/COMMIT.
+// folderName returns a name for a model that doesn't reveal its path. It recognizes the layout of Hugging Face's cache,
+// models--OWNER--NAME/snapshots/COMMIT.
 func folderName(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
@@ -130,7 +131,8 @@ func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
 	return nil
 }
 
-// openSavedParent takes the parent from the checkpoints in dir. They lack its weights, which a resume doesn't read.
+// openSavedParent opens the parent's files that were saved with the checkpoints in dir. These don't include the
+// parent's weights, but a resumed run doesn't need them.
 func (t *Task) openSavedParent(ctx context.Context, dir string) error {
 	entries, _ := checkpoint.List(dir) // claiming the folder reports any error
 	for _, e := range entries {
@@ -174,7 +176,7 @@ func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 	return nil
 }
 
-// checkWeights finds a damaged parent before the run starts.
+// checkWeights checks the parent's weights, so that damage is reported before the run starts.
 func (t *Task) checkWeights() error {
 	if t.Run.Model.From == "" {
 		return nil
@@ -188,7 +190,7 @@ func (t *Task) checkWeights() error {
 	return nil
 }
 
-// ParentSummary returns a line for the user that names the parent. The task must have one.
+// ParentSummary returns a line for the user that names the parent. The task must have a parent.
 func (t *Task) ParentSummary() string {
 	line := fmt.Sprintf("starting from %.100s (hash %.12s): %s", t.Origin.Name, t.Origin.Hash(), ModelInWords(t.Run))
 	if t.newClassifier {

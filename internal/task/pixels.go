@@ -7,7 +7,7 @@ import (
 	"shoal/model"
 )
 
-// normalizePixels gives an hf-vit its images on the scale that Hugging Face's image processor would.
+// normalizePixels scales the images for an hf-vit model in the same way as Hugging Face's image processor.
 func (t *Task) normalizePixels() error {
 	if t.Run.Model.Type != "hf-vit" {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"shoal/internal/pretrained"
 )
 
-// While chunks arrive within quickChunk, chunksAhead are requested before they are read. On a slower link, more than
-// one request would gain little, and the replies would time out behind each other.
+// As long as each chunk arrives within quickChunk, a download prefetches chunksAhead chunks. On a slower link it
+// requests one at a time: parallel requests would gain little, and their replies would queue up and time out.
 const (
 	chunksAhead = 6
 	quickChunk  = 500 * time.Millisecond
@@ -23,8 +23,8 @@ func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
 	return pretrained.Open(folder, t.Model, pretrained.Options{Classes: t.Classes})
 }
 
-// OpenWeights opens the parent's weights, which can be read until ctx ends. If they come from other peers, it fetches
-// ahead what the member with view v holds, and calls progress as the bytes are read.
+// OpenWeights opens the parent's weights, which can be read until ctx ends. If the weights come from other peers, it
+// prefetches the ranges that this member holds in view v, and calls progress as the bytes are read.
 func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	progress func(done, total int64)) (*pretrained.Weights, error) {
 	m := t.ParentChunks.Manifest()
@@ -42,7 +42,8 @@ func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	return w, nil
 }
 
-// DownloadBytes returns the most that a joining member fetches of the parent, given the first view of each member.
+// DownloadBytes returns the size of the largest download of the parent by any joining member, given each member's first
+// view.
 func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
 	if t.Origin == nil || len(views) == 1 {
 		return 0, nil
@@ -106,7 +107,7 @@ func chunkBytes(m *data.Manifest, chunks []int) (sum int64) {
 	return sum
 }
 
-// download is a Fetcher for one reader, whose chunks are known in advance.
+// download is a Fetcher for a single reader that knows in advance which chunks it will read.
 type download struct {
 	*dataserve.Fetcher
 	left        []int // the chunks that have not been read yet

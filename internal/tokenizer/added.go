@@ -34,7 +34,7 @@ func (a *addedTokens) add(token addedToken) {
 	a.token = &token
 }
 
-// find returns the longest of the leftmost tokens in text and its offset, or nil.
+// find returns the first added token in text and its offset, or nil. If several start there, the longest wins.
 func (a *addedTokens) find(text string) (offset int, token *addedToken) {
 	for offset := range text {
 		for node, i := a, offset; node != nil && i < len(text); i++ {

@@ -54,7 +54,7 @@ type config struct {
 // A tokenName is written as a string, or as an object with the string under "content".
 type tokenName struct {
 	Content string
-	given   bool // even as null, which says that there is no such token
+	given   bool // the key is present; a null value means that there is no such token
 }
 
 func (n *tokenName) UnmarshalJSON(b []byte) error {
@@ -84,7 +84,7 @@ func (c *config) addedTokens() (list []addedToken) {
 	return list
 }
 
-// named returns the tokens that have a role.
+// named returns the tokens that have a special role, such as eos_token.
 func (c *config) named(tokens map[int32]string) map[string]string {
 	either := func(name tokenName, id any) string {
 		if name.given {

@@ -10,7 +10,7 @@ import (
 type decoding struct {
 	steps []func(token string) string
 	fused bool   // later steps see the whole text, not single tokens
-	strip string // what encoding put before the text
+	strip string // the prefix that encoding added, which decoding removes
 }
 
 func (d *decoding) add(s *step) error {

@@ -10,8 +10,8 @@ import (
 // maxBlock is the most text that EncodeReader holds, in bytes.
 const maxBlock = 4 << 20
 
-// EncodeReader is Encode for a text of any length. It passes the ids to emit in blocks, which it cuts between words.
-// Only a word of more than 4 MiB is cut in two.
+// EncodeReader is like Encode, but streams a text of any length. It splits the text into blocks at word boundaries, and
+// calls emit with each block's ids. A word is split only if it is longer than 4 MiB.
 func (t *Tokenizer) EncodeReader(r io.Reader, emit func(ids []int32) error) error {
 	blocks := bufio.NewScanner(r)
 	blocks.Buffer(nil, maxBlock)

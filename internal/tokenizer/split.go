@@ -38,7 +38,7 @@ func (t *Tokenizer) addSplitter(s *step) error {
 		}
 		return t.addPattern(`\p{N}+`)
 	case "Split":
-		if s.Behavior != "Isolated" { // which is the same with and without "invert"
+		if s.Behavior != "Isolated" { // "invert" has no effect on this behavior
 			return unsupported("pre_tokenizer Split with the behavior", s.Behavior)
 		}
 		return t.addPattern(cmp.Or(s.Pattern.Regex, regexp2.Escape(s.Pattern.String)))
@@ -89,10 +89,11 @@ func (t *Tokenizer) addRewrite(rewrite normalizer) {
 	})
 }
 
-// addPattern adds a step that cuts before and after each match. Package regexp lacks the lookahead that this needs.
+// addPattern adds a step that splits the text before and after each match. Tokenizers' patterns use lookahead, which
+// the standard regexp package lacks.
 func (t *Tokenizer) addPattern(pattern string) error {
 	re, err := regexp2.Compile(pattern, regexp2.Multiline, regexp2.OptionMaxBacktrackingStackSize(-1))
-	// regexp2 would take intersections and POSIX classes for plain characters.
+	// regexp2 would mistake intersections and POSIX classes for plain characters.
 	if err != nil || strings.Contains(pattern, "&&") || strings.Contains(pattern, "[[:") {
 		return unsupported("pre_tokenizer Split with the pattern", pattern)
 	}

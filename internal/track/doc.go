@@ -1,7 +1,8 @@
 // Package track logs a run to TensorBoard and MLflow. Training only appends to a queue, so it never waits for them.
 //
-// Whenever a sink is opened, it finds the last step that it has of each series, and from then on it gets only later
-// steps. The queue begins with the run's whole history. So neither a resume nor an outage leaves a gap or a duplicate.
+// Each destination is called a sink. Whenever a sink is opened, it reports the last step already logged in each series,
+// and from then on it is sent only later steps. The queue begins with the run's whole history, so neither a resume nor
+// an outage leaves a gap or a duplicate.
 //
 //	track.go          Tracker, which turns progress into points
 //	feed.go           the queue and goroutine of one sink

@@ -42,9 +42,9 @@ type feed struct {
 	done   chan struct{}
 
 	mu    sync.Mutex
-	queue []point // not known to have arrived
+	queue []point // points that the sink has not confirmed yet
 
-	// These belong to serve.
+	// Only serve's goroutine uses these fields.
 	where  string
 	logged marks // nil while the sink isn't open
 }
@@ -132,7 +132,7 @@ func (f *feed) open(r *run) error {
 	return nil
 }
 
-// wait returns when serve has.
+// wait blocks until serve has returned.
 func (f *feed) wait() {
 	select {
 	case <-f.done:

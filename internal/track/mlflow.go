@@ -19,7 +19,7 @@ import (
 
 const (
 	tagPrefix = "shoal."
-	keyTag    = tagPrefix + "key" // by which a resumed run finds its MLflow run
+	keyTag    = tagPrefix + "key" // the tag that a resumed run uses to find its MLflow run
 
 	// MLflow's limits for one request.
 	maxMetrics = 1000
@@ -59,7 +59,8 @@ func newMLflow(ctx context.Context, address string) (*mlflow, error) {
 	return m, m.findExperiment(ctx)
 }
 
-// findExperiment chooses the experiment that the environment names, or the default one. It creates a new name.
+// findExperiment selects the experiment named in the environment variables, or the default one. If no experiment has
+// the given name, it creates one.
 func (m *mlflow) findExperiment(ctx context.Context) (err error) {
 	var found struct {
 		Experiment struct {
@@ -114,7 +115,7 @@ func (m *mlflow) open(r *run) (string, marks, error) {
 	return where, logged, m.log("tags", tags, maxPairs)
 }
 
-// findRun returns the MLflow run of an earlier start, or a new one.
+// findRun returns the MLflow run that an earlier start of this run logged to, or creates a new one.
 func (m *mlflow) findRun(r *run) (storedRun, error) {
 	var answer struct {
 		Runs []storedRun

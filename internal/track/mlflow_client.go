@@ -192,7 +192,7 @@ func (c *client) notMLflow() error {
 	return fmt.Errorf("%s doesn't answer like an MLflow server: check the URL", c.base)
 }
 
-// quote makes text from the server fit for a message.
+// quote makes text from the server suitable for use in an error message.
 func (c *client) quote(s string) string {
 	for _, secret := range c.secrets {
 		s = strings.ReplaceAll(s, secret, "***")

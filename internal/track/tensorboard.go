@@ -15,7 +15,8 @@ import (
 // ownerFile holds the key of the run that logs directly to a folder.
 const ownerFile = "shoal-run"
 
-// tensorBoard writes event files. Each open begins a new one, because the last may end in the middle of a record.
+// tensorBoard writes event files. Each call to open starts a new file, because the previous file may end in the middle
+// of a record.
 type tensorBoard struct {
 	dir    string
 	file   string

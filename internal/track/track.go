@@ -101,7 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Tracker, error) {
 	return t, nil
 }
 
-// History logs the steps so far. It is for shoal.Config.OnHistory.
+// History logs the steps so far. Use it as shoal.Config.OnHistory.
 func (t *Tracker) History(h report.History) {
 	for i := range min(len(h.Loss), len(h.LR)) {
 		t.add(trainLoss, i+1, h.Loss[i])
@@ -149,7 +149,7 @@ func (t *Tracker) describe(h report.History) (*run, error) {
 	return r, nil
 }
 
-// Progress logs a step or an evaluation. It is for shoal.Config.Progress.
+// Progress logs a step or an evaluation. Use it as shoal.Config.Progress.
 func (t *Tracker) Progress(p shoal.Progress) {
 	switch p.Phase {
 	case shoal.Evaluated:
@@ -175,7 +175,7 @@ func (t *Tracker) add(series string, step int, value float64) {
 	}
 }
 
-// Close logs the result, and waits until each tracker has everything or has failed once more.
+// Close logs the result. It waits until each tracker has received all the data or has failed one last attempt.
 func (t *Tracker) Close(result Result) {
 	if !t.started {
 		return

@@ -2,5 +2,5 @@
 // rotary positions, grouped-query attention and SwiGLU. It also covers SmolLM2, Qwen2 (Config.QKVBias) and Qwen3
 // (Config.QKNorm). Parameters have the same names and shapes as in Hugging Face's files.
 //
-// It is a model.LanguageModel: unit 0 holds the embeddings, final norm and head, each further unit one block.
+// It is a model.LanguageModel. Unit 0 holds the embeddings, final norm and head, and each later unit holds one block.
 package llama

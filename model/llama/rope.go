@@ -47,8 +47,8 @@ func (s RopeScaling) validate() error {
 		nn.InRange("rope_scaling's original_positions", s.OriginalPositions, 1, 1<<24))
 }
 
-// scale returns the scaled frequency. The conversions of products keep the compiler from fusing them with sums, which
-// would give other bits on some machines.
+// scale returns the scaled frequency. Each product is converted explicitly so that the compiler can't fuse it with an
+// addition, which would give different bits on some machines.
 func (s RopeScaling) scale(freq float64) float64 {
 	turns := float64(s.OriginalPositions) * freq / (2 * math.Pi)
 	switch {

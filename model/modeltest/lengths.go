@@ -9,7 +9,8 @@ import (
 	"shoal/model/modeltest/f64"
 )
 
-// checkLengths shortens the samples of a language model's batch, once by padding and once by Lengths, and compares.
+// checkLengths shortens the samples of a language model's batch in two ways, by padding them and by setting Lengths. It
+// checks that the results agree.
 func checkLengths(m model.Model, params map[string][]float32, full *model.Batch) error {
 	if _, ok := m.(model.LanguageModel); !ok {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"shoal/model/internal/nn"
 )
 
-// HFConfig is the shape of a vision transformer as Hugging Face has it. Outside Config, zero means the default.
+// HFConfig is the shape of a Hugging Face vision transformer. In the fields that it adds to Config, zero means the
+// default.
 type HFConfig struct {
 	Config
 	Hidden  int     // width of the MLP; default 4*Dim

@@ -11,7 +11,8 @@ const (
 
 func (p *product) oneRow() bool { return p.m == 1 && p.acs == 1 && min(p.n, p.k) >= stripBlock }
 
-// row computes a product for which oneRow holds. It leaves the last few steps and columns to the tiles.
+// row computes a product for which oneRow is true. Any remainder of k or n that doesn't fill a stripBlock is left to
+// the tile kernels.
 func (t *tileSet) row(p product, s *Scratch) {
 	if !p.accumulate {
 		clear(p.c[:p.n])

@@ -5,8 +5,8 @@ import (
 	"sort"
 )
 
-// Arena is a first-fit allocator for a range of addresses, which merges adjacent holes. A training step frees
-// all that it has taken, so fragmentation does not build up.
+// Arena is a first-fit allocator for a range of addresses. It merges adjacent free spans (holes). A training step frees
+// everything that it allocates, so fragmentation does not build up.
 type Arena struct {
 	holes []Span // ascending, none touches the next
 	size  int64  // total bytes
@@ -16,10 +16,10 @@ type Arena struct {
 // Span is n bytes starting at address At; both are multiples of Align.
 type Span struct{ At, n int64 }
 
-// Align is a cache line, so that no two buffers share one.
+// Align is the size of a cache line, so that no two buffers share a line.
 const Align = 64
 
-// New returns an arena with the aligned part of size bytes from address start.
+// New returns an arena that covers size bytes from address start, trimmed at both ends to multiples of Align.
 func New(start, size int64) Arena {
 	at := RoundUp(start)
 	size = (start + size - at) / Align * Align

@@ -10,8 +10,8 @@ type Attention struct {
 	Heads, KVHeads, HeadDim int
 	Causal                  bool // a token sees only itself and those before it
 
-	// QKV is three layers, or a joint one whose rows hold q, k and v. A joint one needs KVHeads = Heads, and allows
-	// neither QKNorms nor Rotary.
+	// QKV is either three separate layers or one joint layer whose output rows hold q, k and v. A joint layer requires
+	// KVHeads = Heads, and can't be combined with QKNorms or Rotary.
 	QKV     Linears
 	QKNorms []Norm // none, or one for the heads of q and one for those of k
 	Rotary  *Rotary

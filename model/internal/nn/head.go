@@ -9,11 +9,11 @@ import (
 // the final norm, and w is (Vocab, Dim).
 //
 // The logits of a whole microbatch can be larger than the model, so Head computes them one slice of rows at a time. The
-// slices don't change the result: each one continues the chains of multiply-adds that the one before it left in dw.
+// slices don't change the result: each slice continues the previous slice's chains of multiply-adds in dw.
 type Head struct{ Vocab, Dim int }
 
-// A slice has room for sliceLogits logits, or for sliceRows rows if that is more. Each slice reads all of w, which
-// would be slow for few rows.
+// A slice holds sliceLogits logits or sliceRows rows, whichever is larger. Each slice reads all of w, so slices with
+// only a few rows would be slow.
 const (
 	sliceLogits = 4 << 20
 	sliceRows   = 384
@@ -57,7 +57,7 @@ func (l Head) Gradients(c *model.Ctx, dw, w, h kernel.Buffer) (losses, dh kernel
 	return losses, dh
 }
 
-// eachSlice cuts h into nearly equal slices, and calls f with the logits of rows at to at+n-1.
+// eachSlice cuts h into nearly equal slices, and calls f with each slice's logits: n rows, starting at row `at`.
 func (l Head) eachSlice(c *model.Ctx, w, h kernel.Buffer, f func(logits kernel.Buffer, at, n int)) {
 	rows := h.Len / l.Dim
 	if rows == 0 {

@@ -6,7 +6,7 @@ import (
 	"shoal/model"
 )
 
-// InRange returns an error that names a setting if its value is not from lo to hi.
+// InRange checks that a setting's value is between lo and hi, inclusive. The error names the setting.
 func InRange[T int | float64](name string, value, lo, hi T) error {
 	if value >= lo && value <= hi {
 		return nil
@@ -14,7 +14,7 @@ func InRange[T int | float64](name string, value, lo, hi T) error {
 	return fmt.Errorf("%s is %v: must be from %v to %v", name, value, lo, hi)
 }
 
-// Divides returns an error that names two settings unless part, which is positive, divides whole.
+// Divides checks that part, which must be positive, divides whole. The error names both settings.
 func Divides(partName string, part int, wholeName string, whole int) error {
 	if whole%part == 0 {
 		return nil
@@ -22,7 +22,7 @@ func Divides(partName string, part int, wholeName string, whole int) error {
 	return fmt.Errorf("%s is %d: must divide %s, which is %d", partName, part, wholeName, whole)
 }
 
-// Fits returns an error if n is above model.MaxElements. what describes n, with a %d for it.
+// Fits returns an error if n is above model.MaxElements. `what` is a format string that describes n, with one %d.
 func Fits(what string, n int64) error {
 	if n <= model.MaxElements {
 		return nil

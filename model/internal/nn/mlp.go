@@ -36,7 +36,7 @@ func (l MLP) activate(c *model.Ctx, y, x kernel.Buffer) {
 	}
 }
 
-// activateBackward fills d with the gradient of x. Before the call, d starts with the gradient of y.
+// activateBackward fills d with the gradient of x. On entry, the first elements of d hold the gradient of y.
 func (l MLP) activateBackward(c *model.Ctx, d, x kernel.Buffer) {
 	switch dy := l.Up.part(d, 0); l.Activation {
 	case GELU:

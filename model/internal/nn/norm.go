@@ -44,7 +44,7 @@ func (l Norm) Forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer, m Mom
 	}
 }
 
-// Backward writes the parameters' gradients, and turns d from the gradient of y into that of x.
+// Backward writes the parameters' gradients. d holds the gradient of y on entry, and the gradient of x on return.
 func (l Norm) Backward(c *model.Ctx, p, dp []kernel.Buffer, d, x kernel.Buffer, m Moments) {
 	if l.rms {
 		c.RMSNormBackward(d, dp[l.weight], d, x, m.rstd, p[l.weight], x.Len/l.Dim, l.Dim)

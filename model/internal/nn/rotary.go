@@ -38,8 +38,8 @@ func (r *Rotary) table(first, n int) []float32 {
 	return r.start()[first*r.dim():][:n*r.dim()]
 }
 
-// rotate turns the heads of q and k in place, by their positions within their samples. The inverse is also the backward
-// pass.
+// rotate rotates the heads of q and k in place, according to each token's position in its sample. The inverse rotation
+// serves as the backward pass.
 func (l Attention) rotate(c *model.Ctx, q, k kernel.Buffer, inverse bool) {
 	if l.Rotary == nil {
 		return

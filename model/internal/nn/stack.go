@@ -16,7 +16,7 @@ type Stack struct {
 	BlockName string // block i is named BlockName.i
 }
 
-// Build returns the root unit, which serves the embedding and the head, a unit for each block, and the stages.
+// Build returns the units and the stages. The root unit holds the embedding and the head, and each block has its own.
 func (s Stack) Build() (units []model.Unit, stages []model.Stage) {
 	units = []model.Unit{{Name: "root"}}
 	add := func(unit int, prefix string, declare func(*Params) model.Layer) {

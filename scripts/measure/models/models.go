@@ -13,7 +13,7 @@ import (
 	"shoal/scripts/internal/torch"
 )
 
-// A step has batch samples of this many tokens.
+// Each step trains on `batch` samples of equal length.
 const batch, tokens = 4, 256
 
 var names = []string{"SmolLM2-135M", "gpt2"}
@@ -23,7 +23,7 @@ type config struct {
 	steps           int // including the first, which is not timed
 }
 
-// side is one program's run.
+// side holds the measurements of one of the two programs.
 type side struct {
 	Software   string
 	Parameters int64
@@ -63,7 +63,7 @@ func Setup(f *job.Flags) job.Run {
 	}
 }
 
-// compare trains the model in a folder with one program after the other.
+// compare trains the model in a folder with each of the two programs in turn.
 func (c config) compare(ctx context.Context, folder string) (r row, err error) {
 	r.name = filepath.Base(folder)
 	fmt.Fprintf(os.Stderr, "%s in Shoal\n", r.name)

@@ -8,7 +8,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// target is how many times as fast as PyTorch a step must be, by both clocks.
+// target is the required speedup over PyTorch, in both wall time and CPU time.
 const target = 1.2
 
 type row struct {
