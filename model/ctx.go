@@ -1,10 +1,6 @@
 package model
 
-import (
-	"slices"
-
-	"shoal/kernel"
-)
+import "shoal/kernel"
 
 // Ctx gives a Layer what it needs to compute one stage for one microbatch: the device's ops, the batch, and memory with
 // the right lifetime. Layers only read its fields and call the methods that give them memory, Predict and
@@ -48,8 +44,11 @@ func NewCtx(dev kernel.Device, in DeviceBatch) *Ctx {
 
 // Reset prepares c for another stage or microbatch. Call Drop first.
 func (c *Ctx) Reset(in DeviceBatch) {
-	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels, Lengths: in.Lengths,
-		Labeled: in.Labeled, dev: c.dev, temps: c.temps, kept: c.kept}
+	*c = Ctx{Ops: c.dev, N: in.N, Input: in.Input, Tokens: in.Tokens, Labels: in.Labels,
+		dev: c.dev, temps: c.temps, kept: c.kept}
+	if in.packed != nil {
+		c.Lengths, c.Labeled = in.packed.lengths, in.packed.labeled
+	}
 }
 
 // On switches c to dev, which must share its memory with the previous device.
@@ -126,71 +125,4 @@ func (c *Ctx) Drop() {
 	c.kept = c.kept[:0]
 	c.dev.Free(c.pred)
 	c.pred = kernel.Buffer{}
-}
-
-// DeviceBatch is a Batch on a device.
-type DeviceBatch struct {
-	N                     int
-	Input, Tokens, Labels kernel.Buffer
-	Lengths               []int32
-	Labeled               []Rows
-}
-
-// Rows is N consecutive rows of a matrix.
-type Rows struct{ First, N int }
-
-// UploadBatch copies b to dev, without the padding that b.Lengths marks.
-func UploadBatch(dev kernel.Device, b *Batch) DeviceBatch {
-	d := DeviceBatch{N: b.N, Tokens: b.upload(dev, b.Tokens), Labels: b.upload(dev, b.Labels),
-		Lengths: slices.Clone(b.Lengths), Labeled: b.labeled()}
-	if len(b.Floats) > 0 {
-		d.Input = dev.Alloc(kernel.Activations, kernel.F32, len(b.Floats))
-		dev.Upload(d.Input, kernel.Bytes(b.Floats))
-	}
-	return d
-}
-
-// labeled returns Ctx.Labeled.
-func (b *Batch) labeled() []Rows {
-	if len(b.Lengths) == 0 || len(b.Labels) == 0 {
-		return nil
-	}
-	runs, row, width := []Rows{}, 0, len(b.Labels)/b.N
-	for i, n := range b.Lengths {
-		for _, label := range b.Labels[i*width:][:n] {
-			switch last := len(runs) - 1; {
-			case label < 0:
-			case last >= 0 && runs[last].First+runs[last].N == row:
-				runs[last].N++
-			default:
-				runs = append(runs, Rows{row, 1})
-			}
-			row++
-		}
-	}
-	return runs
-}
-
-// upload copies the batch's tokens or labels to dev.
-func (b *Batch) upload(dev kernel.Device, ids []int32) kernel.Buffer {
-	if len(ids) == 0 {
-		return kernel.Buffer{}
-	}
-	if len(b.Lengths) > 0 {
-		width, packed := len(ids)/b.N, make([]int32, 0, len(ids))
-		for i, n := range b.Lengths {
-			packed = append(packed, ids[i*width:][:n:width]...)
-		}
-		ids = packed
-	}
-	d := dev.Alloc(kernel.Activations, kernel.I32, len(ids))
-	dev.Upload(d, kernel.Bytes(ids))
-	return d
-}
-
-// Free releases the batch's memory.
-func (d DeviceBatch) Free(dev kernel.Device) {
-	dev.Free(d.Input)
-	dev.Free(d.Tokens)
-	dev.Free(d.Labels)
 }

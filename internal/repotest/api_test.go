@@ -78,6 +78,9 @@ func describe(parent string, o types.Object) []string {
 	}
 	lines, typ := []string{name + "\n"}, o.Type()
 	if s, ok := typ.Underlying().(*types.Struct); ok {
+		if types.Comparable(s) {
+			lines = append(lines, name+" supports ==\n")
+		}
 		for field := range s.Fields() {
 			lines = append(lines, describe(name, field)...)
 		}
