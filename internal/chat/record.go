@@ -16,7 +16,8 @@ type Record struct {
 	Messages []Message // unless Form is FormText
 	Text     string    // if Form is FormText
 
-	tools []jinja.Value
+	tools  []jinja.Value
+	fields jinja.Value // the record as the file has it
 }
 
 // FormText is the form of a record that holds a plain text.
@@ -30,7 +31,8 @@ var forms = []struct {
 	{[]string{"messages"}, func(v jinja.Value) ([]Message, error) { return parseMessages(v, "messages") }},
 	{[]string{"conversations"}, func(v jinja.Value) ([]Message, error) { return parseMessages(v, "conversations") }},
 	{[]string{"prompt", "completion"}, parseCompletion},
-	{[]string{"instruction", "output"}, parseInstruction},
+	{[]string{"instruction", "output"}, func(v jinja.Value) ([]Message, error) { return parseTask(v, "output") }},
+	{[]string{"instruction", "response"}, func(v jinja.Value) ([]Message, error) { return parseTask(v, "response") }},
 }
 
 // Parse reads a record from a JSON object. If it recognizes the form, it sets Form even when it returns an error.
@@ -42,6 +44,7 @@ func Parse(object []byte) (r Record, err error) {
 	if !v.IsDict() {
 		return r, errors.New(`it is not a JSON object, as in {"messages": [...]}`)
 	}
+	r.fields = v
 	for _, form := range forms {
 		if slices.ContainsFunc(form.keys, func(key string) bool { return !has(v, key) }) {
 			continue
@@ -103,15 +106,26 @@ func parseCompletion(v jinja.Value) ([]Message, error) {
 	return append(prompt, completion...), err
 }
 
-// parseInstruction reads the Alpaca form.
-func parseInstruction(v jinja.Value) ([]Message, error) {
+// inputKeys returns the keys whose texts follow a record's instruction.
+func inputKeys(v jinja.Value) (keys []string) {
+	if has(v, "input") {
+		keys = append(keys, "input")
+	}
+	if get(v, "context").IsString() {
+		keys = append(keys, "context")
+	}
+	return keys
+}
+
+// parseTask reads an instruction and its answer, as Alpaca and Dolly have them.
+func parseTask(v jinja.Value, answerKey string) ([]Message, error) {
 	if get(v, "history").IsTruthy() {
 		return nil, errors.New(`"history" is not supported: write chats of several turns as "messages"`)
 	}
 	question, questionErr := getText(v, "instruction")
-	answer, answerErr := getText(v, "output")
-	if has(v, "input") {
-		input, err := getText(v, "input")
+	answer, answerErr := getText(v, answerKey)
+	for _, key := range inputKeys(v) {
+		input, err := getText(v, key)
 		if err != nil {
 			return nil, err
 		}

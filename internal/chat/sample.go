@@ -33,8 +33,8 @@ func (t *Template) Samples(r Record) ([]Sample, error) {
 	}
 	var samples []Sample
 	var covered string // the text of the last sample
-	for i, m := range r.Messages {
-		if m.Role != "assistant" || m.ignored || i == 0 {
+	for i := range r.Messages {
+		if !r.learns(i) {
 			continue
 		}
 		prompt, whole, err := t.renderAnswer(r.Messages[:i+1], r.tools)

@@ -50,6 +50,7 @@ func TestForms(t *testing.T) {
 		{`{"prompt": "q", "completion": "a", "messages": null}`, learned},
 		{`{"prompt": [` + exchange + "," + question + `], "completion": [` + answer + "]}", context + learned},
 		{`{"instruction": "q", "input": "", "output": "a", "text": "x"}`, learned},
+		{`{"instruction": "q", "context": "c", "response": "a"}`, "^user\nq\n\nc$\n^assistant\n[a$]"},
 		{`{"instruction": "q", "input": "i", "output": "a", "system": "s"}`, "^system\ns$\n^user\nq\n\ni$\n^assistant\n[a$]"},
 	} {
 		if got := show(template, must(template.Samples(must(Parse([]byte(c[0])))))); got != c[1] {

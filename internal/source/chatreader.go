@@ -26,8 +26,10 @@ type chatReader struct {
 	records int
 	system  string // the system text that all chats so far share
 	longest int    // the context that the longest sample needs
+	filled  int    // records with a text or an answer that is not empty
+	unused  unusedKeys
 
-	unanswered, rewritten, cut, tooLong tally
+	unanswered, empty, rewritten, cut, tooLong tally
 }
 
 // A tally counts the chats that meet some condition, such as being too long.
@@ -38,16 +40,20 @@ type tally struct {
 
 func newChatReader(parent fs.FS, context int) (*chatReader, error) {
 	if parent == nil {
-		return nil, errors.New("data: chats need a tokenizer: set model.from to the folder of a pretrained model")
+		return nil, errors.New("data: chats need a tokenizer: set model.from to a pretrained model that has one")
 	}
 	if context < 1 {
 		return nil, fmt.Errorf("data: model.context is %d: a sample has at least 1 token", context)
+	}
+	if bytes, err := learnedBytes(parent); err != nil || bytes {
+		return nil, cmp.Or(err, errors.New("model.from: this model reads bytes and has no token to end an answer, "+
+			"so it can't learn chats: start from a pretrained model, or give the data as text:FILE"))
 	}
 	template, err := chat.Load(parent)
 	if err != nil {
 		return nil, fmt.Errorf("model.from: %w", err)
 	}
-	return &chatReader{template: template, context: context}, nil
+	return &chatReader{template: template, context: context, unused: unusedKeys{}}, nil
 }
 
 // read passes the samples of the files to emit. It is an error if there are none.
@@ -59,6 +65,8 @@ func (r *chatReader) read(ctx context.Context, paths []string, emit func(chat.Sa
 		}
 	}
 	switch {
+	case r.empty.n > before.empty.n && r.filled == before.filled:
+		return fmt.Errorf("data: %s: every answer is empty, so the model would learn to say nothing: fill them in", paths[0])
 	case found:
 		return nil
 	case r.tooLong.n > before.tooLong.n:
@@ -103,6 +111,7 @@ func (r *chatReader) samples(value []byte) ([]chat.Sample, error) {
 	} else if r.system != record.System() {
 		r.system = ""
 	}
+	r.inspect(record)
 	if record.Form == chat.FormText {
 		return r.splitText(record.Text), nil
 	}
@@ -111,6 +120,20 @@ func (r *chatReader) samples(value []byte) ([]chat.Sample, error) {
 		return nil, err
 	}
 	return r.fit(samples), nil
+}
+
+// inspect looks for what the user may have overlooked in a record.
+func (r *chatReader) inspect(record chat.Record) {
+	for _, key := range r.template.UnusedKeys(record) {
+		r.unused.add(key)
+	}
+	all, empty := record.Answers()
+	if empty > 0 {
+		r.count(&r.empty)
+	}
+	if all > empty || record.Text != "" {
+		r.filled++
+	}
 }
 
 // splitText cuts a text into as many samples as it needs. All of its tokens are learned.
@@ -202,6 +225,8 @@ func (r *chatReader) notes() (notes []string) {
 	add(r.tooLong, "left out", "no answer begins within "+limit)
 	add(r.unanswered, "left out", "no answer from the assistant")
 	add(r.rewritten, "made several samples from", "the chat template rewrites earlier answers")
+	add(r.empty, "found an empty answer in", "the model learns to say nothing there")
+	notes = append(notes, r.unused.notes("move it into a prompt or an answer")...)
 	if len(r.system) > maxSystem {
 		notes = append(notes, "the system text has more than 32 KiB, so it is not stored with the model")
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"shoal/internal/chat"
 	"shoal/internal/data"
@@ -65,12 +66,28 @@ func IsChat(paths []string) bool {
 	return err == nil && hasChats(string(head))
 }
 
+// IsRecords reports whether the files at paths are meant to hold JSON records, valid or not.
+func IsRecords(paths []string) bool {
+	if len(paths) == 0 {
+		return false
+	}
+	lists, _, err := gatherChats(paths)
+	if err != nil {
+		return false
+	}
+	_, head, err := peek(lists[0][0])
+	return err == nil && meantAsJSON(lists[0][0], string(head))
+}
+
 // chatKeys matches the JSON keys of a chat. It works on a partial record, so it also recognizes a damaged or very long
 // chat.
 var chatKeys = regexp.MustCompile(`[{,\s]"(messages|conversations|prompt|completion|instruction)"\s*:\s*["\[]`)
 
 // hasChats reports whether a file that starts with head holds chats.
 func hasChats(head string) bool {
+	if pythonDict.MatchString(head) { // reading it as chats says what is wrong
+		return chatKeys.MatchString(strings.ReplaceAll(head, "'", `"`))
+	}
 	if json, _ := isJSON(head); !json {
 		return false
 	}

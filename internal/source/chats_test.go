@@ -84,6 +84,9 @@ func TestChatErrors(t *testing.T) {
 		{"[" + oneChat + "]\n" + oneChat, "line 3: unexpected text"},
 		{oneChat + strings.Replace(oneChat, "é", "\xe9", 1), "line 2: it is not valid UTF-8"},
 		{oneChat + strings.Replace(oneChat, "é", "<|im_start|>", 1), "line 2: message 2 contains the control token"},
+		{"{'prompt': 'q', 'completion': 'a'}", "json.dumps"},
+		{"Once upon a time", "text:FILE"},
+		{chatOfLength(1, 0) + `{"prompt": "q", "completion": " "}`, "every answer is empty"},
 		{`{"messages": []}`, "no chat has an answer"},
 		{chatOfLength(50, 1), "no answer begins within model.context"},
 	} {
@@ -164,5 +167,28 @@ func TestParentWithoutTokenizer(t *testing.T) {
 	f.Parent = fstest.MapFS{"config.json": {Data: []byte(`{"shoal_data": {"kind": "text"}}`)}}
 	if files, _, err := contents(t, f); err != nil || files[0] != "abc" {
 		t.Errorf("a parent that learned bytes: %q, %v", files, err)
+	}
+	f.Kind = "chat"
+	if _, _, err := contents(t, f); err == nil || !strings.Contains(err.Error(), "this model reads bytes") {
+		t.Errorf("chats for a parent that learned bytes: %v", err)
+	}
+}
+
+func TestNotesOnRecords(t *testing.T) {
+	for _, c := range [][3]string{
+		{"chat", `{"instruction": "q", "context": "c", "output": "a", "hints": ["h"], "id": 1, "x": ""}`, `under "hints":`},
+		{"chat", `{"prompt": "q", "completion": [{"role": "assistant", "content": "a", "why": "w"}]}`, `under "why":`},
+		{"chat", `{"text": "t", "system": "s"}`, `under "system":`},
+		{"chat", oneChat + chatOfLength(1, 0), "an empty answer in 1 of 2 chats, first at line 2"},
+		{"jsonl", `{"text": "t", "output": "o", "meta": {"id": 1}}`, `under "output":`},
+		{"text", `{'text': 't'}`, "json.dumps"},
+		{"text", `{text: "t"}`, "as plain text"},
+		{"text", `{"question": "q", "answer": "a"}`, `"prompt" and "completion"`},
+	} {
+		path := filepath.Join(put(t, map[string]string{"f.jsonl": c[1]}), "f.jsonl")
+		_, s, err := contents(t, Files{Kind: c[0], Paths: []string{path}, Parent: tinyParent, Context: 40})
+		if err != nil || len(s.Notes) != 1 || !strings.Contains(s.Notes[0], c[2]) {
+			t.Errorf("%q: got %v, %v", c, s, err)
+		}
 	}
 }

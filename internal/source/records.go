@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -23,6 +24,12 @@ func (in *input) eachRecord(f func(offset int64, value []byte) error) error {
 	head := in.head()
 	body := strings.TrimLeft(head, byteOrderMark+jsonSpace)
 	start, list := int64(len(head)-len(body)), strings.HasPrefix(body, "[")
+	switch {
+	case pythonDict.MatchString(head):
+		return in.errorf("it %s", isPython)
+	case body != "" && body[0] != '{' && !meantAsJSON(in.Path, head):
+		return in.errorf("it holds no JSON objects: give plain text as text:FILE, or %s", onePerLine)
+	}
 	limited := &io.LimitedReader{R: in.from(start), N: maxLine}
 	d := json.NewDecoder(limited)
 	if list {
@@ -53,6 +60,22 @@ func (in *input) eachRecord(f func(offset int64, value []byte) error) error {
 }
 
 const onePerLine = `write one object per line, as in {"messages": [...]}`
+
+const (
+	useKnownKeys = `put the text under the key "text", or use "prompt" and "completion" to fine-tune on answers`
+	isPython     = "has Python's single quotes, which are not JSON: write each record with json.dumps, not str"
+)
+
+var (
+	pythonDict = regexp.MustCompile(`^\x{feff}?\s*(\[\s*)?\{\s*'[^']*'\s*:`)
+	jsonName   = regexp.MustCompile(`(?i)\.(jsonl?|ndjson)(\.(gz|bz2|zst|zip))?$`)
+)
+
+// meantAsJSON reports whether a file's name or start suggests JSON, valid or not.
+func meantAsJSON(path, head string) bool {
+	json, _ := isJSON(head)
+	return json || pythonDict.MatchString(head) || jsonName.MatchString(path)
+}
 
 // nextRecord reads a value from d, which reads from limited.
 func nextRecord(d *json.Decoder, limited *io.LimitedReader) (value json.RawMessage, err error) {

@@ -174,6 +174,7 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		return nil, err
 	}
 	folder := len(f.Paths) == 1 && isFolder(f.Paths[0])
+	unused := unusedKeys{}
 	for _, list := range [][]string{train, held} {
 		if f.Kind == "tokens" && folder && f.Width != 8 {
 			var texts []string
@@ -197,7 +198,7 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		if f.Kind == "tokens" {
 			in, err = openTokens(ctx, list, f.Width, f.Vocab)
 		} else {
-			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder, tokenizer: f.tokenizer}
+			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder, tokenizer: f.tokenizer, unused: unused}
 			in, err = texts.join(ctx)
 			rest, s.Notes = append(rest, texts.rest...), append(s.Notes, texts.notes...)
 		}
@@ -212,6 +213,7 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		}
 		return nil, err
 	}
+	s.Notes = append(s.Notes, unused.notes(useKnownKeys)...)
 	s.noteSkipped(f.Paths[0], rest)
 	return parts, nil
 }

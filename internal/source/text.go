@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/chat"
 	"shoal/internal/text"
 	"shoal/internal/tokenizer"
 )
@@ -100,8 +101,9 @@ type corpus struct {
 
 	tokenizer *tokenizer.Tokenizer // nil if each byte is a token
 
-	rest  []string // skipped files, with the reason unless it is obvious
-	notes []string
+	rest   []string // skipped files, with the reason unless it is obvious
+	notes  []string
+	unused unusedKeys
 }
 
 // join concatenates the files, treating each as a document.
@@ -152,6 +154,8 @@ func (f *corpus) add(ctx context.Context, j documentWriter, path string) error {
 	}
 	json, _ := isJSON(in.head())
 	switch {
+	case f.lines && len(f.paths) == 1 && !json && pythonDict.MatchString(in.head()):
+		err = errors.New("it " + isPython)
 	case f.lines && (json || len(f.paths) == 1):
 		if f.tokenizer != nil { // the JSON decoder would silently replace invalid UTF-8
 			if _, err = io.Copy(io.Discard, content); err != nil {
@@ -159,7 +163,7 @@ func (f *corpus) add(ctx context.Context, j documentWriter, path string) error {
 			}
 		}
 		var note string
-		if note, err = joinLines(in.from(0), j); note != "" {
+		if note, err = joinLines(in.from(0), j, f.unused); note != "" {
 			f.notes = append(f.notes, fmt.Sprintf("%s: %s", path, note))
 		}
 	case f.lines && f.folder && companion(path):
@@ -197,7 +201,7 @@ const maxLine = 1 << 30
 
 // joinLines reads JSON Lines or a JSON array. It writes each value's "text" field, or the value itself if it is a
 // string. note describes any values that have no text.
-func joinLines(r io.Reader, j documentWriter) (note string, err error) {
+func joinLines(r io.Reader, j documentWriter, unused unusedKeys) (note string, err error) {
 	b := bufio.NewReaderSize(r, 1<<16)
 	if mark, _ := b.Peek(3); string(mark) == "\xef\xbb\xbf" {
 		b.Discard(3)
@@ -237,7 +241,7 @@ func joinLines(r io.Reader, j documentWriter) (note string, err error) {
 		}
 		var text, lack string
 		if err == nil {
-			text, lack, err = textOf(value)
+			text, lack, err = textOf(value, unused)
 		}
 		if err != nil {
 			return "", fmt.Errorf("value %d is not a JSON object, as in {\"text\": \"...\"}: %w", values, err)
@@ -270,7 +274,7 @@ func joinLines(r io.Reader, j documentWriter) (note string, err error) {
 const isNull = "but null"
 
 // textOf returns a value's text. If there is none, lack describes what the value has instead.
-func textOf(value json.RawMessage) (text, lack string, err error) {
+func textOf(value json.RawMessage, unused unusedKeys) (text, lack string, err error) {
 	if value[0] == '"' {
 		return text, "", json.Unmarshal(value, &text)
 	}
@@ -281,6 +285,11 @@ func textOf(value json.RawMessage) (text, lack string, err error) {
 	raw, ok := object["text"]
 	switch {
 	case ok && raw[0] == '"':
+		for key, other := range object {
+			if key != "text" && !unused[key] && chat.HasText(other) {
+				unused.add(key)
+			}
+		}
 		return text, "", json.Unmarshal(raw, &text)
 	case ok || object == nil:
 		return "", fmt.Sprintf("but %.40s", cmp.Or(string(raw), "null")), nil
@@ -347,6 +356,9 @@ func (in *input) remark() string {
 	if text := markupNote(in.head()); text != "" {
 		return text
 	}
+	if jsonName.MatchString(in.Path) {
+		return "doesn't hold JSON objects, so the model will learn it as plain text: " + onePerLine
+	}
 	if share, first, err := in.binaryShare(); err == nil && share > 0 {
 		return fmt.Sprintf("has parts that are not text, the first at about byte %d, and the model trains on them too", first)
 	}
@@ -363,12 +375,14 @@ func markupNote(head string) string {
 	switch json, texts := isJSON(head); {
 	case webPage.MatchString(head):
 		return "is a web page, so the model will learn its markup: did you mean to download another file?"
+	case !json && pythonDict.MatchString(head):
+		return "is learned with its braces and quotes, because it " + isPython
 	case json && texts:
 		return "is JSON, so the model will learn its braces and quotes: jsonl:FILE trains on the text only"
 	case hasChats(head):
 		return "is JSON, so the model will learn its braces and quotes: to learn chats, use chat:FILE and set model.from"
 	case json:
-		return `is JSON, so the model will learn its braces and quotes: to avoid that, put the text under the key "text"`
+		return "is JSON, so the model will learn its braces and quotes: to avoid that, " + useKnownKeys
 	case drawing.MatchString(head):
 		return "is an SVG picture, so the model will learn its markup: save it as PNG or JPEG to train on the image"
 	}

@@ -18,20 +18,25 @@ func (f *Files) loadTokenizer() (err error) {
 	if f.Parent == nil || !isText(f.Kind) {
 		return nil
 	}
-	var config struct {
-		Data data.Identity `json:"shoal_data"`
-	}
-	if _, err := tokenizer.ReadJSON(f.Parent, "config.json", &config); err != nil {
-		return fmt.Errorf("model.from: %w", err)
-	}
-	if isText(config.Data.Kind) && !config.Data.Tokenized { // Shoal trained the parent on bytes
-		return nil
+	if bytes, err := learnedBytes(f.Parent); err != nil || bytes {
+		return err
 	}
 	f.tokenizer, err = tokenizer.Load(f.Parent)
 	if err == nil || errors.Is(err, fs.ErrNotExist) && f.Vocab == 256 { // only a byte-level model needs no tokenizer
 		return nil
 	}
 	return fmt.Errorf("model.from: %w", err)
+}
+
+// learnedBytes reports whether Shoal trained a model with each byte as a token.
+func learnedBytes(model fs.FS) (bool, error) {
+	var config struct {
+		Data data.Identity `json:"shoal_data"`
+	}
+	if _, err := tokenizer.ReadJSON(model, "config.json", &config); err != nil {
+		return false, fmt.Errorf("model.from: %w", err)
+	}
+	return isText(config.Data.Kind) && !config.Data.Tokenized, nil
 }
 
 func isText(kind string) bool { return kind == "text" || kind == "texts" || kind == "jsonl" }
