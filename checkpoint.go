@@ -55,5 +55,10 @@ func (c *Checkpoint) Verify(ctx context.Context) error {
 
 // Export writes the checkpoint's model to the folder out, in the same format as Config.Out.
 func (c *Checkpoint) Export(ctx context.Context, out string) error {
-	return modeldir.Export(ctx, c.entry, out)
+	return c.ExportWithNotices(ctx, out, nil)
+}
+
+// ExportWithNotices is like Export, and tells notice about files in out that conflict with the model.
+func (c *Checkpoint) ExportWithNotices(ctx context.Context, out string, notice func(text string)) error {
+	return modeldir.Export(ctx, c.entry, out, notice)
 }

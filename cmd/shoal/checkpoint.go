@@ -127,7 +127,8 @@ func (a *app) checkpointExport() *cobra.Command {
 				}
 			}
 			c := list[len(list)-1]
-			if err := c.Export(cmd.Context(), out); err != nil {
+			notice := func(line string) { fmt.Fprintln(a.stderr, line) }
+			if err := c.ExportWithNotices(cmd.Context(), out, notice); err != nil {
 				return fmt.Errorf("the checkpoint of step %d was not exported: %w", c.Step, err)
 			}
 			_, err = fmt.Fprintf(a.stdout, "step %d of %s written to %s\n", c.Step, c.Name, out)

@@ -33,7 +33,7 @@ func Check(dir string, t *task.Task) error {
 		need += int64(len(content))
 	}
 	if err = checkNames(dir, slices.Sorted(maps.Keys(c.files))); err == nil {
-		err = cmp.Or(checkReplaceable(dir, t.Parent, c.files), checkRoom(dir, "the model", need))
+		err = cmp.Or(checkReplaceable(dir, t.Parent), checkRoom(dir, "the model", need))
 	}
 	if err != nil {
 		return setting.Invalid("out", err)
@@ -55,21 +55,14 @@ func checkNames(dir string, companions []string) error {
 	return nil
 }
 
-// checkReplaceable protects the parent, and models and tokenizers that Shoal didn't write.
-func checkReplaceable(dir string, parent fs.FS, files map[string][]byte) error {
+// checkReplaceable keeps a fine-tuning run from replacing its parent or another downloaded model.
+func checkReplaceable(dir string, parent fs.FS) error {
 	if holdsParent(dir, parent) {
 		return fmt.Errorf("%s holds the model that the run starts from: choose another folder", dir)
 	}
 	old, _ := readConfig(dir) // most folders are new
-	if old.ModelType != "" && old.RunFile == "" {
+	if parent != nil && old.foreign() {
 		return fmt.Errorf("%s holds a model that Shoal didn't write: choose another folder", dir)
-	}
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		path := filepath.Join(dir, name)
-		content, err := os.ReadFile(path)
-		if err == nil && !slices.Contains(old.Files, name) && !bytes.Equal(content, files[name]) {
-			return fmt.Errorf("%s would be overwritten, and Shoal didn't write it: move it or choose another folder", path)
-		}
 	}
 	return nil
 }

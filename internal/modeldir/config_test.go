@@ -97,13 +97,29 @@ func TestReplacing(t *testing.T) {
 	if got, _ := fs.Glob(os.DirFS(dir), "*"); strings.Join(got, " ") != "config.json model.safetensors vocab.json" {
 		t.Errorf("the folder has %q", got)
 	}
+	put("tokenizer.json", "mine")
+	save(t, dir, tasktest.OnFiles("tokens"), 0)
+	if !hasContent(filepath.Join(dir, "tokenizer.json"), []byte("mine")) {
+		t.Error("a model of token ids lost the user's tokenizer")
+	}
 	for _, c := range [][3]string{
-		{"tokenizer.json", "mine", "tokenizer.json would be overwritten"},
-		{"config.json", `{"model_type": "bert"}`, "a model that Shoal didn't write"},
+		{"tokenizer.json", "mine", ".bak"},
+		{"chat_template.jinja", "mine", ".bak"},
+		{"config.json", `{"mine": 1}`, ".bak"},
+		{"config.json", `{"model_type": "bert"}`, ".bak-2"},
 	} {
 		put(c[0], c[1])
-		if err := Check(dir, onText); err == nil || !strings.Contains(err.Error(), c[2]) {
-			t.Errorf("got %v, want %q", err, c[2])
+		save(t, dir, tasktest.OnFiles("text"), 0)
+		if path := filepath.Join(dir, c[0]); hasContent(path, []byte(c[1])) || !hasContent(path+c[2], []byte(c[1])) {
+			t.Errorf("%q was not renamed", c)
 		}
+	}
+	if got, _ := fs.Glob(os.DirFS(dir), "model.safetensors.bak*"); len(got) != 2 {
+		t.Errorf("the backups of unknown weights are %q", got)
+	}
+	put("config.json", `{"model_type": "bert"}`)
+	onText.Parent = fstest.MapFS{"config.json": {Data: []byte("{}")}}
+	if err := Check(dir, onText); err == nil || !strings.Contains(err.Error(), "a model that Shoal didn't write") {
+		t.Errorf("fine-tuning into another model's folder: %v", err)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"shoal/runfile"
 )
 
-// Export verifies a checkpoint and writes its parameters to the folder out.
-func Export(ctx context.Context, e checkpoint.Entry, out string) (err error) {
+// Export verifies a checkpoint and writes its parameters to the folder out. notice may be nil.
+func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) (err error) {
 	f, err := checkpoint.Open(e)
 	if err != nil {
 		return err
@@ -45,6 +45,7 @@ func Export(ctx context.Context, e checkpoint.Entry, out string) (err error) {
 		return err
 	}
 	defer w.Abort()
+	w.OnNotice = notice
 	values := make([]float32, 1<<16)
 	for _, u := range t.Model.Units() {
 		for _, p := range u.Params {

@@ -20,10 +20,11 @@ import (
 
 // Writer writes the final model to a folder as it arrives, unit by unit. Existing files stay untouched until Finish.
 type Writer struct {
-	Dir     string
-	OnStart func()                                  // called before the first tensor, if set
-	Spare   func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
-	Moved   error                                   // why the model went to a spare folder, or nil
+	Dir      string
+	OnStart  func()                                  // called before the first tensor, if set
+	Spare    func(why error) (dir string, err error) // supplies another folder if one fails; may be nil
+	Moved    error                                   // why the model went to a spare folder, or nil
+	OnNotice func(text string)                       // told about files that were already in the folder, if set
 
 	model      model.Model
 	companions *companions
@@ -165,6 +166,9 @@ func removeAll(paths map[string]string) {
 // replaces, since a tokenizer or template left behind would be taken for the new model's.
 func (w *Writer) place(paths map[string]string, dir string) error {
 	old, _ := readConfig(dir) // most folders are new
+	if err := w.backUp(dir, old); err != nil {
+		return err
+	}
 	if err := w.file.Place(filepath.Join(dir, pretrained.WeightsFile)); err != nil {
 		return err
 	}

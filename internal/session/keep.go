@@ -18,6 +18,7 @@ func (s *session) modelWriter() (w *modeldir.Writer, err error) {
 		return nil, err
 	}
 	w.Spare = s.cfg.SpareOut
+	w.OnNotice = func(text string) { s.notice("%s", text) }
 	return w, nil
 }
 

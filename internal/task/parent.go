@@ -112,7 +112,7 @@ func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
 		}
 		t.exported = dir
 		defer os.RemoveAll(dir) // open files stay readable; on Windows, Close removes them
-		if err := in.Export(ctx, *base.checkpoint, dir); err != nil {
+		if err := in.Export(ctx, *base.checkpoint, dir, nil); err != nil {
 			return fmt.Errorf("copy the model of %s to a temporary folder: %v", base.Path, err)
 		}
 	}

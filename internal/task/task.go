@@ -63,7 +63,7 @@ type Inputs struct {
 	// DataOnly is set to look at the samples without training. The parent's weights are then not read.
 	DataOnly bool
 	// Export is modeldir.Export, which this package can't import. It is needed to start from a checkpoint.
-	Export func(ctx context.Context, e checkpoint.Entry, out string) error
+	Export func(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) error
 
 	joined *description // the run that this peer joins; nil if it starts one
 	fetch  Fetch        // gets that run's files; may be nil
