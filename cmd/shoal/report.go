@@ -82,6 +82,7 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 	}
 	fmt.Fprintf(&b, "state hash  %s\n", r.StateHash)
 	printKept(&b, r)
+	warnIfWorse(&b, r)
 	if r.Tainted {
 		fmt.Fprintf(&b, "warning     %s\n", r.Warning())
 	}
@@ -106,4 +107,13 @@ func printKept(w io.Writer, r *shoal.Report) {
 	if k.Step == 0 {
 		fmt.Fprintln(w, "warning     training didn't help, so the model is unchanged: try a lower train.lr")
 	}
+}
+
+// warnIfWorse warns if the last step's model is kept although its held-out loss is above the first one, or NaN.
+func warnIfWorse(w io.Writer, r *shoal.Report) {
+	if r.Kept != nil || r.Eval == nil || len(r.Evals) == 0 || r.Eval.Loss <= r.Evals[0].Loss {
+		return
+	}
+	fmt.Fprintf(w, "warning     training didn't help, the held-out loss rose from %.4f to %.4f: "+
+		"try a lower train.lr, or train.keep: best\n", float64(r.Evals[0].Loss), float64(r.Eval.Loss))
 }
