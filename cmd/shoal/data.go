@@ -49,7 +49,8 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 				d.DefaultSource(kind)
 			}
 		}
-	case kind == "" && (was.Source == "tokens" || was.Source == "chat"): // these may look like text, so don't guess
+	case kind == "" && (was.Source == "tokens" || was.Source == "chat" && source.IsRecords(paths)):
+		// These may look like text, so don't guess.
 		d.Set("data.path", strings.Join(paths, "\n"))
 	case kind == "":
 		kind, err := guessSource(d, paths)

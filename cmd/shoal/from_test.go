@@ -160,3 +160,35 @@ func TestFineTuningHasOneHash(t *testing.T) {
 	skipShort(t)
 	oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel))
 }
+
+// The run file says chat, the data is a text, the rate is far too high, and the folder has the user's own file.
+func TestCarelessFineTuning(t *testing.T) {
+	run, out := initFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), "--data", logChats), t.TempDir()
+	run.Train.LR, run.Train.Steps, run.Train.EvalEvery, run.Data.Eval = 5, 3, 3, 1
+	if err := os.WriteFile(filepath.Join(out, "config.json"), []byte(`{"mine": 1}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, stdout, stderr := command(t, "up", writeRun(t, run), "--data", "../../examples/harbour.txt", "--out", out,
+		"--cores", "1", "--page", "none", "--listen", "127.0.0.1:0")
+	for _, want := range []string{"training didn't help", "to config.json.bak"} {
+		if code != exitOK || !strings.Contains(stdout+stderr, want) {
+			t.Errorf("exit code %d, %s%s\nwant %s", code, stdout, stderr, want)
+		}
+	}
+}
+
+func TestEvalGuessesTheKind(t *testing.T) {
+	skipShort(t)
+	parent, tuned := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), t.TempDir()
+	upAlone(t, initFrom(t, parent, "--data", logChats, "--steps", "1"), "--out", tuned)
+	for _, dir := range []string{parent, tuned} {
+		for _, data := range []string{"chat:../../examples/log-held.jsonl", tasktest.WriteFiles(t, "text")} {
+			_, path := runfile.CutSource(data)
+			_, want, _ := command(t, "eval", dir, "--other-data", "--cores", "1", "--data", data)
+			code, got, stderr := command(t, "eval", dir, "--other-data", "--cores", "1", "--data", path)
+			if code != exitOK || got != want {
+				t.Errorf("%s: exit code %d, %s%s\nwant %s", data, code, got, stderr, want)
+			}
+		}
+	}
+}

@@ -12,7 +12,6 @@ import (
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel"
-	"shoal/runfile"
 )
 
 // OpenData returns the task that evaluates the model on in.Files. If these are the model's training data, the task uses
@@ -25,13 +24,16 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, oth
 	if !m.byteTokens() {
 		in.Parent = m.folder
 	}
-	if !m.own() {
-		source, _ := runfile.CutSource(in.Files)
-		if source == "" {
-			return nil, "", setting.Invalid("data",
-				errors.New("name the data and its kind, as in text:FILE, chat:FILE or images:DIR"))
+	if !m.own() || run.Data.Source == "chat" && in.Files != "" { // a model that learned chats also reads texts
+		kind, err := dataKind(in.Files, m.own())
+		if err != nil {
+			return nil, "", err
 		}
-		run.SetSource(source)
+		if !m.own() || kind != run.Data.Source {
+			run.SetSource(kind)
+		}
+	}
+	if !m.own() {
 		in.Original = &data.Identity{} // differs from all data
 	}
 	if t, err = task.New(ctx, run, in); err != nil {
