@@ -1,7 +1,7 @@
 // Package reftest gives tests the real models and the Python programs that Shoal is compared with.
 //
 // The models and programs take gigabytes, so the tests that use them run only in `make long-reference`, which installs
-// them. That target selects the tests whose names start with TestReference.
+// them. That target selects them by name: "Reference" must follow "Test".
 package reftest
 
 import (
