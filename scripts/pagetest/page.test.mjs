@@ -81,8 +81,18 @@ onPage('before joining: the run, who is in it, what joining uses', {}, async (pa
     /^Loss by step, logarithmic scale: .* at step 120 of 450$/,
   );
   assert.deepEqual(await shown(page), ['Join']);
+  assert.match(await text(page, 'sharing'), /can read the run’s data and model/);
   assert.ok(await page.isHidden('#slower'));
   assert.deepEqual(await told(page), []);
+});
+
+const hideMemory = () => delete Navigator.prototype.deviceMemory;
+onPage('a browser that hides its memory can lend enough for a real model', { init: hideMemory }, async (page) => {
+  await word(page, 'Not joined');
+  assert.equal(await page.inputValue('#memory'), '1024');
+  await page.fill('#memory', '3072');
+  await joined(page);
+  assert.equal((await told(page))[0].memory, 3 * 2 ** 30);
 });
 
 onPage('joining, pausing, resuming, leaving', {}, async (page) => {

@@ -27,7 +27,8 @@ const leaveWithin = 15000; // milliseconds for handing over; then the worker is 
 const paintEvery = 250; // milliseconds between redraws of the curve
 const rateOver = 30000; // milliseconds of history for estimating the remaining time
 const steady = 5000; // milliseconds of history needed for the first estimate
-const lendAtMost = 2048; // MiB
+const lendAtMost = 3072; // MiB
+const lendByDefault = 2048; // MiB
 const lendUnknown = 1024; // MiB, where the browser doesn't say how much memory the device has
 
 const $ = (id) => document.getElementById(id);
@@ -589,10 +590,10 @@ async function begin() {
   $('cores').max = most;
   $('cores').value = Math.max(1, most - 1);
   $('cores').disabled = most === 1;
-  const cap = Math.min(lendAtMost, navigator.deviceMemory ? 1024 * navigator.deviceMemory : lendUnknown);
+  const cap = Math.min(lendAtMost, navigator.deviceMemory ? 1024 * navigator.deviceMemory : Infinity);
   $('memory').max = cap;
   $('memory').min = Math.min(128, cap);
-  $('memory').value = cap;
+  $('memory').value = Math.min(cap, navigator.deviceMemory ? lendByDefault : lendUnknown);
   const why = whySlower({ secure: isSecureContext, isolated, transport: 'WebTransport' in globalThis });
   text('slower', why);
   $('slower').hidden = why === '';
