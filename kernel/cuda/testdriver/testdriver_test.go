@@ -36,8 +36,8 @@ var faults = []struct {
 		testdriver.Fault{File: "kernels/loss.cu", Old: "half = 16", New: "half = 8"}},
 	{"LayerNorm", "threads end before the others have their lanes", `lanes of a warp wait for others`,
 		testdriver.Fault{File: "kernels/norm.cu",
-			Old: "if (!mine) row = rows - 1;\n  x += row * cols;\n  y +=",
-			New: "if (!mine) return;\n  x += row * cols;\n  y +="}},
+			Old: "if (!mine) row = rows - 1;\n  x += row * cols;\n  y += row * cols;\n  float n",
+			New: "if (!mine) return;\n  x += row * cols;\n  y += row * cols;\n  float n"}},
 	{"Rows", "a matrix is read beyond its end", `past the end of an allocation`,
 		testdriver.Fault{File: "kernels/rows.cu", Old: "x[row * cols]", New: "x[row * cols + 4096]"}},
 }
