@@ -104,7 +104,8 @@ LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes 
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
-test: install-needs check $(TEST)
+# The full tests include the quick ones.
+test: install-needs $(filter-out check-quick,$(CHECK)) $(TEST)
 	@echo "== all ok"
 long: install-needs $(LONG)
 	@echo "== all ok"
