@@ -52,7 +52,10 @@ func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
 			list = append(list, safetensors.Tensor{Name: p.Name, DType: safetensors.F32, Shape: p.Shape})
 		}
 	}
-	return safetensors.Create(filepath.Join(dir, pretrained.WeightsFile), list, map[string]string{"format": "pt"})
+	path := filepath.Join(dir, pretrained.WeightsFile)
+	// This peer may have inherited the folder from one that was killed. A leftover is no reason to lose the model.
+	_ = safetensors.RemoveStale(path)
+	return safetensors.Create(path, list, map[string]string{"format": "pt"})
 }
 
 // move switches to a spare folder. Its argument is the error from the previous folder, or nil if there was no folder.
