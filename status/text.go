@@ -97,7 +97,7 @@ func (s *Status) progress() string {
 	}
 	text := fmt.Sprintf("%d of %d, loss %s", s.Step, s.Steps, lossText(s.Loss))
 	if s.SamplesPerSecond > 0 {
-		text += fmt.Sprintf(", %.0f samples/s", s.SamplesPerSecond)
+		text += fmt.Sprintf(", %s samples/s", plain.Rate(s.SamplesPerSecond))
 	}
 	if s.Retries > 0 {
 		text += fmt.Sprintf(", %d retr%s", s.Retries, map[bool]string{true: "y", false: "ies"}[s.Retries == 1])

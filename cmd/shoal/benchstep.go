@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/text"
 	"shoal/report"
 	"shoal/testnet"
 )
@@ -131,8 +132,8 @@ func newStepTimes(r *shoal.Report) *stepTimes {
 // print writes a table of at most 80 columns.
 func (s *stepTimes) print(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, %s of %s: %.1f ms per step, %.0f samples/s\n\n",
-		s.Name, counted(s.Steps, "step"), counted(len(s.Peers), "peer"), s.StepMS, s.SamplesPerSecond)
+	fmt.Fprintf(&b, "%s, %s of %s: %.1f ms per step, %s samples/s\n\n",
+		s.Name, counted(s.Steps, "step"), counted(len(s.Peers), "peer"), s.StepMS, text.Rate(s.SamplesPerSecond))
 	fmt.Fprintf(&b, "Time in an average step, in milliseconds and percent:\n\nrank")
 	for _, part := range (report.Times{}).Parts() {
 		fmt.Fprintf(&b, "%11s", part.Name)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/text"
 )
 
 // rateWindow is how far back a rate looks: long enough to be steady, short enough to follow a change.
@@ -50,7 +51,7 @@ func progressLine(p shoal.Progress, r *rate) string {
 	line := fmt.Sprintf("step %d/%d  loss %s", p.Step, p.Steps, lossText(p.Loss))
 	samples, steps, known := r.speed()
 	if known {
-		line += fmt.Sprintf("  %.0f samples/s", samples)
+		line += fmt.Sprintf("  %s samples/s", text.Rate(samples))
 	}
 	line += "  " + counted(p.Peers, "peer")
 	if known && p.Step < p.Steps {

@@ -9,6 +9,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
+	"shoal/internal/text"
 )
 
 // makeFolder creates the report's folder and checks that it is writable, so that a mistake shows before training
@@ -71,7 +72,7 @@ func (a *app) summary(r *shoal.Report, folder string) error {
 		fmt.Fprintf(&b, "resumed     from the checkpoint of step %d; times, bytes and samples count from there\n",
 			r.ResumedStep)
 	}
-	fmt.Fprintf(&b, "time        %.1f s, %.0f samples/s", r.WallSeconds, r.SamplesPerSecond)
+	fmt.Fprintf(&b, "time        %.1f s, %s samples/s", r.WallSeconds, text.Rate(r.SamplesPerSecond))
 	if r.EvalSeconds > 0 {
 		fmt.Fprintf(&b, ", plus %.1f s for evaluations", r.EvalSeconds)
 	}

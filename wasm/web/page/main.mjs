@@ -368,7 +368,7 @@ function showRun() {
     'figures',
     [
       `Step ${count(step)} of ${count(steps)}`,
-      rate > 0 && `${count(rate)} samples/s`,
+      rate > 0 && `${rate < 10 ? Number(rate.toPrecision(2)) : count(rate)} samples/s`,
       left(steps - step),
       status?.stuck && state !== 'waiting' && 'waits for its keeper',
     ]
