@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"shoal/internal/text"
 )
 
 // Bytes formats a byte count with three significant digits and a binary unit, as in "2.60 MiB".
@@ -131,4 +133,12 @@ func share(part, whole int64) float64 {
 		return 0
 	}
 	return float64(part) / float64(whole)
+}
+
+// rate formats samples per second.
+func rate(v float64) string {
+	if v < 10 {
+		return text.Rate(v)
+	}
+	return Count(int64(v + 0.5))
 }

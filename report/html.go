@@ -52,7 +52,7 @@ func (r *Report) HTML() ([]byte, error) {
 		"bytes": func(v any) string { return Bytes(int64(toFloat(v))) },
 		"count": Count, "grouped": grouped, "seconds": seconds, "short": shortID, "percent": percent,
 		"loss":  func(v any) string { return lossText(toFloat(v)) },
-		"rate":  func(v float64) string { return Count(int64(v + 0.5)) },
+		"rate":  rate,
 		"share": share, "millis": millis,
 		"title":  func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
 		"ms":     func(v float64) string { return millis(Number(v)) },
