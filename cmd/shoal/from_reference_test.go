@@ -22,7 +22,7 @@ import (
 var keepTuned = flag.String("tuned", "", "`folder` in which TestReferenceFineTune keeps its model")
 
 func TestReferenceOneHash(t *testing.T) {
-	oneHashFrom(t, reftest.Model(t, "SmolLM2-135M-Instruct"))
+	oneHashFrom(t, reftest.Model(t, "SmolLM2-135M-Instruct"), 2)
 }
 
 // With the same batches, Shoal and PyTorch reach the same held-out loss, and the model learns its task.

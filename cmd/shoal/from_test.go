@@ -122,7 +122,8 @@ func TestFromRelease1(t *testing.T) {
 }
 
 // oneHashFrom fine-tunes a model on chats for four steps, with several meshes. Only the first peer has any file.
-func oneHashFrom(t *testing.T, parent string) {
+// Beside a tab, the daemons are slowed by the given factor, or they might take all four microbatches.
+func oneHashFrom(t *testing.T, parent string, slow float64) {
 	run := initFrom(t, parent, "--data", logChats, "--steps", "4")
 	run.Data.Eval, run.Mesh.Standby = 3, "never"
 	want := ""
@@ -133,7 +134,7 @@ func oneHashFrom(t *testing.T, parent string) {
 		{"one peer", testnet.Config{Peers: 1}},
 		{"three peers", testnet.Config{Peers: 3}},
 		{"one killed", testnet.Config{Peers: 3, Faults: faultsOf(t, "kill 2@step:3:backward")}},
-		{"with a tab", testnet.Config{Peers: 2, Browsers: 1}},
+		{"with a tab", testnet.Config{Peers: 2, Browsers: 1, Slow: map[int]float64{1: slow, 2: slow}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.cfg.RunFile = run; c.cfg.Browsers > 0 {
@@ -158,7 +159,7 @@ func oneHashFrom(t *testing.T, parent string) {
 
 func TestFineTuningHasOneHash(t *testing.T) {
 	skipShort(t)
-	oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel))
+	oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), 200)
 }
 
 // The run file says chat, the data is a text, the rate is far too high, and the folder has the user's own file.
