@@ -96,16 +96,16 @@ func partOf(path string) (part, rest string) {
 		switch p := partNames[word]; {
 		case p != "" && part == "":
 			part = p
-		case !slices.Contains([]string{"gz", "bz", "zst", "zip"}, word): // only some parts may be compressed
+		case !slices.Contains([]string{"gz", "bz", "zst", "zip"}, word): // so train.txt.gz pairs with val.txt
 			rest += word + " "
 		}
 	}
 	return part, rest
 }
 
-// split separates training from held-out paths by finding names that differ only in their part. If there are none, all
-// paths are for training. Otherwise rest holds the unpaired paths, and the test part if there is also a validation
-// part.
+// split separates training from held-out paths by pairing names such as wiki.train.txt and wiki.val.txt. A test path is
+// held out only if there is no matching validation path. Unused paths go in rest. If there are no pairs, all paths are
+// for training.
 func split(paths []string) (train, held, rest []string) {
 	has := map[[2]string]bool{} // part and rest of the name
 	for _, p := range paths {
@@ -130,8 +130,8 @@ func split(paths []string) (train, held, rest []string) {
 	return train, held, rest
 }
 
-// gather expands paths to lists of training and held-out files. A single folder is split by the names of its entries.
-// Any other folder belongs to one part as a whole.
+// gather expands paths to lists of training and held-out files. If paths is just one folder, its entries are split by
+// name. Subfolders, and folders listed with other paths, are not split: all their files go in the same list.
 func gather(paths []string) (train, held, rest []string, err error) {
 	whole := len(paths) == 1 && isFolder(paths[0])
 	if whole {

@@ -57,7 +57,8 @@ func (a *attentionApart) Do(w, lo, hi int) {
 	}
 }
 
-// cross does one query head's work for the rows and the positions of the group that starts at first.
+// cross handles one query head and the group of tokens that starts at index first. It writes dq for those tokens, and
+// adds the head's contribution to their dk and dv.
 func (a *attentionApart) cross(sc *scratch, head, first int) {
 	own := a.group(head, first)
 	_, ds := a.weights(sc, &own)
@@ -85,14 +86,14 @@ func (a *attentionBackward) weights(sc *scratch, g *scores) (p, ds []float32) {
 	return p, ds
 }
 
-// queries writes dq for the rows of g, which must cover their whole chains.
+// queries writes dq for the rows of g. g must include every key position that those rows attend to.
 func (a *attentionBackward) queries(sc *scratch, g *scores, ds []float32) {
 	_, k, _ := a.operandsOf(g, &a.in)
 	dq := a.rowsOf(g, a.grads.q, a.ldq)
 	a.gemm.Gemm(kernel.NN, dq, a.ldq, ds, rowStride(g.keys), k, a.ldk, g.rows, a.s.D, g.keys, false, &sc.gemm)
 }
 
-// positions continues the chains of dk and dv over the rows of g.
+// positions adds the contribution of g's rows to the running sums dk and dv, in row order.
 func (a *attentionBackward) positions(sc *scratch, g *scores, p, ds []float32) {
 	_, dk, dv := a.operandsOf(g, &a.grads)
 	a.columns(sc, g, dk, ds, a.rowsOf(g, a.in.q, a.ldq), a.ldq)

@@ -35,7 +35,7 @@ func Setup(f *job.Flags) job.Run {
 	}
 }
 
-// measure runs the cells of the matrix whose names contain only.
+// measure runs the cells of the fault matrix. The argument "only" selects cells by a substring of their name.
 func measure(ctx context.Context, m *testnet.Matrix, only string) (*job.Result, error) {
 	cells := slices.DeleteFunc(testnet.Cells(), func(c testnet.Cell) bool { return !strings.Contains(c.String(), only) })
 	if len(cells) == 0 {

@@ -35,7 +35,7 @@ func logs(x []float64) []float64 {
 	return l
 }
 
-// of returns f of each point.
+// of applies f to each point and returns the results.
 func of(points []point, f func(*point) float64) (list []float64) {
 	for i := range points {
 		list = append(list, f(&points[i]))
@@ -63,7 +63,7 @@ func check(byPeers, bySize []point) (err error) {
 	}
 	last := byPeers[len(byPeers)-1]
 	if share := last.control / last.received; share > mostControl {
-		err = errors.Join(err, fmt.Errorf("the log's part of the bytes is %.2f%% at %s, want at most 1%%",
+		err = errors.Join(err, fmt.Errorf("control traffic is %.2f%% of received bytes at %s, want at most 1%%",
 			100*share, peers(last.peers)))
 	}
 	return err
