@@ -72,6 +72,8 @@ NEEDS_faults     := build
 measure: $(NEEDS_$(WHAT))
 ifeq ($(WHAT),numerics)
 	go test -count=1 -run '^TestNumerics$$' -v . -numerics
+else ifeq ($(WHAT),links)
+	go test -count=1 -run '^Test(SlowLink|PackingPays)$$' -timeout 3h -v ./cmd/shoal -links $(ARGS)
 else
 	$(call tool,measure) $(WHAT) $(if $(PAGE),-page $(PAGE)) $(ARGS)
 endif

@@ -10,7 +10,7 @@ import (
 // With wire.packing auto, steps are no slower than without packing on unlimited and 1 Gbit/s links, and faster on 100
 // Mbit/s links. The test alternates both settings for nine rounds and takes the median.
 func TestPackingPays(t *testing.T) {
-	needLong(t)
+	needLinks(t)
 	const rounds = 9 // identical runs differ by 10% on a shared machine
 	links := map[string]struct {
 		lan   func(t *testing.T) *lan

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,16 @@ import (
 	"shoal"
 	"shoal/runfile"
 )
+
+var measureLinks = flag.Bool("links", false, "also run the speed comparisons on slow links, which take an hour")
+
+// needLinks skips the test unless -links is set.
+func needLinks(t *testing.T) {
+	t.Helper()
+	if !*measureLinks {
+		t.Skip("needs -links: run it with `make measure WHAT=links`")
+	}
+}
 
 // On 100 Mbit/s links, the network limits a linkBound run and the CPU limits a computeBound run.
 func linkBound() *shoal.RunFile {
@@ -70,7 +81,7 @@ func reportAfter(t *testing.T, l *lan, file string, first func()) *shoal.Report 
 // takes at most 15% longer than the slower of the two: the transfer on the busiest link, or the computation. Each round
 // measures the computation on unlimited links. The first step is atypical, so its time and bytes are excluded.
 func TestSlowLink(t *testing.T) {
-	needLong(t)
+	needLinks(t)
 	const bits, rounds = 100e6, 3
 	for _, peers := range []int{2, 4} {
 		for name, run := range map[string]*shoal.RunFile{"link": linkBound(), "compute": computeBound()} {
