@@ -370,3 +370,11 @@ func (c *Checked) FromBF16(dst, src Buffer) {
 		c.Raw.FromBF16(dst, src)
 	}
 }
+
+func (c *Checked) Dequantize(dst, codes, levels, scales Buffer) {
+	n := area(scales.Len, ScaleBlock)
+	if c.ok("Dequantize", lengths(dst.Len), out("dst", dst, n), in("codes", codes, n/8).typed(I32),
+		in("levels", levels, 16), in("scales", scales, scales.Len)) && n > 0 {
+		c.Raw.Dequantize(dst, codes, levels, scales)
+	}
+}

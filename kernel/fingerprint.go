@@ -12,7 +12,8 @@ import (
 // the same fingerprint compute the same bits, apart from the sign and payload of NaN. A run that promises exact results
 // uses it to admit peers. It takes tens of milliseconds and frees all the memory it allocates.
 func Fingerprint(d Device) (string, error) {
-	return fingerprint(d, (*probe).basicOps, (*probe).activations, (*probe).norms, (*probe).groupedAttention)
+	return fingerprint(d, (*probe).basicOps, (*probe).activations, (*probe).norms, (*probe).groupedAttention,
+		(*probe).dequantize)
 }
 
 // fingerprint hashes the results of the given parts of a probe.
@@ -282,4 +283,11 @@ func (p *probe) groupedAttention() {
 		}
 		p.take(results...)
 	}
+}
+
+func (p *probe) dequantize() {
+	const blocks, n = 9, 9 * ScaleBlock
+	y := p.out(n)
+	p.d.Dequantize(y, p.ints(n/8, math.MinInt32, math.MaxInt32), p.floats(16), p.floats(blocks))
+	p.take(y)
 }

@@ -14,7 +14,7 @@ type DType uint8
 const (
 	F32  DType = iota // IEEE float32
 	BF16              // the upper half of a float32, rounded to nearest even
-	I32               // two's complement int32: token ids, labels, fixed-point gradients
+	I32               // two's complement int32: token ids, labels, fixed-point gradients, packed 4-bit codes
 )
 
 // Size returns the number of bytes of one element.
@@ -76,6 +76,9 @@ func (t Trans) String() string { return [...]string{"NN", "NT", "TN"}[t] }
 
 // LayerNormEps is what LayerNorm adds to a row's variance before the square root.
 const LayerNormEps = 1e-5
+
+// ScaleBlock is the number of elements that share a scale in Dequantize.
+const ScaleBlock = 64
 
 // AttentionShape is the shape of an attention op: B sequences of T positions, H heads of D elements; C = H*D. If
 // Causal, row t attends to positions 0..t; otherwise it attends to all.
@@ -270,4 +273,7 @@ type Ops interface {
 	ToBF16(dst, src Buffer)
 	// FromBF16 widens src (BF16) to dst (F32).
 	FromBF16(dst, src Buffer)
+	// Dequantize expands 4-bit codes: dst[i] = levels[code i] * scales[i/ScaleBlock]. dst has a multiple of ScaleBlock
+	// elements, and levels has 16. codes (I32) holds two codes per byte, the first in the upper half.
+	Dequantize(dst, codes, levels, scales Buffer)
 }

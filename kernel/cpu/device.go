@@ -77,6 +77,7 @@ type args struct {
 	i32Unary          unary[int32, int32]
 	toBF16            unary[uint16, float32]
 	fromBF16          unary[float32, uint16]
+	dequantize        dequantize
 	binary            binary
 	zero              zero
 	copy              copied

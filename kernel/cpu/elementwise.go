@@ -87,6 +87,31 @@ func (o *ops) FromBF16(dst, src kernel.Buffer) {
 	run(o, &o.args.fromBF16, unary[float32, uint16]{o.loops.fromBF16, f32(dst), bf16(src)}, dst.Len, grainLight)
 }
 
+type dequantize struct {
+	y, levels, scales []float32
+	codes             []byte
+}
+
+func (o *ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	run(o, &o.args.dequantize, dequantize{f32(dst), f32(levels), f32(scales), kernel.Bytes(i32(codes))},
+		scales.Len, grainLight/kernel.ScaleBlock)
+}
+
+// Do scales the 16 levels once for each block, so that an element costs only a lookup.
+func (a *dequantize) Do(_, lo, hi int) {
+	const n = kernel.ScaleBlock
+	var scaled [16]float32
+	for i := lo; i < hi; i++ {
+		for k, level := range (*[16]float32)(a.levels) {
+			scaled[k] = level * a.scales[i]
+		}
+		y, codes := (*[n]float32)(a.y[i*n:]), (*[n / 2]byte)(a.codes[i*n/2:])
+		for k, pair := range codes {
+			y[2*k], y[2*k+1] = scaled[pair>>4], scaled[pair&15]
+		}
+	}
+}
+
 type zero struct{ y kernel.Buffer }
 
 func (o *ops) Zero(y kernel.Buffer) { run(o, &o.args.zero, zero{y}, y.Len, grainLight) }

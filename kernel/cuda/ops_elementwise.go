@@ -50,3 +50,7 @@ func (o ops) ToBF16(dst, src kernel.Buffer) {
 func (o ops) FromBF16(dst, src kernel.Buffer) {
 	o.elements("from_bf16", dst.Len, address(dst), address(src), i64(dst.Len))
 }
+
+func (o ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	o.elements("dequantize", dst.Len, address(dst), address(codes), address(levels), address(scales), i64(dst.Len))
+}

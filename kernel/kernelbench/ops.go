@@ -345,6 +345,12 @@ func elementOps(elements int) []Op {
 			x, h := d.zeros(f32, elements), d.zeros(bf16, elements)
 			return func() { d.FromBF16(x, h) }
 		}),
+		through("Dequantize", 4, func(d *device) func() {
+			levels, scales := d.floats(16), d.floats(elements/kernel.ScaleBlock)
+			n := scales.Len * kernel.ScaleBlock
+			x, codes := d.zeros(f32, n), d.ids(n/8, 1<<30)
+			return func() { d.Dequantize(x, codes, levels, scales) }
+		}),
 	}
 }
 

@@ -151,6 +151,7 @@ var faults = []struct {
 	{"dst too short", func(d kernel.Device, x *operands) { d.SumSquares(x.i.Slice(0, 3), x.i.Slice(4, 5)) }, "SumSquares"},
 	{"m is v", func(d kernel.Device, x *operands) { d.AdamW(x.f, x.g, x.g, x.i, kernel.AdamW{}) }, "AdamW"},
 	{"dst is float", func(d kernel.Device, x *operands) { d.ToBF16(x.f, x.g) }, "ToBF16"},
+	{"no whole block", func(d kernel.Device, x *operands) { d.Dequantize(x.f, x.g, x.h, x.k) }, "Dequantize"},
 	{"src is float", func(d kernel.Device, x *operands) { d.FromBF16(x.f, x.g) }, "FromBF16"},
 	{"size", func(d kernel.Device, x *operands) { d.Upload(x.f, make([]byte, 47)) }, "Upload"},
 	{"none", func(d kernel.Device, x *operands) { d.Upload(x.none, nil) }, "Upload"},

@@ -35,6 +35,7 @@ var groups = []struct {
 	{"Attention", attentionCalls}, {"Embedding", embeddingCalls}, {"CrossEntropy", lossCalls},
 	{"Reductions", reductionCalls}, {"Update", updateCalls}, {"Activations", activationCalls},
 	{"RMSNorm", rmsNormCalls}, {"RoPE", ropeCalls}, {"GroupedAttention", groupedCalls},
+	{"Dequantize", dequantizeCalls},
 }
 
 // runOps compares each group's calls with kernel/ref. It runs only the calls whose index is a multiple of every.

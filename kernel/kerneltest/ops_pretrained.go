@@ -132,3 +132,15 @@ func groupedBackward(s kernel.GroupedShape, kind fmt.Stringer, dy, y, q, k, v, s
 			o.GroupedAttentionBackward(b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7], b[8], s)
 		}}
 }
+
+func dequantizeCalls(r *rand.Rand) (calls []call) {
+	for _, blocks := range []int{0, 1, 2, 7, 1100} {
+		for kind := plain; kind <= special; kind++ {
+			n := blocks * kernel.ScaleBlock
+			calls = append(calls, call{fmt.Sprintf("Dequantize n=%d %v", n, kind),
+				[]any{out(n), words(r, n/8), floats(r, kind, 16), floats(r, kind, blocks)},
+				func(o kernel.Ops, b []kernel.Buffer) { o.Dequantize(b[0], b[1], b[2], b[3]) }})
+		}
+	}
+	return calls
+}

@@ -78,6 +78,10 @@ func (Ops) ReLUBackward(dx, x, dy kernel.Buffer) { binary(f32(dx), f32(x), f32(d
 func (Ops) ToBF16(dst, src kernel.Buffer)        { unary(bf16(dst), f32(src), ToBF16) }
 func (Ops) FromBF16(dst, src kernel.Buffer)      { unary(f32(dst), bf16(src), FromBF16) }
 
+func (Ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	Dequantize(f32(dst), host.Bytes(codes), f32(levels), f32(scales))
+}
+
 func (Ops) GELUErf(y, x kernel.Buffer)       { unary(f32(y), f32(x), GELUErf) }
 func (Ops) SwiGLU(y, gate, up kernel.Buffer) { binary(f32(y), f32(gate), f32(up), SwiGLU) }
 

@@ -18,7 +18,7 @@ func TestSuite(t *testing.T) {
 
 // The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
 func TestFingerprintIsPinned(t *testing.T) {
-	const want = "705ec4930749afb6"
+	const want = "c120ffe81b8869bd"
 	d := ref.New()
 	defer d.Close()
 	got, err := kernel.Fingerprint(d)

@@ -1,6 +1,10 @@
 package ref
 
-import "math"
+import (
+	"math"
+
+	"shoal/kernel"
+)
 
 // GELU in its tanh form is x * sigmoid(2u), u = sqrt(2/pi) (x + 0.044715 x^3), since (1 + tanh u)/2 = sigmoid(2u).
 const (
@@ -114,3 +118,11 @@ func ToBF16(x float32) uint16 {
 
 // FromBF16 converts a bfloat16 to float32, exactly.
 func FromBF16(x uint16) float32 { return math.Float32frombits(uint32(x) << 16) }
+
+// Dequantize sets y[i] to levels[code i] * scales[i/kernel.ScaleBlock]. Each byte of codes holds two codes, the first
+// in its upper half.
+func Dequantize(y []float32, codes []byte, levels, scales []float32) {
+	for i := range y {
+		y[i] = levels[codes[i/2]>>(4-i%2*4)&15] * scales[i/kernel.ScaleBlock]
+	}
+}

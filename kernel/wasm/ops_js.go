@@ -55,6 +55,7 @@ const (
 	adamW
 	toBF16
 	fromBF16
+	dequantize
 )
 
 var names = [...]string{
@@ -68,7 +69,7 @@ var names = [...]string{
 	meanRows: "mean_rows", meanRowsBackward: "mean_rows_backward",
 	crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
 	quantize: "quantize", quantizeStochastic: "quantize_stochastic", addI32: "add_i32", sumSquares: "sum_squares",
-	adamW: "adam_w", toBF16: "to_bf16", fromBF16: "from_bf16",
+	adamW: "adam_w", toBF16: "to_bf16", fromBF16: "from_bf16", dequantize: "dequantize",
 }
 
 // opNames returns the function names in a form that JavaScript accepts.
@@ -279,3 +280,7 @@ func (o ops) AdamW(p, m, v, q kernel.Buffer, h kernel.AdamW) {
 
 func (o ops) ToBF16(dst, src kernel.Buffer)   { o.queue.add(o.op(toBF16, dst.Len).buffers(dst, src)) }
 func (o ops) FromBF16(dst, src kernel.Buffer) { o.queue.add(o.op(fromBF16, dst.Len).buffers(dst, src)) }
+
+func (o ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	o.queue.add(o.op(dequantize, 2*dst.Len).buffers(dst, codes, levels, scales))
+}

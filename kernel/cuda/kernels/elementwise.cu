@@ -85,3 +85,9 @@ KERNEL(256, to_bf16, bf16 *dst, const float *src, i64 n) {
 KERNEL(256, from_bf16, float *dst, const bf16 *src, i64 n) {
   each(n, [=](i64 i) { return src[i]; }, [=](i64 i, bf16 v) { dst[i] = from_bits((u32)v << 16); });
 }
+
+// A word has 8 codes, and 64 elements share a scale. In each byte, the upper half comes first.
+KERNEL(256, dequantize, float *dst, const u32 *codes, const float *levels, const float *scales, i64 n) {
+  each(n, [=](i64 i) { return f32x2{levels[codes[i >> 3] >> 4 * ((i & 7) ^ 1) & 15], scales[i >> 6]}; },
+       [=](i64 i, f32x2 v) { dst[i] = v.x * v.y; });
+}

@@ -359,6 +359,10 @@ func (o ops) AdamW(p, m, v, q kernel.Buffer, h kernel.AdamW) {
 func (o ops) ToBF16(dst, src kernel.Buffer)   { o.run("to_bf16", dst, src) }
 func (o ops) FromBF16(dst, src kernel.Buffer) { o.run("from_bf16", dst, src) }
 
+func (o ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	o.run("dequantize", dst, codes, levels, scales)
+}
+
 // fused reports whether the module rounds a fused multiply-add once on this engine.
 func (n *node) fused(t testing.TB) bool {
 	t.Helper()

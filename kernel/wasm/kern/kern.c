@@ -838,3 +838,18 @@ OP(from_bf16) {
 	for (; i < r.hi - 3; i += 4) store(dst + i, wasm_i32x4_shl(wasm_u32x4_load16x4(src + i), 16), 4);
 	for (; i < r.hi; i++) dst[i] = float_of((uint32_t)src[i] << 16);
 }
+
+OP(dequantize) {
+	enum { BLOCK = 64 }; // kernel.ScaleBlock
+	const float *levels = in(arg, 4), *scales = in(arg, 6);
+	Range r = share(arg[7], 1, part, parts);
+	for (int b = r.lo; b < r.hi; b++) {
+		float *dst = out(arg, 0) + b * BLOCK;
+		const uint8_t *codes = (const uint8_t *)arg[2] + b * (BLOCK / 2);
+		V scale = splat(scales[b]);
+		for (int i = 0; i < BLOCK; i += 4, codes += 2) {
+			V v = wasm_f32x4_make(levels[codes[0] >> 4], levels[codes[0] & 15], levels[codes[1] >> 4], levels[codes[1] & 15]);
+			store(dst + i, mul(v, scale), 4);
+		}
+	}
+}

@@ -406,3 +406,10 @@ func (ops) ToBF16(dst, src kernel.Buffer) {
 func (ops) FromBF16(dst, src kernel.Buffer) {
 	unary(dst, src, func(x float64) float64 { return x })
 }
+
+func (ops) Dequantize(dst, codes, levels, scales kernel.Buffer) {
+	y, pairs := floats(dst), kernel.Bytes(ints(codes))
+	for i := range y {
+		y[i] = floats(levels)[pairs[i/2]>>(4-i%2*4)&15] * floats(scales)[i/kernel.ScaleBlock]
+	}
+}
