@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,14 +117,13 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 
 // runPass calls f to compute one pass, unless this member has no microbatches. It times the pass, and returns an error
 // if the device failed or the attempt ended meanwhile.
-func (a *attempt) runPass(kind EventKind, unit int, w *work, f func()) error {
+func (a *attempt) runPass(kind EventKind, unit int, w *work, f func() error) error {
 	e := a.e
 	if len(w.list) == 0 {
 		return a.check()
 	}
 	s := e.startSpan(kind, unit)
-	f()
-	err := e.dev.Sync()
+	err := cmp.Or(f(), e.dev.Sync())
 	w.busy += e.endSpan(s)
 	if e.checking { // extend the deadline: a slow member may be redoing all of a fast one's work
 		e.peers.Untimed()

@@ -17,7 +17,7 @@ func (a *attempt) backward(sched schedule, w *work) error {
 			return err
 		}
 		e.at(PhaseBackward, p.unit)
-		if err := a.runPass(TraceBackward, p.unit, w, func() { a.backwardStage(p.stage, w) }); err != nil {
+		if err := a.runPass(TraceBackward, p.unit, w, func() error { return a.backwardStage(p.stage, w) }); err != nil {
 			return err
 		}
 		if p.finish {
@@ -34,13 +34,24 @@ func (a *attempt) backward(sched schedule, w *work) error {
 
 // backwardStage computes a stage's gradients for each microbatch and adds them to the unit's local sum. It stops early
 // if the attempt ends.
-func (a *attempt) backwardStage(stage int, w *work) {
+func (a *attempt) backwardStage(stage int, w *work) error {
 	e := a.e
-	u := e.units[e.stages[stage].Unit]
-	if u.work.None() {
+	if stage == 0 && len(e.layout.stages[0]) == 0 && e.fused(0) == nil { // nothing needs its gradients
+		for _, m := range w.list {
+			m.skipFirst(e.dev)
+		}
+		return nil
+	}
+	if u := e.units[e.stages[stage].Unit]; u.work.None() {
 		a.beginSum(u)
 	}
-	p, ids := e.tensors(stage), e.layout.stages[stage]
+	return e.withTensors(stage, func(p []kernel.Buffer) { a.backwardAll(stage, w, p) })
+}
+
+// backwardAll runs backwardOne on each microbatch, and reports the gradients' magnitudes.
+func (a *attempt) backwardAll(stage int, w *work, p []kernel.Buffer) {
+	e := a.e
+	ids := e.layout.stages[stage]
 	maxima := e.dev.Alloc(kernel.GradientWork, kernel.F32, len(ids)*len(w.list))
 	e.dev.Zero(maxima)
 	one := func(dev kernel.Device, j int) {
@@ -86,11 +97,11 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 	maxima kernel.Buffer, number int) {
 	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
 	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
-	m.grads = zeroed(m.grads, len(ids)) // zero Buffers for frozen tensors
-	at := 0
+	m.grads = zeroed(m.grads, len(p)) // zero Buffers for frozen and base tensors
+	grads, at := m.grads[len(p)-len(ids):], 0
 	for i, t := range ids {
 		if s := u.span(t); !s.Frozen {
-			m.grads[i] = all.Slice(at, s.N)
+			grads[i] = all.Slice(at, s.N)
 			at += s.N
 		}
 	}
@@ -100,7 +111,7 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 		m.backward(dev, e.stages[stage].Layer, stage, p)
 	}
 	for i, t := range ids {
-		g := m.grads[i]
+		g := grads[i]
 		if g.None() {
 			continue
 		}
@@ -130,6 +141,16 @@ func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p
 	dev.Free(m.dy)
 	dev.Free(x)
 	m.dy = dx
+}
+
+// skipFirst frees what the backward pass of the first stage would have freed.
+func (m *microbatch) skipFirst(dev kernel.Device) {
+	if c := m.kept[0]; c != nil {
+		c.On(dev)
+		m.forget(c)
+	}
+	dev.Free(m.dy)
+	m.kept[0], m.dy = nil, kernel.Buffer{}
 }
 
 // forwardBackward computes the losses of a fused last stage into m.loss, and its gradients into m.grads.

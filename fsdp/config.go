@@ -56,6 +56,7 @@ type Config struct {
 	Start  Entry // the entry that began this member's first view; it has a Payload if the run is already under way
 	Hyper  Hyper
 	Frozen func(name string) bool // parameters that never change; nil means none
+	Base   Base                   // needed if a stage of Model has base tensors
 
 	Strategy         Strategy
 	KeepGathered     bool // keep units gathered from forward to backward (mesh.reshard: false)
@@ -139,6 +140,9 @@ type Hyper struct {
 func (c *Config) validate() error {
 	if err := model.Validate(c.Model); err != nil {
 		return err
+	}
+	if c.Base == nil && len(model.BaseTensors(c.Model)) > 0 {
+		return fmt.Errorf("fsdp: the model has base tensors, but Config.Base is nil")
 	}
 	if c.Start.View == nil {
 		return fmt.Errorf("fsdp: the first entry has no view")

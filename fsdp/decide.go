@@ -170,6 +170,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 		return d.skip(o, exps, t)
 	}
 	o.Next = nextExponents(exps, sum.Max)
+	d.Layout.guessExponents(o.Next)
 	if d.format().outgrown(exps, sum.Max) {
 		if o.Attempt >= maxRetries {
 			return nil, fmt.Errorf("fsdp: the gradients of step %d still outgrow their range after %d attempts",
@@ -310,4 +311,13 @@ func nextExponents(exps, seen []int16) []int16 {
 		}
 	}
 	return next
+}
+
+// guessExponents applies model.Param.GradientLike to the tensors that have no exponent yet.
+func (l *Layout) guessExponents(exps []int16) {
+	for _, pair := range l.like {
+		if t, other := pair[0], pair[1]; exps[t] == expZero {
+			exps[t] = exps[other]
+		}
+	}
 }

@@ -30,6 +30,7 @@
 //	deal.go            who computes which microbatches; microbatch.go loads them
 //	schedule.go        when units are gathered and released; mesh.reshard takes effect here
 //	gather.go          the all-gather, with prefetching
+//	base.go            the tensors under an adapter, which are read instead of gathered
 //	fixed.go           quantizes gradients to integers; float.go is the alternative, format.go the interface
 //	learning_rate.go   warmup and cosine decay
 //	apply.go           follows the log from one attempt to the next

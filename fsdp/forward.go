@@ -16,7 +16,8 @@ func (a *attempt) forward(sched schedule, w *work) error {
 			return err
 		}
 		e.at(PhaseForward, p.unit)
-		if err := a.runPass(TraceForward, p.unit, w, func() { a.forwardStage(p.stage, w, training) }); err != nil {
+		compute := func() error { return a.forwardStage(p.stage, w, training) }
+		if err := a.runPass(TraceForward, p.unit, w, compute); err != nil {
 			return err
 		}
 		if p.release {
@@ -28,23 +29,24 @@ func (a *attempt) forward(sched schedule, w *work) error {
 
 // forwardStage runs a stage's forward pass on each microbatch, stopping early if the attempt ends. The last stage
 // yields the losses.
-func (a *attempt) forwardStage(stage int, w *work, training bool) {
+func (a *attempt) forwardStage(stage int, w *work, training bool) error {
 	e := a.e
 	if training && e.fused(stage) != nil {
-		return
+		return nil
 	}
-	p := e.tensors(stage)
-	e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
-		if a.ctx.Err() == nil {
-			e.forwardOne(dev, stage, w.list[j], p, training)
-			if !training {
-				e.peers.Untimed()
+	return e.withTensors(stage, func(p []kernel.Buffer) {
+		e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
+			if a.ctx.Err() == nil {
+				e.forwardOne(dev, stage, w.list[j], p, training)
+				if !training {
+					e.peers.Untimed()
+				}
 			}
+		})
+		if stage == len(e.stages)-1 && a.ctx.Err() == nil {
+			w.reportLosses()
 		}
 	})
-	if stage == len(e.stages)-1 && a.ctx.Err() == nil {
-		w.reportLosses()
-	}
 }
 
 // fused returns a stage's layer if it yields the losses in the backward pass, and nil otherwise.

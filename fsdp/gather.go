@@ -236,19 +236,11 @@ func (e *Engine) release(unit int) {
 	u.full = kernel.Buffer{}
 }
 
-// tensors returns a stage's parameters as slices of its gathered unit. The result is valid until the next call.
-func (e *Engine) tensors(stage int) []kernel.Buffer {
-	u := e.units[e.stages[stage].Unit]
-	e.params = e.params[:0]
-	for _, t := range e.layout.stages[stage] {
-		s := u.span(t)
-		e.params = append(e.params, u.full.Slice(s.Off, s.N))
-	}
-	return e.params
-}
-
-// elements counts the elements of a stage's tensors. If trained is set, it skips frozen tensors.
+// elements counts the elements of a stage's tensors. If trained is set, it skips frozen and base tensors.
 func (e *Engine) elements(stage int, trained bool) (n int) {
+	if !trained {
+		n = baseElements(e.stages[stage])
+	}
 	for _, t := range e.layout.stages[stage] {
 		if s := e.units[e.stages[stage].Unit].span(t); !trained || !s.Frozen {
 			n += s.N

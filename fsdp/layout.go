@@ -22,6 +22,7 @@ type Layout struct {
 	labels  int      // labels per sample
 	uses    int      // most stages that share one tensor
 	stages  [][]int  // per stage: tensor ids
+	like    [][2]int // a tensor, and the one that its model.Param.GradientLike names
 }
 
 // Range is a piece of a unit's flat vector: N elements starting at Off. They are either all trained or all frozen.
@@ -73,6 +74,13 @@ func NewLayout(m model.Model, frozen func(name string) bool) *Layout {
 		}
 		ul.end = len(l.Ranges)
 		l.Units = append(l.Units, ul)
+	}
+	for _, u := range m.Units() {
+		for _, p := range u.Params {
+			if other, ok := ids[p.GradientLike]; ok {
+				l.like = append(l.like, [2]int{ids[p.Name], other})
+			}
+		}
 	}
 	uses := make([]int, len(l.Tensors))
 	for _, s := range m.Stages() {

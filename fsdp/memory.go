@@ -8,7 +8,7 @@ import "cmp"
 // nothing yet is assumed to get an equal share of the model and of its backups (see c.Backups).
 //
 // Activations are not included; they depend on the model and the microbatch. Neither are the gradients of additional
-// microbatches computed concurrently, whose number adapts to the available memory.
+// microbatches computed concurrently, whose number adapts to the available memory, or what c.Base keeps.
 func Need(c *Config) (rest, peak int64) {
 	l := NewLayout(c.Model, c.Frozen)
 	kept := strategies[c.Strategy]
@@ -38,6 +38,7 @@ func Need(c *Config) (rest, peak int64) {
 	if c.KeepGathered {
 		gathered = 4 * all
 	}
+	gathered += openBaseBytes(c.Model)
 	travelling := max((maxGiving+1)*width*max(root, largest), min(c.ahead(), 2*width*all))
 	gradients := 4 * (root + largest + max(root, largest)) // two units in fixed point, one stage in float32
 	sending := max((maxSending+1)*4*max(root, largest), min(c.ahead()+4*max(root, largest), 4*all))

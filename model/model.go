@@ -33,6 +33,10 @@ type Param struct {
 	Shape []int
 	Init  Init
 	Decay bool // weight decay applies; false for norms and biases
+
+	// GradientLike may name another parameter. As long as this one's gradient has been zero, it is expected to be as
+	// large as that one's. Without the hint, the step with its first nonzero gradient is computed twice.
+	GradientLike string
 }
 
 // Len returns the number of elements.
@@ -65,19 +69,43 @@ type Stage struct {
 	Unit   int      // index into Units
 	Params []string // the parameters used, all from that unit; two stages may share one (a tied head)
 	Layer  Layer
+
+	// Base lists tensors that the layer reads but that are not parameters, such as the pretrained weights under an
+	// adapter. They belong to no unit: every member has them, and they never change.
+	Base []BaseTensor
+}
+
+// BaseTensor is a tensor of a pretrained model, with the name and shape that it has in the model's files.
+type BaseTensor struct {
+	Param
+	Linear     bool // it is the weight of a linear layer in a block; the layer gets it as (outputs, inputs)
+	Transposed bool // the files have that weight as (inputs, outputs)
+}
+
+// BaseTensors returns the tensors in the Base of m's stages, each once.
+func BaseTensors(m Model) (list []BaseTensor) {
+	seen := map[string]bool{}
+	for _, st := range m.Stages() {
+		for _, t := range st.Base {
+			if !seen[t.Name] {
+				seen[t.Name], list = true, append(list, t)
+			}
+		}
+	}
+	return list
 }
 
 // Layer computes a stage for one microbatch.
 //
-// p[i] is the parameter Stage.Params[i]. x is the previous stage's output. The first stage gets the zero Buffer and
-// reads c.Input or c.Tokens instead. Forward must be a pure function of p, x and the batch, because it runs twice when
-// activations are recomputed. It returns a buffer from c.Out. The last stage returns one loss per label, and 0 for
-// ignored labels.
+// p holds the tensors of Stage.Base, if there are any, and then those of Stage.Params. x is the previous stage's
+// output. The first stage gets the zero Buffer and reads c.Input or c.Tokens instead. Forward must be a pure function
+// of p, x and the batch, because it runs twice when activations are recomputed. It returns a buffer from c.Out. The
+// last stage returns one loss per label, and 0 for ignored labels.
 //
 // Backward gets the same p and x. dy is the gradient of the summed loss with respect to Forward's output, or the zero
 // Buffer in the last stage. Backward must write every element of each dp[i], since they start undefined. It returns dx
-// from c.Out, or the zero Buffer in the first stage. For a frozen parameter, dp[i] is the zero Buffer, and c skips ops
-// that have no other output.
+// from c.Out, or the zero Buffer in the first stage. For a frozen parameter or a base tensor, dp[i] is the zero Buffer,
+// and c skips ops that have no other output.
 //
 // Neither method may change p, x or the batch. Several microbatches are computed concurrently, each with its own Ctx,
 // so a Layer must keep all its state in the Ctx.
@@ -142,6 +170,9 @@ func Describe(m Model) string {
 		if l, ok := st.Layer.(fmt.Stringer); ok {
 			fmt.Fprintf(&s, " %s", l)
 		}
+		for _, t := range st.Base {
+			fmt.Fprintf(&s, " base %s %v", t.Name, t.Shape)
+		}
 		s.WriteByte('\n')
 	}
 	return s.String()
@@ -174,6 +205,11 @@ func Validate(m Model) error {
 			if room -= p.Len(); room < 0 {
 				return fmt.Errorf("model: unit %q has more than %d parameters", u.Name, MaxElements)
 			}
+		}
+	}
+	for _, t := range BaseTensors(m) {
+		if err := t.validate(); err != nil {
+			return err
 		}
 	}
 	return validateStages(units, stages, unitOf)

@@ -130,21 +130,27 @@ func (cfg Config) draw(s model.Spec, rng *rand.Rand) *model.Batch {
 // parameters that are initialized to ones, and 0 otherwise.
 func drawParams(m model.Model, rng *rand.Rand) map[string][]float32 {
 	params := map[string][]float32{}
+	draw := func(p model.Param) {
+		mean, std := 0.0, 0.3
+		if len(p.Shape) > 1 {
+			std = 1 / math.Sqrt(float64(p.Shape[len(p.Shape)-1]))
+		}
+		if p.Init.Kind == model.Ones {
+			mean = 1
+		}
+		v := make([]float32, p.Len())
+		for i := range v {
+			v[i] = float32(mean + std*rng.NormFloat64())
+		}
+		params[p.Name] = v
+	}
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
-			mean, std := 0.0, 0.3
-			if len(p.Shape) > 1 {
-				std = 1 / math.Sqrt(float64(p.Shape[len(p.Shape)-1]))
-			}
-			if p.Init.Kind == model.Ones {
-				mean = 1
-			}
-			v := make([]float32, p.Len())
-			for i := range v {
-				v[i] = float32(mean + std*rng.NormFloat64())
-			}
-			params[p.Name] = v
+			draw(p)
 		}
+	}
+	for _, t := range model.BaseTensors(m) {
+		draw(t.Param)
 	}
 	return params
 }

@@ -28,10 +28,13 @@ func NewRunner(dev kernel.Device, m model.Model) *Runner {
 			r.grads[p.Name] = dev.Alloc(kernel.Gradients, kernel.F32, p.Len())
 		}
 	}
+	for _, t := range model.BaseTensors(m) {
+		r.params[t.Name] = dev.Alloc(kernel.Parameters, kernel.F32, t.Len())
+	}
 	return r
 }
 
-// Param returns the named parameter.
+// Param returns the named parameter or base tensor.
 func (r *Runner) Param(name string) kernel.Buffer { return r.params[name] }
 
 // Grad returns the gradient of the summed loss with respect to the named parameter. Run fills it.
@@ -172,13 +175,17 @@ func (r *Runner) again(i int, p *pass) error {
 // stageBackward adds the stage's gradients to grads: two stages may share a parameter.
 func (r *Runner) stageBackward(i int, p *pass, dy kernel.Buffer) (kernel.Buffer, error) {
 	st, x := r.m.Stages()[i], p.x[i]
-	ps, dps := r.pick(st), make([]kernel.Buffer, len(st.Params))
-	for k := range dps {
-		dps[k] = r.poisoned(ps[k].Len)
+	ps, all := r.pick(st), make([]kernel.Buffer, len(st.Base)+len(st.Params))
+	dps := all[len(st.Base):]
+	for k, name := range st.Params {
+		dps[k] = r.poisoned(r.params[name].Len)
 		defer r.dev.Free(dps[k])
 	}
+	if len(st.Base) > 0 {
+		p.ctxs[i].AllowFrozen()
+	}
 	before := r.snapshot(p.in, x, ps)
-	dx := st.Layer.Backward(p.ctxs[i], ps, dps, x, dy)
+	dx := st.Layer.Backward(p.ctxs[i], ps, all, x, dy)
 	p.ctxs[i].EndCall()
 	if err := r.dev.Sync(); err != nil {
 		return dx, err
@@ -213,10 +220,12 @@ func (r *Runner) checkGradients(st model.Stage, dps []kernel.Buffer, x, dx kerne
 	return nil
 }
 
-func (r *Runner) pick(st model.Stage) []kernel.Buffer {
-	ps := make([]kernel.Buffer, len(st.Params))
-	for i, name := range st.Params {
-		ps[i] = r.params[name]
+func (r *Runner) pick(st model.Stage) (ps []kernel.Buffer) {
+	for _, t := range st.Base {
+		ps = append(ps, r.params[t.Name])
+	}
+	for _, name := range st.Params {
+		ps = append(ps, r.params[name])
 	}
 	return ps
 }

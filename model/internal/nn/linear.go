@@ -12,6 +12,8 @@ type Linear struct {
 	Conv1D  bool
 	NoBias  bool
 
+	Adapter Adapter
+
 	weight, bias int // indices into p and dp
 }
 
@@ -38,6 +40,9 @@ func (l Linear) Forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer) {
 	if !l.NoBias {
 		c.AddRows(y, y, p[l.bias], rows, l.Out, 1)
 	}
+	if l.Adapter.Rank > 0 {
+		l.addAdapter(c, p, y, x)
+	}
 }
 
 // Backward writes the parameters' gradients, and dx unless it is the zero Buffer. dx may be x, which is read first.
@@ -57,10 +62,21 @@ func (l Linear) backward(c *model.Ctx, p, dp []kernel.Buffer, dx, dy, x kernel.B
 	if !l.NoBias {
 		c.SumRows(dp[l.bias], dy, rows, l.Out, 1)
 	}
-	if !dx.None() {
-		c.MatMul(back, dx, dy, p[l.weight], rows, l.In, l.Out, accumulate)
+	var dlow kernel.Buffer
+	if l.Adapter.Rank > 0 {
+		dlow = l.adapterGradients(c, p, dp, dy, x)
+	}
+	if dx.None() {
+		return
+	}
+	c.MatMul(back, dx, dy, p[l.weight], rows, l.In, l.Out, accumulate)
+	if l.Adapter.Rank > 0 {
+		c.MatMul(kernel.NN, dx, dlow, p[l.Adapter.A], rows, l.In, l.Adapter.Rank, true)
 	}
 }
+
+// Weight returns the index of the weight in p.
+func (l Linear) Weight() int { return l.weight }
 
 // Linears are linear layers with a common input. Their outputs share a buffer, one whole matrix after another.
 type Linears []Linear
