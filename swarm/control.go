@@ -83,6 +83,8 @@ func (n *Node) shakeHands(peer string, conn net.Conn) (hello *wire.Control, err 
 	switch m.Kind {
 	case wire.ControlDescribe:
 		return nil, n.finalReply(conn, n.answerDescribe(m))
+	case wire.ControlDaemons:
+		return nil, n.finalReply(conn, n.answerDaemons(m))
 	case wire.ControlJoin:
 		return nil, n.finalReply(conn, n.admit(peer, m))
 	case wire.ControlHello:
@@ -209,6 +211,23 @@ func (n *Node) answerDescribe(m *wire.Control) *wire.Control {
 		return refusal(why)
 	}
 	return &wire.Control{Kind: wire.ControlRun, Body: n.known.Load().run}
+}
+
+func (n *Node) answerDaemons(m *wire.Control) *wire.Control {
+	if why := n.refuseInvited(m); why != "" {
+		return refusal(why)
+	}
+	var list []Contact
+	for _, p := range n.Members() {
+		if p.Offer.Kind == "daemon" {
+			list = append(list, Contact{Peer: p.Peer, Addrs: p.Addrs})
+		}
+	}
+	body, err := wire.Marshal(list)
+	if err != nil {
+		return refusal(err.Error())
+	}
+	return &wire.Control{Kind: wire.ControlAnswer, Body: body}
 }
 
 // admit asks the log to admit a peer, or redirects it to the leader. A peer that gets no answer retries with the same

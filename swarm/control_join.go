@@ -23,12 +23,27 @@ const (
 // Describe asks a member for the run's description, which a joiner needs to build its model. A refusal is returned as a
 // *RefusedError.
 func Describe(ctx context.Context, t Transport, c Contact, runID, secret string) (run []byte, err error) {
-	m := &wire.Control{Kind: wire.ControlDescribe, Version: wire.ControlVersion, Run: runID, Secret: secret}
-	answer, err := retryUnanswered(ctx, func() (*wire.Control, error) { return request(ctx, t, c, m) })
+	return askInvited(ctx, t, c, wire.Control{Kind: wire.ControlDescribe, Run: runID, Secret: secret}, wire.ControlRun)
+}
+
+// Daemons asks a member for the run's daemons, so that a peer can fetch files from all of them before it joins.
+func Daemons(ctx context.Context, t Transport, c Contact, runID, secret string) (list []Contact, err error) {
+	m := wire.Control{Kind: wire.ControlDaemons, Run: runID, Secret: secret}
+	body, err := askInvited(ctx, t, c, m, wire.ControlAnswer)
+	if err == nil {
+		err = wire.Unmarshal(body, &list)
+	}
+	return list[:min(len(list), member.MaxMembers)], err
+}
+
+// askInvited sends a request that needs only the run's secret, and returns the body of the answer.
+func askInvited(ctx context.Context, t Transport, c Contact, m wire.Control, want wire.ControlKind) ([]byte, error) {
+	m.Version = wire.ControlVersion
+	answer, err := retryUnanswered(ctx, func() (*wire.Control, error) { return request(ctx, t, c, &m) })
 	if err != nil {
 		return nil, err
 	}
-	if answer.Kind != wire.ControlRun {
+	if answer.Kind != want {
 		return nil, unexpected(answer)
 	}
 	return answer.Body, nil

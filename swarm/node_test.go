@@ -82,6 +82,10 @@ func TestOnWaitAndDescribe(t *testing.T) {
 		if err != nil || string(run) != "description" {
 			t.Errorf("described as %q, %v", run, err)
 		}
+		daemons, err := Daemons(t.Context(), c.net.Host("stranger"), Contact{Peer: peerName(1)}, "run", "secret")
+		if err != nil || len(daemons) != 2 || daemons[0].Peer == daemons[1].Peer {
+			t.Errorf("the daemons are %v, %v", daemons, err)
+		}
 		cfg = c.config(2)
 		cfg.Contact = &Contact{Peer: peerName(1)}
 		if n, err = Start(t.Context(), cfg); err != nil {
@@ -160,6 +164,10 @@ func TestRefused(t *testing.T) {
 			_, err := Describe(t.Context(), c.net.Host("x"), Contact{Peer: peerName(0)}, bad[0], bad[1])
 			if refused := new(RefusedError); !errors.As(err, &refused) {
 				t.Errorf("Describe with %v: %v", bad, err)
+			}
+			_, err = Daemons(t.Context(), c.net.Host("x"), Contact{Peer: peerName(0)}, bad[0], bad[1])
+			if refused := new(RefusedError); !errors.As(err, &refused) {
+				t.Errorf("Daemons with %v: %v", bad, err)
 			}
 		}
 		_, err := request(t.Context(), c.net.Host("x"), Contact{Peer: peerName(0)},

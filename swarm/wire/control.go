@@ -65,6 +65,8 @@ const (
 	// ControlCarried announces a carried stream. Fields: From, To, Protocol, Peer (the origin).
 	// Answers: Accept, Refused.
 	ControlCarried ControlKind = 14
+	// ControlDaemons asks where the run's daemons are. Fields: Secret. Answers: Answer, Refused.
+	ControlDaemons ControlKind = 15
 )
 
 // Messages on a member's stream, after ControlHello.
