@@ -63,6 +63,7 @@ gpu-bundle:
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
 NEEDS_models     := reference build
+NEEDS_links      := reference
 NEEDS_wire       := bench-python
 NEEDS_mesh       := bench-python build
 NEEDS_browser    := bench-npm
@@ -73,7 +74,8 @@ measure: $(NEEDS_$(WHAT))
 ifeq ($(WHAT),numerics)
 	go test -count=1 -run '^TestNumerics$$' -v . -numerics
 else ifeq ($(WHAT),links)
-	go test -count=1 -run '^Test(SlowLink|PackingPays)$$' -timeout 3h -v ./cmd/shoal -links $(ARGS)
+	SHOAL_REFERENCE=1 go test -count=1 -run '^Test(SlowLink|PackingPays|LoRAOnSlowLink)$$' -timeout 3h -v ./cmd/shoal \
+		-links $(ARGS)
 else
 	$(call tool,measure) $(WHAT) $(if $(PAGE),-page $(PAGE)) $(ARGS)
 endif

@@ -91,7 +91,7 @@ func CheckModel(run RunFile) error {
 	if run.Model.Type == runfile.Custom {
 		return nil
 	}
-	m, err := task.BuildModel(run.Model)
+	m, err := task.BuildTrained(run)
 	if err == nil {
 		_, _, err = task.PrepareModel(m, run)
 	}
@@ -120,7 +120,7 @@ func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 
 // CheckOut checks before training that the run's model can be written to dir, which must exist.
 func CheckOut(run RunFile, dir string) error {
-	m, err := task.BuildModel(run.Model)
+	m, err := task.BuildTrained(run)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func CheckOut(run RunFile, dir string) error {
 
 // CheckPause is like Live.CheckPause, for a caller that isn't in the run.
 func CheckPause(run RunFile, dir string) error {
-	m, err := task.BuildModel(run.Model)
+	m, err := task.BuildTrained(run)
 	if err != nil {
 		return err
 	}

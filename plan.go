@@ -76,6 +76,10 @@ type Plan struct {
 	DownloadBytes   int64   `json:"download_bytes,omitempty"`   // maximum over the peers
 	DownloadSeconds float64 `json:"download_seconds,omitempty"` // for all of them; 0 if the network is left out
 
+	// With LoRA: the size of the base, and how much of it RestBytes includes. The rest is read again for each pass.
+	BaseBytes     int64 `json:"base_bytes,omitempty"`
+	BaseHeldBytes int64 `json:"base_held_bytes,omitempty"`
+
 	Backend          string   `json:"backend"`
 	Cores            int      `json:"cores"`
 	ComputeSeconds   float64  `json:"compute_seconds"` // per step, without waiting for the network
@@ -107,6 +111,9 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
+	if err := t.LoadBase(ctx, min(cfg.Memory, task.SpareMemory(1)), nil); err != nil {
+		return nil, setting.Wrap(ctx, err)
+	}
 	views := t.EqualViews(cfg.Peers)
 	f := t.Forecast(views)
 	if has := task.SpareMemory(cfg.Here); f.Need > has {
@@ -196,6 +203,7 @@ func newPlan(t *task.Task, cfg *PlanConfig, f task.Forecast) *Plan {
 		Strategy: t.Run.Mesh.Strategy, Packing: t.Run.Wire.Packing, Backups: t.Copies(cfg.Peers),
 		Peers: cfg.Peers, Here: cfg.Here, Cores: cfg.Cores,
 		RestBytes: f.Rest, NeedBytes: f.Need, LimitBytes: cfg.Memory,
+		BaseBytes: t.Base.Size(), BaseHeldBytes: t.Base.Held(),
 		StepTraffic: int64(math.Round(f.Received)), RunTraffic: int64(math.Round(f.Run)),
 		LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds(),
 	}

@@ -18,12 +18,24 @@ type Trained struct {
 }
 
 // OpenTrained opens the model in dir, and checks that it has every tensor that its config.json calls for.
-func OpenTrained(dir string) (*Trained, error) {
-	m, err := modeldir.Open(dir)
+func OpenTrained(dir string) (*Trained, error) { return trained(modeldir.Open(dir)) }
+
+// OpenWithAdapter opens the model in dir with a LoRA adapter: the folder that a run wrote, or one from peft.
+func OpenWithAdapter(dir, adapter string) (*Trained, error) {
+	return trained(modeldir.OpenWithAdapter(dir, adapter))
+}
+
+func trained(m *modeldir.Model, err error) (*Trained, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &Trained{model: m}, nil
+}
+
+// Merge writes a model and its adapter to the folder out, as one whole model. It tells notice, which may be nil, about
+// files in out that conflict with the model.
+func (t *Trained) Merge(ctx context.Context, out string, notice func(text string)) error {
+	return t.model.Merge(ctx, out, notice)
 }
 
 // Close frees the model's memory and closes its files.

@@ -23,6 +23,7 @@ type page struct {
 	Rows   []row
 	Hashes []stepHash
 	AnyBackup,
+	AnyBase bool
 	AnyRetry bool
 }
 
@@ -103,6 +104,7 @@ func (r *Report) page() *page {
 	for i := range r.Peers {
 		q := &r.Peers[i]
 		p.AnyBackup = p.AnyBackup || q.BackupBytes > 0
+		p.AnyBase = p.AnyBase || q.BaseBytes > 0
 		p.AnyRetry = p.AnyRetry || q.Retries > 0
 		row := row{
 			Peer:        q,
@@ -115,6 +117,7 @@ func (r *Report) page() *page {
 			{Name: "gradients", Class: "k2", Bytes: q.GradientBytes},
 			{Name: "optimizer", Class: "k3", Bytes: q.OptimizerBytes},
 			{Name: "backups", Class: "k4", Bytes: q.BackupBytes},
+			{Name: "base", Class: "k6", Bytes: q.BaseBytes},
 		} {
 			k.Width = 100 * share(k.Bytes, largest)
 			row.Kinds = append(row.Kinds, k)

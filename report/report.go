@@ -99,6 +99,7 @@ type Peer struct {
 	GradientBytes   int64 `json:"gradient_bytes"`
 	OptimizerBytes  int64 `json:"optimizer_bytes"`
 	BackupBytes     int64 `json:"backup_bytes"`
+	BaseBytes       int64 `json:"base_bytes"` // with LoRA: as much of the base as it kept in memory
 
 	// Peak memory. The peaks need not occur at the same time.
 	GatheredPeakBytes   int64 `json:"gathered_peak_bytes"`

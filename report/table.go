@@ -37,7 +37,7 @@ var columns = []column{
 
 // rest returns the bytes that a peer holds between steps.
 func (p *Peer) rest() int64 {
-	return p.ParameterBytes + p.GradientBytes + p.OptimizerBytes + p.BackupBytes
+	return p.ParameterBytes + p.GradientBytes + p.OptimizerBytes + p.BackupBytes + p.BaseBytes
 }
 
 // Table writes one row per peer for a terminal. It drops the less important columns until the rows fit in width.

@@ -247,6 +247,7 @@ func (d *Draft) fit(r *Run) {
 	if d.origin("train.microbatch") == fromDefault {
 		t.Microbatch = min(t.Microbatch, r.maxMicrobatch())
 	}
+	d.fitLoRA(r)
 }
 
 // divisor returns the divisor of n that is closest to the given target. On a tie it returns the larger one.

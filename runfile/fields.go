@@ -22,13 +22,14 @@ type field struct {
 	off      bool        // the key does not apply to this model type or data source
 	local    bool        // the value is specific to this machine and not part of the run
 	unquoted bool        // the value is a string, but true and false are written unquoted
+	words    bool        // the value is a set of words, which may be written as a list
 	implicit bool        // the value is left out of the canonical form; see addedLater
 }
 
 // fields lists the keys of r in the order of the documentation.
 func fields(r *Run) []field {
 	return slices.Concat([]field{name("name", &r.Name, "name of the run")},
-		modelFields(&r.Model), ropeFields(&r.Model), otherFields(r))
+		modelFields(&r.Model), ropeFields(&r.Model), loraFields(r), otherFields(r))
 }
 
 func modelFields(m *Model) []field {
@@ -295,7 +296,9 @@ func (f *field) set(text string) bool {
 	}
 	switch p := f.value.(type) {
 	case *string:
-		*p = text
+		if *p = text; f.words {
+			*p = sortWords(text)
+		}
 		for _, c := range f.choices {
 			if strings.EqualFold(c, text) {
 				*p = c

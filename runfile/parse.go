@@ -184,8 +184,8 @@ func (p *parser) rejectUnknown(section, key string, k *yaml.Node) {
 	p.fault(k.Line, "", "unknown key %s, %s has %s", short(key), where, strings.Join(keys, ", "))
 }
 
-// joinPaths turns a list of paths into a string with one path per line. It returns any other list unchanged.
-func joinPaths(list *yaml.Node) *yaml.Node {
+// joinLines turns a list of paths or words into a string with one on each line. It returns any other list unchanged.
+func joinLines(list *yaml.Node) *yaml.Node {
 	var paths []string
 	for _, item := range list.Content {
 		if item.Kind != yaml.ScalarNode || item.Anchor != "" || item.Value == "" || strings.Contains(item.Value, "\n") {
@@ -201,8 +201,8 @@ func (p *parser) value(f *field, k, v *yaml.Node) {
 	if p.rejectUnsupported(f.key, v) {
 		return
 	}
-	if f.local && v.Kind == yaml.SequenceNode {
-		v = joinPaths(v)
+	if (f.local || f.words) && v.Kind == yaml.SequenceNode {
+		v = joinLines(v)
 	}
 	switch {
 	case v.Kind == yaml.MappingNode:

@@ -11,6 +11,7 @@ type Run struct {
 	Precision  Precision  `yaml:"precision"`
 	Wire       Wire       `yaml:"wire"`
 	Checkpoint Checkpoint `yaml:"checkpoint"`
+	LoRA       LoRA       `yaml:"lora"`
 }
 
 // Custom is the value of Model.Type and Data.Source when a Go program supplies its own model and data. The other fields
@@ -167,6 +168,7 @@ func allDefaults() Run {
 		Model: Model{Type: "vit", Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10,
 			Vocab: 256, Context: 128, NormEps: 1e-5, RopeTheta: 10000, RopeScaling: "none",
 			RopeFactor: 8, RopeLowFreq: 1, RopeHighFreq: 4, RopePositions: 8192},
+		LoRA: LoRA{Alpha: 2 * defaultRank, Targets: AllLinear, Base: "bf16"},
 		Data: Data{Source: "digits", Samples: 60000, Eval: 2000, Seed: 1, Width: 16},
 		Train: Train{
 			Steps: 450, Batch: 64, Microbatch: 8, LR: 2e-3, Schedule: "cosine", Warmup: 20,

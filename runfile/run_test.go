@@ -101,6 +101,7 @@ func TestDefaultsNeverChange(t *testing.T) {
 		Model: Model{Type: "vit", Image: 28, Patch: 7, Channels: 1, Dim: 64, Depth: 12, Heads: 4, Classes: 10,
 			Vocab: 256, Context: 128, NormEps: 1e-5, RopeTheta: 10000, RopeScaling: "none",
 			RopeFactor: 8, RopeLowFreq: 1, RopeHighFreq: 4, RopePositions: 8192},
+		LoRA: LoRA{Alpha: 16, Targets: "all-linear", Base: "bf16"},
 		Data: Data{Source: "digits", Samples: 60000, Eval: 2000, Seed: 1, Width: 16},
 		Train: Train{Steps: 450, Batch: 64, Microbatch: 8, LR: 0.002, Schedule: "cosine", Warmup: 20,
 			Beta1: 0.9, Beta2: 0.95, Eps: 1e-8, WeightDecay: 0.05, Clip: 1, Seed: 1, Keep: "last"},
@@ -215,7 +216,7 @@ func TestParseErrors(t *testing.T) {
 		{"a text", "digits", "line 1: a run file has sections such as"},
 		{"unknown section", "name: a\nmodle: {}", `line 2: unknown key "modle", use model`},
 		{"foreign section", "name: a\noptimizer: {}",
-			`line 2: unknown key "optimizer", a run file has name, model, data, train, mesh, precision, wire, checkpoint`},
+			`line 2: unknown key "optimizer", a run file has name, model, lora, data, train, mesh, precision, wire,`},
 		{"unknown key", "model:\n  dim: 64\n  bias: 3", `line 3: unknown key "model.bias", model has type, from, image`},
 		{"mistyped key", "train:\n  stesp: 3", `line 2: unknown key "train.stesp", use steps`},
 		{"key of another trainer", "train: {learning-rate: 3}", `line 1: unknown key "train.learning-rate", use lr`},
@@ -314,7 +315,7 @@ func TestParseErrors(t *testing.T) {
 		{"anchor", "model: &a {dim: 3}", "line 1: model: anchors and aliases (& and *) are not allowed"},
 		{"alias", "name: &a b\nmesh: {wrap: *a}", "line 1: name: anchors"},
 		{"alias bomb", "a: &a [x,x]\nb: &b [*a,*a]\nc: [*b,*b]",
-			`line 1: this is not a run file: it has the keys "a", "b", "c" instead of name, model, data`},
+			`line 1: this is not a run file: it has the keys "a", "b", "c" instead of name, model, lora, data`},
 		{"tag", "name: !!str x", "line 1: name: tags (!) are not allowed"},
 		{"two documents", "name: a\n---\nname: b", "line 2: a second document begins, only one is allowed"},
 		{"broken second document", "name: a\n---\n[",
@@ -347,7 +348,7 @@ func TestParseErrors(t *testing.T) {
 		{"notebook", `{"cells": [], "metadata": {}, "nbformat": 4}`,
 			`line 1: this is not a run file: it has the keys "cells", "metadata", "nbformat" instead of name, model`},
 		{"text to train on", "First Citizen:\nBefore we proceed, hear me speak.\n\nAll:\nSpeak.\n",
-			"this is not a run file: it has none of name, model, data"},
+			"this is not a run file: it has none of name, model, lora, data"},
 		{"packed file", "\x1f\x8b\x08\x00abc", "this is not a run file: it isn't text"},
 		{"zero byte", "\x00", "it isn't text"},
 		{"bad UTF-8", "name: a\n# Gr\xf6\xdfe\n", "line 2: this isn't UTF-8, save the file in that encoding"},
@@ -567,7 +568,7 @@ func runUsing(i int) (*Run, *field) {
 		r := Default()
 		r.SetSource(source)
 		if r.SetModel(kind); r.Model.Llama() {
-			r.Model.RopeScaling = "llama3"
+			r.Model.RopeScaling, r.LoRA.Rank = "llama3", 8
 		}
 		if f := &fields(&r)[i]; !f.off {
 			return &r, f

@@ -66,6 +66,13 @@ var synonyms = map[string]string{
 	"eval_steps":                  "train.eval_every",
 	"eval_interval":               "train.eval_every",
 	"load_best_model_at_end":      "train.keep",
+	"r":                           "lora.rank",
+	"lora_r":                      "lora.rank",
+	"lora_rank":                   "lora.rank",
+	"lora_alpha":                  "lora.alpha",
+	"target_modules":              "lora.targets",
+	"lora_target_modules":         "lora.targets",
+	"load_in_4bit":                "lora.base",
 	"dataset":                     "data.source",
 	"data_dir":                    "data.path",
 	"data_path":                   "data.path",
@@ -82,7 +89,7 @@ func SuggestKey(section, typed string) string {
 		for _, at := range []string{section + ".", ""} {
 			keys := map[string]string{}
 			for name, key := range synonyms {
-				if strings.HasPrefix(key, at) {
+				if strings.HasPrefix(key, at) && (wrong == 0 || len(name) > 1) { // any letter resembles any other
 					keys[name] = key
 				}
 			}

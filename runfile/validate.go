@@ -73,6 +73,9 @@ func (r *Run) kindOf(key string) string {
 	if strings.HasPrefix(key, "data.") {
 		return "data.source " + r.Data.Source
 	}
+	if r.Model.Language() && strings.HasPrefix(key, "lora.") {
+		return "lora.rank 0"
+	}
 	if r.Model.Llama() && strings.HasPrefix(key, "model.rope_") {
 		return "model.rope_scaling " + r.Model.RopeScaling
 	}
@@ -185,6 +188,8 @@ func (r *Run) conflicts() (faults Faults) {
 			"has no meaning with schedule " + t.Schedule + ", leave it out"},
 		{r.Precision.Exact && r.Precision.Compute != "float32", "precision.compute",
 			r.Precision.Compute + " changes the result, because only GPUs use it: set exact: false as well"},
+		{r.LoRA.On() && r.Precision.Params != "fp32", "precision.params",
+			"adapters need fp32, because bf16 would round their updates away; lora.base sets the model's format"},
 		{t.Warmup > t.Steps, "train.warmup", fmt.Sprintf("%d is more than train.steps, %d", t.Warmup, t.Steps)},
 		{t.EvalEvery > 0 && !custom && d.Eval == 0, "train.eval_every", "needs held-out samples, but data.eval is 0"},
 		{t.Keep == "best" && t.EvalEvery == 0, "train.keep", "best needs evaluations to compare: set train.eval_every"},

@@ -107,10 +107,12 @@ func (n *network) written() error {
 	if c.Out == "" || n.peers[0].report != nil {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(c.Out, "config.json")); err == nil {
-		return nil
+	for _, name := range []string{"config.json", "adapter_config.json"} {
+		if _, err := os.Stat(filepath.Join(c.Out, name)); err == nil {
+			return nil
+		}
 	}
-	if parts, err := filepath.Glob(filepath.Join(c.Out, "model.safetensors.part*")); err == nil { // left by a kill
+	if parts, err := filepath.Glob(filepath.Join(c.Out, "*model.safetensors.part*")); err == nil { // left by a kill
 		for _, part := range parts {
 			os.Remove(part)
 		}

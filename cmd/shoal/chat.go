@@ -26,6 +26,7 @@ const maxPrompt = 4 << 20
 func (a *app) chatCommand() *cobra.Command {
 	c := conversation{app: a, sampling: shoal.Sampling{Tokens: answerTokens, Seed: 1}}
 	var system string
+	var paths modelPaths
 	cmd := &cobra.Command{
 		Use:        "chat DIR",
 		SuggestFor: []string{"ask", "talk", "prompt"},
@@ -36,10 +37,11 @@ func (a *app) chatCommand() *cobra.Command {
 			"each line instead of answering it.",
 		Example: "  shoal chat tuned/\n" +
 			"  shoal chat tuned/ --prompt 'What is a shoal?'\n" +
+			"  shoal chat smol/ --adapter tuned/\n" +
 			"  shoal chat tuned/ --no-history < questions.txt",
 		Args: takes(1, "the folder of a model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.open(args[0]); err != nil {
+			if err := c.open(paths); err != nil {
 				return err
 			}
 			defer c.model.Close()
@@ -60,13 +62,14 @@ func (a *app) chatCommand() *cobra.Command {
 	f.StringVar(&system, "system", "", "system text (default: the one that the training chats shared)")
 	f.BoolVar(&c.noHistory, "no-history", false, "start a new chat for each line")
 	samplingFlags(f, &c.sampling)
+	paths.addAdapterFlag(cmd)
 	return cmd
 }
 
-// promptLoop lets the user try the model in dir until the input ends.
-func (a *app) promptLoop(ctx context.Context, dir string) error {
+// promptLoop lets the user try a model until the input ends.
+func (a *app) promptLoop(ctx context.Context, paths modelPaths) error {
 	c := conversation{app: a, sampling: shoal.Sampling{Tokens: answerTokens}}
-	if err := c.open(dir); err != nil {
+	if err := c.open(paths); err != nil {
 		return err
 	}
 	defer c.model.Close()
@@ -87,11 +90,11 @@ type conversation struct {
 	history   []shoal.Message // without the system prompt
 }
 
-func (c *conversation) open(dir string) (err error) {
+func (c *conversation) open(paths modelPaths) (err error) {
 	if err := c.sampling.Check(); err != nil {
 		return err
 	}
-	if c.model, err = openTrained(dir); err != nil {
+	if c.model, err = paths.open(); err != nil {
 		return err
 	}
 	c.system = c.model.System()
@@ -100,7 +103,7 @@ func (c *conversation) open(dir string) (err error) {
 	}
 	if err != nil {
 		c.model.Close()
-		return wrongInput{fmt.Errorf("%s: %w", dir, err)}
+		return wrongInput{fmt.Errorf("%s: %w", paths.dir, err)}
 	}
 	return nil
 }

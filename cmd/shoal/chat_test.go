@@ -203,7 +203,7 @@ func TestPromptLoopIsInterruptible(t *testing.T) {
 	defer w.Close()
 	go func() { io.WriteString(w, "no newline yet"); cancel() }()
 	a := &app{stdin: r, stdout: io.Discard, stderr: io.Discard}
-	if err := a.promptLoop(ctx, filepath.Join(release1, "gpt-model")); err != context.Canceled {
+	if err := a.promptLoop(ctx, modelPaths{dir: filepath.Join(release1, "gpt-model")}); err != context.Canceled {
 		t.Errorf("the loop ended with %v", err)
 	}
 }

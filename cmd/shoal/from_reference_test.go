@@ -90,7 +90,7 @@ func readSample(t *testing.T, set shoal.Dataset, i int) tokenSample {
 }
 
 // rightAnswers asks a model n questions about ships and ports that are not in the training data.
-func rightAnswers(t *testing.T, dir string, n int) (right int) {
+func rightAnswers(t *testing.T, dir string, n int, flags ...string) (right int) {
 	t.Helper()
 	lines, err := os.ReadFile("../../examples/log-held.jsonl")
 	if err != nil {
@@ -102,8 +102,8 @@ func rightAnswers(t *testing.T, dir string, n int) (right int) {
 			t.Fatal(err)
 		}
 		m := chat.Messages
-		code, answer, stderr := command(t, "chat", dir, "--system", m[0].Content, "--prompt", m[1].Content,
-			"--temperature", "0", "--tokens", "64")
+		code, answer, stderr := command(t, append([]string{"chat", dir, "--system", m[0].Content,
+			"--prompt", m[1].Content, "--temperature", "0", "--tokens", "64"}, flags...)...)
 		if code != exitOK {
 			t.Fatalf("exit code %d, %s", code, stderr)
 		}

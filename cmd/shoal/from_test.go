@@ -123,8 +123,8 @@ func TestFromRelease1(t *testing.T) {
 
 // oneHashFrom fine-tunes a model on chats for four steps, with several meshes. Only the first peer has any file.
 // Beside a tab, the daemons are slowed by the given factor, or they might take all four microbatches.
-func oneHashFrom(t *testing.T, parent string, slow float64) {
-	run := initFrom(t, parent, "--data", logChats, "--steps", "4")
+func oneHashFrom(t *testing.T, parent string, slow float64, flags ...string) {
+	run := initFrom(t, parent, append(flags, "--data", logChats, "--steps", "4")...)
 	run.Data.Eval, run.Mesh.Standby = 3, "never"
 	want := ""
 	for _, c := range []struct {
@@ -153,6 +153,11 @@ func oneHashFrom(t *testing.T, parent string, slow float64) {
 				t.Errorf("%d peers are left, want %d", len(r.Peers), left)
 			}
 			checkTabs(t, r, c.cfg.Browsers)
+			for _, p := range r.Peers {
+				if p.BaseBytes != r.Peers[0].BaseBytes || run.LoRA.On() != (p.BaseBytes > 0) {
+					t.Errorf("a %s keeps %d bytes of the base, and rank 0 %d", p.Kind, p.BaseBytes, r.Peers[0].BaseBytes)
+				}
+			}
 		})
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 // pathFlags are the flags that name files or folders, in every command.
 var pathFlags = []string{
-	"cache", "checkpoint", "data", "dist", "from", "heir", "identity", "out", "plan", "profile", "report", "run",
-	"tensorboard",
+	"adapter", "cache", "checkpoint", "data", "dist", "from", "heir", "identity", "out", "plan", "profile", "report",
+	"run", "tensorboard",
 }
 
 // tilde matches a leading ~ in a path, with an optional source prefix as in --data.

@@ -150,7 +150,7 @@ func (a *app) root() *cobra.Command {
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
 	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
-		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.tokensCommand(), a.checkpointCommand(),
+		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.benchCommand(), a.tabCommand(), &cobra.Command{
 			Use:   "version",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
+	"shoal/internal/pretrained"
 )
 
 // noOut is the value of --out that discards the trained model.
@@ -121,8 +123,25 @@ func folderName(run string) string {
 	return name
 }
 
+// resultIn returns the model that a run has written to dir. An adapter comes with its base, if this machine has it.
+func resultIn(dir string, cfg *shoal.Config) modelPaths {
+	if !pretrained.IsAdapter(os.DirFS(dir)) {
+		return modelPaths{dir: dir}
+	}
+	if cfg.RunFile != nil {
+		return modelPaths{cfg.RunFile.Model.From, dir}
+	}
+	return modelPaths{cfg.From, dir}
+}
+
 // printModel prints the model's folder and a command to try it. data is that command's --data value, or empty.
-func printModel(w io.Writer, dir, data string) {
+func printModel(w io.Writer, paths modelPaths, data string) {
+	dir := paths.dir
+	if paths.adapter != "" {
+		fmt.Fprintf(w, "adapter     %s\ntry it      %s\n", paths.adapter,
+			commandLine(invoked(), "chat", cmp.Or(dir, "BASE-FOLDER"), "--adapter", paths.adapter))
+		return
+	}
 	t, err := shoal.OpenTrained(dir)
 	if err != nil {
 		return // Run has already reported the problem

@@ -36,7 +36,7 @@ type nodeFlags struct {
 	lan              string
 	plan             *shoal.Plan             // read from --plan, or nil
 	resumeCommand    func(dir string) string // returns the command that resumes from a checkpoint
-	modelDir         string                  // set when the run has written its model
+	model            modelPaths              // set when the run has written its model
 }
 
 // kernelUsage is the help text of --kernel in every command.
@@ -194,8 +194,8 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	comparePlan(r, n.plan)
 	failed := err
 	if err = errors.Join(err, a.finish(r, n.report, n.json)); kept.dir != "" || failed == nil && cfg.Out != "" {
-		n.modelDir = cmp.Or(kept.dir, cfg.Out)
-		printModel(a.progressTo(n.json), n.modelDir, dataFlag(&cfg))
+		n.model = resultIn(cmp.Or(kept.dir, cfg.Out), &cfg)
+		printModel(a.progressTo(n.json), n.model, dataFlag(&cfg))
 	}
 	if site != nil {
 		site.Linger(ctx) // let open pages see that the run is over

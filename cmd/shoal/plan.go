@@ -85,7 +85,12 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	row := func(name, value, note string) {
 		fmt.Fprintln(&b, strings.TrimRight(fmt.Sprintf("%-23s %14s  %s", name, value, note), " "))
 	}
-	row("parameters", report.Count(p.ModelParameters), "")
+	if p.BaseBytes == 0 {
+		row("parameters", report.Count(p.ModelParameters), "")
+	} else {
+		row("parameters", report.Count(p.ModelParameters), "in the adapters")
+		row("base", report.Bytes(p.BaseBytes), basePlace(p))
+	}
 	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
 	row("memory in a step", report.Bytes(p.PeakBytes),
 		"per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes, setting.MinMemory)))
@@ -125,6 +130,14 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return unlessGone(err)
+}
+
+// basePlace says where a peer keeps the base of a LoRA run.
+func basePlace(p *shoal.Plan) string {
+	if rest := p.BaseBytes - p.BaseHeldBytes; rest > 0 {
+		return report.Bytes(rest) + " don't fit: read from disk"
+	}
+	return "on each peer, in memory"
 }
 
 // seconds formats a duration for display.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/runfile"
 )
@@ -25,10 +26,12 @@ func (a *app) initCommand() *cobra.Command {
 		Short:      "Print a run file with a comment on every key",
 		Long: "Print a run file with a comment on every key. Use it as it is, or edit it first.\n" +
 			"With --data, the run file is set up to train on that data. With --from, it\n" +
-			"fine-tunes that model instead of starting from scratch.",
+			"fine-tunes that model instead of starting from scratch. With --lora or --qlora,\n" +
+			"it trains only small adapters, which need far less memory and network.",
 		Example: "  shoal init > run.yaml\n" +
 			"  shoal init --data my.txt > run.yaml\n" +
 			"  shoal init --from smol --data chat:examples/log.jsonl > tune.yaml\n" +
+			"  shoal init --from smol --data chat:examples/log.jsonl --lora > tune.yaml\n" +
 			"  shoal init --model gpt > run.yaml     # pass --data to up or testnet later",
 		Args: takes(0, ""),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -174,6 +177,8 @@ type overrides struct {
 	data *[]string              // the values of --data; nil if the command has no such flag
 	from *string                // the same for --from
 	cmd  *cobra.Command
+
+	lora, qlora bool
 }
 
 // override adds a flag that sets a key of the run file.
@@ -187,10 +192,26 @@ func override[T any](o *overrides, name, key, help string, register func(name st
 	})
 }
 
-// overrideFrom adds the flag that sets model.from.
+// overrideFrom adds the flags that set model.from and say how that model is fine-tuned.
 func overrideFrom(o *overrides) {
 	o.from = o.cmd.Flags().String("from", "", "`folder` of the model to start from, overriding model.from: "+
 		"a Hugging Face model, or a model or checkpoint that shoal wrote")
+	o.cmd.Flags().BoolVar(&o.lora, "lora", false, "train LoRA adapters and leave the model in --from as it is")
+	o.cmd.Flags().BoolVar(&o.qlora, "qlora", false, "like --lora, but keep the model in 4 bits")
+}
+
+// applyLoRA applies --lora and --qlora.
+func (o *overrides) applyLoRA(d *runfile.Draft) error {
+	if !o.lora && !o.qlora {
+		return nil
+	}
+	if d.From() == "" {
+		return wrongInput{task.ErrNoBase}
+	}
+	if d.UseLoRA(); o.qlora {
+		d.Set("lora.base", "nf4")
+	}
+	return nil
 }
 
 func addOverrides(cmd *cobra.Command) *overrides {
@@ -230,6 +251,9 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	}
 	for _, set := range o.set {
 		set(d)
+	}
+	if err := o.applyLoRA(d); err != nil {
+		return nil, err
 	}
 	if d.From() != "" {
 		if err := shoal.FineTune(o.cmd.Context(), d); err != nil {

@@ -186,7 +186,8 @@ func (a *app) testnetCommand() *cobra.Command {
 		comparePlan(r, planned)
 		failed := err
 		if err = errors.Join(err, a.finish(r, report, asJSON)); failed == nil && cfg.Out != "" {
-			printModel(a.progressTo(asJSON), cfg.Out, dataFlag(&shoal.Config{RunFile: cfg.RunFile}))
+			first := &shoal.Config{RunFile: cfg.RunFile}
+			printModel(a.progressTo(asJSON), resultIn(cfg.Out, first), dataFlag(first))
 		}
 		return err
 	}

@@ -36,7 +36,7 @@ func (a *app) trainCommand() *cobra.Command {
 			"can edit and start with `shoal up`. Others can help through the printed link.",
 		Example: "  shoal train my-notes.txt\n" +
 			"  shoal train my-texts/ --steps 10000\n" +
-			"  shoal train my-chats.jsonl --from smol --out tuned/",
+			"  shoal train my-chats.jsonl --from smol --lora --out tuned/",
 		Args: takesData,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := n.config(a)
@@ -95,11 +95,11 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 	n.resumeCommand = func(dir string) string {
 		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir)
 	}
-	if err := a.node(ctx, n, cfg); err != nil || n.json || n.modelDir == "" || !writesText(n.modelDir) {
+	if err := a.node(ctx, n, cfg); err != nil || n.json || n.model.dir == "" || !writesText(n.model) {
 		return err
 	}
 	fmt.Fprintln(out)
-	return a.promptLoop(ctx, n.modelDir)
+	return a.promptLoop(ctx, n.model)
 }
 
 func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
@@ -168,9 +168,9 @@ func saveRunFile(r *shoal.RunFile) (path string, err error) {
 	}
 }
 
-// writesText reports whether dir holds a model that can answer a prompt.
-func writesText(dir string) bool {
-	t, err := shoal.OpenTrained(dir)
+// writesText reports whether a model can answer a prompt.
+func writesText(paths modelPaths) bool {
+	t, err := paths.open()
 	if err != nil {
 		return false
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -14,15 +15,35 @@ import (
 	"shoal"
 )
 
-// openTrained opens the model in dir. If dir is a checkpoint folder, the error says what to do instead.
-func openTrained(dir string) (*shoal.Trained, error) {
-	t, err := shoal.OpenTrained(dir)
+// modelPaths names the folder of a model, and that of its adapter if it has one.
+type modelPaths struct{ dir, adapter string }
+
+// addAdapterFlag adds --adapter to a command whose argument is the model's folder.
+func (p *modelPaths) addAdapterFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.adapter, "adapter", "", "`folder` of a LoRA adapter for the model (default: none)")
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if p.dir = args[0]; p.adapter == "" && cmd.Flags().Changed("adapter") {
+			return wrongInput{errors.New("--adapter: the folder's name is empty, give one or leave the flag out")}
+		}
+		return nil
+	}
+}
+
+// open opens the model. If a folder holds checkpoints instead, the error says what to do.
+func (p modelPaths) open() (t *shoal.Trained, err error) {
+	if p.adapter == "" {
+		t, err = shoal.OpenTrained(p.dir)
+	} else {
+		t, err = shoal.OpenWithAdapter(p.dir, p.adapter)
+	}
 	if err == nil {
 		return t, nil
 	}
-	if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
-		err = fmt.Errorf("%s has checkpoints: "+
-			"`shoal checkpoint export %[1]s --out my-model/` writes the model of the newest one", dir)
+	for _, dir := range []string{p.dir, p.adapter} {
+		if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
+			err = fmt.Errorf("%s has checkpoints: "+
+				"`shoal checkpoint export %[1]s --out my-model/` writes the model of the newest one", dir)
+		}
 	}
 	return nil, wrongInput{err}
 }
@@ -56,6 +77,7 @@ func endLine(w io.Writer, err error) error {
 
 func (a *app) sampleCommand() *cobra.Command {
 	s := defaultSampling
+	var paths modelPaths
 	cmd := &cobra.Command{
 		Use:        "sample DIR",
 		SuggestFor: []string{"generate", "complete", "infer", "predict"},
@@ -64,8 +86,8 @@ func (a *app) sampleCommand() *cobra.Command {
 			"from Hugging Face. The same seed gives the same text.",
 		Example: "  shoal sample my-model/ --prompt 'To be' --tokens 200",
 		Args:    takes(1, "the folder of a trained model"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			t, err := openTrained(args[0])
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			t, err := paths.open()
 			if err != nil {
 				return err
 			}
@@ -79,6 +101,7 @@ func (a *app) sampleCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&s.Prompt, "prompt", "", "text to continue (default: the beginning of a line or text)")
 	samplingFlags(cmd.Flags(), &s)
+	paths.addAdapterFlag(cmd)
 	return cmd
 }
 
@@ -86,6 +109,7 @@ func (a *app) evalCommand() *cobra.Command {
 	var cfg shoal.Config
 	var files []string
 	var other bool
+	var paths modelPaths
 	cmd := &cobra.Command{
 		Use:        "eval DIR",
 		SuggestFor: []string{"evaluate", "validate", "score"},
@@ -93,8 +117,8 @@ func (a *app) evalCommand() *cobra.Command {
 		Example: "  shoal eval my-model/ --data text:FILE\n" +
 			"  shoal eval my-model/ --data text:ANOTHER --other-data",
 		Args: takes(1, "the folder of a trained model"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			t, err := openTrained(args[0])
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			t, err := paths.open()
 			if err != nil {
 				return err
 			}
@@ -118,5 +142,6 @@ func (a *app) evalCommand() *cobra.Command {
 	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
 	cmd.Flags().StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	cmd.Flags().StringVar(&cfg.Device, "device", "", deviceUsage)
+	paths.addAdapterFlag(cmd)
 	return cmd
 }

@@ -91,9 +91,8 @@ func checkInTransformers(t *testing.T, cases ...folderCase) {
 		if err := results.Decode(&theirs); err != nil {
 			t.Fatal(err)
 		}
-		dir, loss := args[2*i], math.NaN()
-		_, number, _ := strings.Cut(shoalOut(t, "eval", dir, "--data", c.data, "--other-data"), ", loss ")
-		fmt.Sscan(number, &loss)
+		dir := args[2*i]
+		loss := evalLoss(t, dir, "--data", c.data, "--other-data")
 		t.Logf("%s: loss %.4f; transformers: %+v", c.name, loss, theirs)
 		if !(math.Abs(loss-theirs.Loss) < 2e-4) || len(theirs.Warnings) > 0 || theirs.DType != "torch.float32" {
 			t.Errorf("%s: transformers disagrees or complains", c.name)

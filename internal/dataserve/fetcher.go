@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,7 @@ type Config struct {
 	Heard func(peer string)
 
 	Folder string // folder of the disk cache; "" means no disk cache
-	Disk   int64  // size of the disk cache in bytes; default 4 GiB
+	Disk   int64  // size of the disk cache in bytes; default 4 GiB; a model's size is added
 	Memory int    // size of the memory cache in 1 MiB chunks; default 64, at least 8
 	// timeout for a dial, a reply or 64 KiB of a chunk (a whole chunk gets four times as long); default 10 s
 	Wait   time.Duration
@@ -81,6 +82,7 @@ type Fetcher struct {
 	memory         *memory
 	disk           *disk // nil: none
 	sent, received atomic.Int64
+	fetched        atomic.Int64 // bytes of verified chunks
 
 	ctx   context.Context // for all fetches; cancelled by Stop
 	stop  context.CancelCauseFunc
@@ -119,6 +121,9 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	f := &Fetcher{cfg: cfg, protocol: protocolFor(id), total: total, change: make(chan struct{}),
 		holders: map[string]*holder{}, calls: map[int]*call{}}
 	if cfg.Folder != "" {
+		if id.Kind == data.ModelKind { // a model always fits, and data never evicts it
+			cfg.Folder, cfg.Disk = filepath.Join(cfg.Folder, "models"), cfg.Disk+int64(total)*data.ChunkSize*8/7
+		}
 		if f.disk, err = openDisk(cfg.Folder, cfg.Disk, cfg.Log); err != nil {
 			return nil, err
 		}
@@ -235,6 +240,9 @@ func (f *Fetcher) answer(i int, c *call) {
 	if c.err == nil {
 		f.memory.put(i, c.b)
 	}
+	if fetched {
+		f.fetched.Add(int64(len(c.b)))
+	}
 	f.missing.got(i)
 	f.mu.Lock()
 	delete(f.calls, i)
@@ -320,6 +328,9 @@ func (h held) Chunk(_ context.Context, i int) ([]byte, error) {
 
 // Stats returns the bytes sent and received so far.
 func (f *Fetcher) Stats() Stats { return Stats{f.sent.Load(), f.received.Load()} }
+
+// Fetched returns the bytes of the chunks that have come from other peers, without the messages around them.
+func (f *Fetcher) Fetched() int64 { return f.fetched.Load() }
 
 // Stop makes all current and future fetches fail with cause. Cached chunks can still be read.
 func (f *Fetcher) Stop(cause error) { f.stop(cause) }

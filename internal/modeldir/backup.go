@@ -18,14 +18,14 @@ var vocabularies = []string{"vocab.json", "merges.txt", "tokenizer.model"}
 // of them. A model that has no tokenizer keeps the one that the user put there. old is dir's config.json.
 func (w *Writer) backUp(dir string, old Config) error {
 	files := w.companions.files
-	for _, name := range append([]string{pretrained.WeightsFile}, pretrained.CompanionFiles...) {
+	for _, name := range slices.Concat(weightFiles, folderFiles) {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || old.owns(name) {
 			continue
 		}
 		switch {
 		case files[name] != nil && hasContent(path, files[name]):
-		case files[name] != nil, name == pretrained.WeightsFile, old.foreign(),
+		case files[name] != nil, slices.Contains(weightFiles, name), name == pretrained.AdapterConfigFile, old.foreign(),
 			files[pretrained.TokenizerFile] != nil && !slices.Contains(vocabularies, name):
 			backup := backupPath(path)
 			if err := durable.Rename(path, backup); err != nil {
@@ -49,7 +49,7 @@ func (w *Writer) notice(text string) {
 // owns reports whether Shoal wrote the named file of c's folder.
 func (c Config) owns(name string) bool {
 	return c.RunFile != "" &&
-		(name == pretrained.ConfigFile || name == pretrained.WeightsFile || slices.Contains(c.Files, name))
+		(name == c.layout.config || name == c.layout.weights || slices.Contains(c.Files, name))
 }
 
 // foreign reports whether c describes a model that Shoal didn't write.

@@ -32,7 +32,8 @@ func Check(dir string, t *task.Task) error {
 	for _, content := range c.files {
 		need += int64(len(content))
 	}
-	if err = checkNames(dir, slices.Sorted(maps.Keys(c.files))); err == nil {
+	names := append(slices.Sorted(maps.Keys(c.files)), c.layout.weights, c.layout.config)
+	if err = checkNames(dir, names); err == nil {
 		err = cmp.Or(checkReplaceable(dir, t.Parent), checkRoom(dir, "the model", need))
 	}
 	if err != nil {
@@ -42,8 +43,8 @@ func Check(dir string, t *task.Task) error {
 }
 
 // checkNames checks that only regular files have the names of the model's files, and removes stale temporary files.
-func checkNames(dir string, companions []string) error {
-	for _, name := range append(companions, pretrained.WeightsFile, pretrained.ConfigFile) {
+func checkNames(dir string, names []string) error {
+	for _, name := range names {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is not a file, but the model's %s goes there: choose another folder", path, name)
@@ -60,8 +61,7 @@ func checkReplaceable(dir string, parent fs.FS) error {
 	if holdsParent(dir, parent) {
 		return fmt.Errorf("%s holds the model that the run starts from: choose another folder", dir)
 	}
-	old, _ := readConfig(dir) // most folders are new
-	if parent != nil && old.foreign() {
+	if parent != nil && previous(dir).foreign() {
 		return fmt.Errorf("%s holds a model that Shoal didn't write: choose another folder", dir)
 	}
 	return nil

@@ -10,21 +10,26 @@ import (
 	"shoal/internal/data"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
+	"shoal/model"
 )
 
 // companions are the files of a model's folder besides the weights.
 type companions struct {
+	layout layout
 	config object            // lacks the run id and the state hash
-	files  map[string][]byte // the other files, with names from pretrained.CompanionFiles
+	files  map[string][]byte // the other files, with names from folderFiles
 }
 
 // newCompanions takes the parent's files, if there is a parent, and adapts them to what the run trains.
 func newCompanions(t *task.Task) (*companions, error) {
-	c := &companions{config: describe(t), files: map[string][]byte{}}
+	c := &companions{layout: wholeLayout, config: describe(t), files: map[string][]byte{}}
 	if err := c.fill(t); err != nil {
 		return nil, fmt.Errorf("the model to start from: %w", err)
 	}
 	delete(c.files, pretrained.ConfigFile)
+	if len(model.BaseTensors(t.Model)) > 0 {
+		c.describeAdapter(t)
+	}
 	if len(c.files) > 0 {
 		c.config["shoal_files"] = slices.Sorted(maps.Keys(c.files))
 	}
@@ -54,6 +59,13 @@ func (c *companions) fill(t *task.Task) (err error) {
 		return c.describeChat(id.Chat)
 	}
 	return nil
+}
+
+// describeAdapter turns the folder into an adapter's. It keeps the tokenizer, which may have a new chat template.
+func (c *companions) describeAdapter(t *task.Task) {
+	base := cmp.Or(t.Origin, &data.Parent{}) // there is none if the folder is only being checked
+	c.layout, c.config["shoal_base"] = adapterLayout, base
+	c.files[pretrained.AdapterConfigFile] = object(pretrained.DescribeAdapter(t.Run, base.Name)).encode()
 }
 
 // set changes keys of a JSON file, which it creates if needed.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"shoal/internal/data"
@@ -15,22 +16,48 @@ import (
 	"shoal/runfile"
 )
 
+// A layout names the two files that differ between the folders of a whole model and of an adapter.
+type layout struct{ weights, config string }
+
+var (
+	wholeLayout   = layout{pretrained.WeightsFile, pretrained.ConfigFile}
+	adapterLayout = layout{pretrained.AdapterWeightsFile, pretrained.RecordFile}
+
+	// folderFiles lists the files of both layouts besides the weights. The two configurations come first.
+	folderFiles = slices.Concat([]string{adapterLayout.config}, pretrained.CompanionFiles,
+		[]string{pretrained.AdapterConfigFile})
+	weightFiles = []string{wholeLayout.weights, adapterLayout.weights}
+)
+
 // Config holds the keys of config.json that say where a model came from. Only Shoal's folders have a RunFile.
 type Config struct {
 	ModelType  string         `json:"model_type"`
 	RunFile    string         `json:"shoal_run_file"`
+	RunID      string         `json:"shoal_run_id"`
 	StateHash  string         `json:"shoal_state_hash"`
 	Data       *data.Identity `json:"shoal_data"` // the files it was trained on
 	ByteTokens bool           `json:"shoal_byte_tokens"`
 	Files      []string       `json:"shoal_files"` // the companions that Shoal wrote, and so may replace
+	Base       *data.Parent   `json:"shoal_base"`  // the model that an adapter was trained on
+
+	layout layout
 }
 
-func readConfig(dir string) (c Config, err error) {
-	content, err := os.ReadFile(filepath.Join(dir, pretrained.ConfigFile))
-	if err == nil {
+func (l layout) readConfig(dir string) (c Config, err error) {
+	content, err := os.ReadFile(filepath.Join(dir, l.config))
+	if c.layout = l; err == nil {
 		err = json.Unmarshal(text.UTF8(content), &c)
 	}
 	return c, err
+}
+
+// previous describes the model or adapter that is in dir already. Most folders are new, so it ignores errors.
+func previous(dir string) Config {
+	c, _ := wholeLayout.readConfig(dir)
+	if c.ModelType == "" {
+		c, _ = adapterLayout.readConfig(dir)
+	}
+	return c
 }
 
 // An object is the content of a JSON file.

@@ -42,7 +42,12 @@ func TestModelConfig(t *testing.T) {
 
 // A base model's chat template may use a different end token from the one named in the model's files.
 func TestNewEndToken(t *testing.T) {
+	m, err := task.BuildModel(tasktest.TinyLlama)
+	if err != nil {
+		t.Fatal(err)
+	}
 	c, err := newCompanions(&task.Task{
+		Model:    m,
 		Run:      runfile.Run{Model: runfile.Model{Type: "llama", Heads: 1}},
 		Manifest: &data.Manifest{Identity: data.Identity{Chat: &data.Chat{EndID: 2, EndToken: "<end>"}}},
 		Parent: fstest.MapFS{

@@ -8,6 +8,7 @@
 //	writer.go      writing the model at the end of a run
 //	export.go      writing the model of a checkpoint
 //	model.go       opening a folder and verifying its state hash
+//	adapter.go     opening it with an adapter; merge.go adds the adapter to the weights
 //	evaluate.go    evaluating the model
 //	sample.go      continuing a text
 //	chat.go        answering in a chat

@@ -12,6 +12,7 @@ import (
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel"
+	"shoal/runfile"
 )
 
 // OpenData returns the task that evaluates the model on in.Files. If these are the model's training data, the task uses
@@ -20,6 +21,7 @@ import (
 func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, other string, err error) {
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"
+	run.LoRA, run.Train.Frozen = runfile.LoRA{}, "" // adapters are merged as the parameters are read
 	in.Original, in.EvalOnly = m.Config.Data, true
 	if !m.byteTokens() {
 		in.Parent = m.folder
@@ -39,6 +41,7 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, oth
 	if t, err = task.New(ctx, run, in); err != nil {
 		return nil, "", setting.Wrap(ctx, err)
 	}
+	t.Frozen = func(string) bool { return true } // so that there is no optimizer state
 	if err := m.checkData(t); err != nil {
 		t.Close()
 		return nil, "", err

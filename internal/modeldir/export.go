@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"shoal/fsdp"
+	"shoal/internal/base"
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/durable"
@@ -15,7 +16,7 @@ import (
 )
 
 // Export verifies a checkpoint and writes its parameters to the folder out. notice may be nil.
-func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) (err error) {
+func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) error {
 	f, err := checkpoint.Open(e)
 	if err != nil {
 		return err
@@ -28,6 +29,12 @@ func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(str
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
+	read := func(name string, first int, dst []float32) error { return f.Read(fsdp.Params, name, first, dst) }
+	return writeAll(out, t, read, notice, func(w *Writer) error { return w.Finish(f.Manifest.ID, f.Manifest.StateHash) })
+}
+
+// writeAll writes t's model to the folder out, which it creates if needed. finish must call Writer.Finish.
+func writeAll(out string, t *task.Task, read base.Read, notice func(string), finish func(*Writer) error) (err error) {
 	undo, err := durable.MakeFolder(out)
 	if err != nil {
 		return setting.Invalid("out", err)
@@ -51,7 +58,7 @@ func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(str
 		for _, p := range u.Params {
 			for at := 0; at < p.Len(); at += len(values) {
 				v := values[:min(len(values), p.Len()-at)]
-				if err := f.Read(fsdp.Params, p.Name, at, v); err != nil {
+				if err := read(p.Name, at, v); err != nil {
 					return err
 				}
 				if err := w.addAt(p, at, v); err != nil {
@@ -60,7 +67,7 @@ func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(str
 			}
 		}
 	}
-	return w.Finish(f.Manifest.ID, f.Manifest.StateHash)
+	return finish(w)
 }
 
 // checkpointTask returns as much of a checkpoint's task as its model's folder needs.
@@ -75,7 +82,7 @@ func checkpointTask(e checkpoint.Entry) (t *task.Task, err error) {
 	if t.Run.Model.Type == runfile.Custom {
 		return nil, errors.New("it holds a Go program's own model: only that program can export it")
 	}
-	if t.Model, err = task.BuildModel(t.Run.Model); err != nil {
+	if t.Model, err = task.BuildTrained(t.Run); err != nil {
 		return nil, err
 	}
 	t.Parent, err = e.ParentFiles()

@@ -8,8 +8,10 @@ import (
 	"sync"
 
 	"shoal/fsdp"
+	"shoal/internal/base"
 	"shoal/internal/generate"
 	"shoal/internal/pretrained"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/model"
@@ -20,11 +22,13 @@ import (
 type Model struct {
 	Config Config
 
+	dir        string
 	folder     fs.FS
 	companions map[string][]byte
 	run        runfile.Run // the run that trained the model, or else the result of defaultRun
 	network    model.Model
 	weights    *pretrained.Weights
+	adapter    *adapter // nil without one
 
 	codec    func() (*codec, error) // these two load on first use
 	template func() (*template, error)
@@ -40,7 +44,10 @@ func Open(dir string) (*Model, error) {
 	if err != nil {
 		return nil, fmt.Errorf("no trained model: %w", err)
 	}
-	m := &Model{folder: folder}
+	if pretrained.IsAdapter(folder) {
+		return nil, fmt.Errorf("%s holds an adapter: %s", dir, setting.OpenAdapter)
+	}
+	m := &Model{dir: dir, folder: folder}
 	m.codec, m.template = sync.OnceValues(m.loadCodec), sync.OnceValues(m.loadTemplate)
 	if err = m.readRun(dir); err == nil {
 		err = m.openWeights()
@@ -62,7 +69,7 @@ func (m *Model) readRun(dir string) error {
 	if m.companions, err = pretrained.Companions(m.folder); err != nil {
 		return err
 	}
-	if m.Config, err = readConfig(dir); err != nil {
+	if m.Config, err = wholeLayout.readConfig(dir); err != nil {
 		return fmt.Errorf("%s: %w", pretrained.ConfigFile, err)
 	}
 	if !m.own() {
@@ -123,33 +130,56 @@ func (m *Model) Close() error {
 		m.device.Close()
 		m.generator = nil
 	}
+	if m.adapter != nil {
+		m.adapter.Close()
+	}
 	return m.weights.Close()
 }
 
-// reader returns a function that reads parameters until ctx ends.
+// reader returns a function that reads parameters until ctx ends, with the adapter's update if there is one. It is for
+// one goroutine.
 func (m *Model) reader(ctx context.Context) func(name string, first int, dst []float32) error {
+	if m.adapter != nil {
+		return m.adapter.merged(until(ctx, m.weights.Read))
+	}
+	return until(ctx, m.weights.Read)
+}
+
+func until(ctx context.Context, read base.Read) base.Read {
 	return func(name string, first int, dst []float32) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		return m.weights.Read(name, first, dst)
+		return read(name, first, dst)
 	}
 }
 
 // verify checks the parameters against the state hash in config.json, if Shoal wrote the folder.
 func (m *Model) verify(ctx context.Context) error {
-	if !m.own() {
-		return nil
+	switch {
+	case m.adapter != nil && m.adapter.own:
+		return m.verifyAdapter(ctx)
+	case m.own():
+		return m.checkHash(m.network, until(ctx, m.weights.Read))
 	}
+	return nil
+}
+
+// stateHash returns the state hash that the model's run would report for these parameters.
+func (m *Model) stateHash(trained model.Model, read base.Read) (string, error) {
 	frozen, err := fsdp.FrozenBy(m.run.Train.Frozen)
 	if err != nil {
-		return err
+		return "", err
 	}
-	hash, err := fsdp.NewLayout(m.network, frozen).StateHash(m.reader(ctx))
-	if err == nil && hash != m.Config.StateHash {
+	return fsdp.NewLayout(trained, frozen).StateHash(read)
+}
+
+func (m *Model) checkHash(trained model.Model, read base.Read) error {
+	hash, err := m.stateHash(trained, read)
+	if files := m.Config.layout; err == nil && hash != m.Config.StateHash {
 		err = fmt.Errorf("%s has state hash %s, %s says %s: the parameters were changed, or the two files come from "+
 			"different runs (if you changed them, remove shoal_run_file from %[3]s)",
-			pretrained.WeightsFile, hash, pretrained.ConfigFile, m.Config.StateHash)
+			files.weights, hash, files.config, m.Config.StateHash)
 	}
 	return err
 }

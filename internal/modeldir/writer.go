@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"shoal/internal/durable"
-	"shoal/internal/pretrained"
 	"shoal/internal/safetensors"
 	"shoal/internal/task"
 	"shoal/kernel"
@@ -37,7 +36,7 @@ type Writer struct {
 func Create(dir string, t *task.Task) (w *Writer, err error) {
 	w = &Writer{Dir: dir, model: t.Model}
 	if w.companions, err = newCompanions(t); err == nil && dir != "" {
-		w.file, err = createModel(dir, t.Model)
+		w.file, err = w.createWeights(dir)
 	}
 	if err != nil {
 		return nil, err
@@ -45,14 +44,14 @@ func Create(dir string, t *task.Task) (w *Writer, err error) {
 	return w, nil
 }
 
-func createModel(dir string, m model.Model) (*safetensors.Writer, error) {
+func (w *Writer) createWeights(dir string) (*safetensors.Writer, error) {
 	var list []safetensors.Tensor
-	for _, u := range m.Units() {
+	for _, u := range w.model.Units() {
 		for _, p := range u.Params {
 			list = append(list, safetensors.Tensor{Name: p.Name, DType: safetensors.F32, Shape: p.Shape})
 		}
 	}
-	path := filepath.Join(dir, pretrained.WeightsFile)
+	path := filepath.Join(dir, w.companions.layout.weights)
 	// This peer may have inherited the folder from one that was killed. A leftover is no reason to lose the model.
 	_ = safetensors.RemoveStale(path)
 	return safetensors.Create(path, list, map[string]string{"format": "pt"})
@@ -69,9 +68,9 @@ func (w *Writer) move(why error) error {
 			return cmp.Or(why, err)
 		}
 		if w.file == nil {
-			w.file, err = createModel(dir, w.model)
+			w.file, err = w.createWeights(dir)
 		} else {
-			err = w.file.Move(filepath.Join(dir, pretrained.WeightsFile))
+			err = w.file.Move(filepath.Join(dir, w.companions.layout.weights))
 		}
 		if err == nil {
 			w.Dir, w.Moved = dir, cmp.Or(w.Moved, why)
@@ -118,7 +117,7 @@ func (w *Writer) Finish(runID, stateHash string) error {
 	}
 	files, config := w.companions.files, w.companions.config
 	config["shoal_run_id"], config["shoal_state_hash"] = runID, stateHash
-	files[pretrained.ConfigFile] = config.encode()
+	files[w.companions.layout.config] = config.encode()
 	paths, err := w.write(files)
 	for err != nil {
 		if failed := w.move(err); failed != nil {
@@ -168,21 +167,22 @@ func removeAll(paths map[string]string) {
 // place moves all files into a folder and updates their paths. It removes the other files of the model that it
 // replaces, since a tokenizer or template left behind would be taken for the new model's.
 func (w *Writer) place(paths map[string]string, dir string) error {
-	old, _ := readConfig(dir) // most folders are new
+	old := previous(dir)
 	if err := w.backUp(dir, old); err != nil {
 		return err
 	}
-	if err := w.file.Place(filepath.Join(dir, pretrained.WeightsFile)); err != nil {
+	if err := w.file.Place(filepath.Join(dir, w.companions.layout.weights)); err != nil {
 		return err
 	}
-	for _, name := range slices.Backward(pretrained.CompanionFiles) { // config.json comes last and completes the model
+	// The configuration comes last and completes the model.
+	for _, name := range slices.Backward(slices.Concat(folderFiles, weightFiles)) {
 		path := filepath.Join(dir, name)
 		if paths[name] != "" {
 			if err := durable.Place(paths[name], path); err != nil {
 				return err
 			}
 			paths[name] = path
-		} else if slices.Contains(old.Files, name) {
+		} else if old.owns(name) && name != w.companions.layout.weights {
 			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}

@@ -21,7 +21,8 @@ func TestHeirRemovesKilledPeersFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &Writer{model: m, Spare: func(error) (string, error) { return dir, nil }}
+	w := &Writer{model: m, companions: &companions{layout: wholeLayout},
+		Spare: func(error) (string, error) { return dir, nil }}
 	if err := w.move(nil); err != nil {
 		t.Fatal(err)
 	}

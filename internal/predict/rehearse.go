@@ -68,12 +68,12 @@ func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View,
 	}
 	defer d.Close()
 	c := t.EngineConfigFor(v)
-	c.Device, c.Offload, c.Eval = d.Device, d.Offload, nil
+	c.Eval = nil
 	most := cfg.Memory
 	if d.Card > 0 {
 		most = min(most, d.Card/int64(cfg.Here))
 	}
-	c.ActivationBudget = task.ActivationBudget(most, task.GPUBytes(&c, d.Offload))
+	t.UseDevice(&c, d, d.Device, most)
 	packing, err := newPackingTrial(t.Run.Wire.Packing, cfg)
 	if err != nil {
 		return r, err

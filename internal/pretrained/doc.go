@@ -8,4 +8,5 @@
 //	describe.go      the other way round
 //	images.go        class names and pixel normalization
 //	weights.go       matching the stored tensors to a model, and reading them
+//	adapter.go       the folder of a LoRA adapter, in peft's format
 package pretrained

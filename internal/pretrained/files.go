@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"shoal/internal/setting"
 )
 
 // The files of a model folder.
@@ -136,7 +138,7 @@ func has(fsys fs.FS, name string) bool {
 // missing returns the error for a required file, with advice based on what the folder holds instead.
 func missing(fsys fs.FS, name string) error {
 	for _, c := range []struct{ file, pattern, advice string }{
-		{name, "adapter_config.json", "this is an adapter, so merge it into its base model first"},
+		{name, AdapterConfigFile, "this is an adapter, so first " + setting.Merge},
 		{name, "*.gguf", "GGUF is not supported, so download the original model"},
 		{ConfigFile, "snapshots/*/" + ConfigFile, "give one of the folders in snapshots"},
 		{WeightsFile, "model-*.safetensors", "download " + IndexFile + " too, which lists its parts"},

@@ -70,12 +70,29 @@ func Open(fsys fs.FS, m model.Model, o Options) (*Weights, error) {
 	return w, nil
 }
 
+// IsBF16 reports whether a folder stores all of its model's parameters as BF16.
+func IsBF16(fsys fs.FS) bool {
+	var w Weights
+	defer w.Close()
+	stored, err := w.openFiles(fsys)
+	for name, t := range stored {
+		if t.DType != safetensors.BF16 && !unused.MatchString(name) {
+			return false
+		}
+	}
+	return err == nil
+}
+
 // openFiles returns all stored tensors by their bare names.
 func (w *Weights) openFiles(fsys fs.FS) (map[string]tensor, error) {
 	names, err := weightFiles(fsys)
 	if err != nil {
 		return nil, err
 	}
+	return w.openNamed(fsys, names...)
+}
+
+func (w *Weights) openNamed(fsys fs.FS, names ...string) (map[string]tensor, error) {
 	stored := map[string]tensor{}
 	for _, name := range names {
 		f, size, err := open(fsys, name)

@@ -23,12 +23,13 @@ const noCache = "none"
 // chunkService is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
 // every member serves the chunks it has (see internal/dataserve).
 type chunkService struct {
-	node   atomic.Pointer[swarm.Node] // knows the other members; nil until this peer is admitted
-	server *dataserve.Server          // nil if there are no files
-	parent *dataserve.Server          // nil if the run starts from no model
+	node    atomic.Pointer[swarm.Node]      // knows the other members; nil until this peer is admitted
+	daemons atomic.Pointer[[]swarm.Contact] // the members to ask until then; may be nil
+	server  *dataserve.Server               // nil if there are no files
+	parent  *dataserve.Server               // nil if the run starts from no model
 }
 
-// fetcher returns a function that fetches chunks from the peer in link and, after admission, from all members.
+// fetcher returns a function that fetches chunks from the peer in link and from all known members.
 func (s *session) fetcher(link peer.Link) task.Fetch {
 	return func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error) {
 		folder, err := cacheFolder(s.cfg.Cache, s.cfg.Log)
@@ -39,16 +40,26 @@ func (s *session) fetcher(link peer.Link) task.Fetch {
 			Folder: folder, Log: s.cfg.Log, Heard: s.heard,
 			Peers: func() []dataserve.Peer {
 				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
-				if node := s.chunks.node.Load(); node != nil {
-					for _, p := range node.Members() {
-						if p.Peer != s.host.Self() && p.Peer != link.Peer {
-							list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
-						}
+				for _, p := range s.chunks.members() {
+					if p.Peer != s.host.Self() && p.Peer != link.Peer {
+						list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
 					}
 				}
 				return list
 			}}, id)
 	}
+}
+
+// members returns the members that this peer knows of.
+func (c *chunkService) members() (list []swarm.Contact) {
+	if node := c.node.Load(); node != nil {
+		for _, p := range node.Members() {
+			list = append(list, swarm.Contact{Peer: p.Peer, Addrs: p.Addrs})
+		}
+	} else if daemons := c.daemons.Load(); daemons != nil {
+		list = *daemons
+	}
+	return list
 }
 
 // heard counts the bytes of a chunk as a sign of life. On a slow link, the sender's heartbeats queue behind them.

@@ -61,15 +61,6 @@ func (s *session) tellDevice() {
 	}
 }
 
-// activationLimit returns how many bytes of activations may be kept for the backward pass.
-func (s *session) activationLimit(cfg *fsdp.Config) int64 {
-	most, need := s.memory, task.GPUBytes(cfg, s.opened.Offload)
-	if s.opened.Card > 0 {
-		most = min(most, s.opened.Card)
-	}
-	return task.ActivationBudget(most, need)
-}
-
 // checkMemory returns an error if this peer's part of the model doesn't fit in the memory that it offers.
 func (s *session) checkMemory(cfg *fsdp.Config) error {
 	if _, need := fsdp.Need(cfg); need > s.memory {

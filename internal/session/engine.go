@@ -10,7 +10,7 @@ import (
 // newEngine creates this peer's training engine, starting at the given entry.
 func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
 	cfg := s.task.EngineConfig()
-	cfg.Device, cfg.Start = s.device, engineEntry(first)
+	cfg.Start = engineEntry(first)
 	s.comm = &comm{node: s.node, next: (*swarm.Node).Next,
 		enter: s.onView, begun: s.task.BeginAttempt, restored: first.Restored}
 	if s.cfg.Hooks.Next != nil {
@@ -20,7 +20,6 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	if s.cfg.Hooks.WrapComm != nil {
 		cfg.Comm = s.cfg.Hooks.WrapComm(s.comm)
 	}
-	cfg.Offload = s.opened.Offload
 	if s.out != nil {
 		cfg.Export = s.out.Add
 	}
@@ -35,7 +34,7 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	if err := s.checkMemory(&cfg); err != nil {
 		return nil, err
 	}
-	cfg.ActivationBudget = s.activationLimit(&cfg)
+	s.task.UseDevice(&cfg, s.opened, s.device, s.memory)
 	progress := s.newProgress(cfg.Hyper)
 	cfg.Progress, cfg.At = progress.decided, progress.at
 	cfg.Computed = s.live.computed

@@ -73,7 +73,10 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 			return start, err
 		}
 	}
-	return start, s.joinCheckpoints()
+	if err := s.joinCheckpoints(); err != nil {
+		return start, err
+	}
+	return start, s.loadBase(ctx)
 }
 
 // enter starts the run, or asks its members to admit this peer.

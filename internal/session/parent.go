@@ -3,13 +3,13 @@ package session
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
 	"shoal/internal/dataserve"
+	"shoal/internal/modeldir"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/text"
@@ -25,7 +25,7 @@ func (s *session) prepareParent() error {
 	if s.task.Origin == nil {
 		return nil
 	}
-	if sameFolder(s.cfg.Out, s.cfg.From) || sameFolder(s.cfg.Out, s.task.Run.Model.From) {
+	if modeldir.SameFolder(s.cfg.Out, s.cfg.From) || modeldir.SameFolder(s.cfg.Out, s.task.Run.Model.From) {
 		return setting.Invalid("out", fmt.Errorf("%s is the model that the run starts from: give another folder", s.cfg.Out))
 	}
 	s.notice("%s", s.task.ParentSummary())
@@ -34,12 +34,6 @@ func (s *session) prepareParent() error {
 	}
 	_, err := pretrained.Companions(s.task.Parent)
 	return err
-}
-
-func sameFolder(a, b string) bool {
-	first, errA := os.Stat(a)
-	second, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 // saveParent stores the parent's configuration and tokenizer in a folder of checkpoints.
@@ -85,7 +79,7 @@ func (u *upload) Chunk(ctx context.Context, i int) ([]byte, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.bytes += int64(len(b))
-	if u.told.IsZero() || u.session.view.Load() == nil {
+	if u.told.IsZero() || u.session.view.Load() == nil && u.session.task.Base == nil {
 		u.told = time.Now()
 	} else if time.Since(u.told) >= transferEvery {
 		u.told = time.Now()
@@ -102,9 +96,9 @@ func (s *session) onParentMissing(why error) {
 
 // startEngine creates the engine, and initializes this peer's ranges from the parent's weights. A peer that resumes or
 // joins late gets its state from a checkpoint or from other members, so it never downloads those weights. The first
-// step waits until all members have their weights.
+// step waits until all members have their weights. Adapters don't start from the parent; see loadBase.
 func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
-	if s.task.Origin == nil || cfg.Resume != nil {
+	if s.task.Origin == nil || s.task.Base != nil || cfg.Resume != nil {
 		return fsdp.NewEngine(cfg)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -150,7 +144,7 @@ func (s *session) downloadProgress() func(done, total int64) {
 // parentBytes returns how many bytes of the parent this peer has received.
 func (s *session) parentBytes() int64 {
 	if f, ok := s.task.ParentChunks.(*dataserve.Fetcher); ok {
-		return f.Stats().Received
+		return f.Fetched()
 	}
 	return 0
 }

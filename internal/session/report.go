@@ -24,7 +24,7 @@ func (s *session) reportRow(res *fsdp.Result) []byte {
 		Rank: s.view.Load().Rank, PeerID: s.host.Self(), Kind: kind, Backend: s.device.Name(),
 		StandingBy:      s.view.Load().Standby && res.BackupBytes == 0,
 		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
-		OptimizerBytes: res.OptimizerBytes, BackupBytes: meter.Live(kernel.Backups),
+		OptimizerBytes: res.OptimizerBytes, BackupBytes: meter.Live(kernel.Backups), BaseBytes: s.task.Base.Held(),
 		GatheredPeakBytes:   meter.Peak(kernel.Gathered),
 		GradientPeakBytes:   meter.Peak(kernel.GradientWork) + res.GradientBytes,
 		ActivationPeakBytes: meter.Peak(kernel.Activations), RSSPeakBytes: sysinfo.PeakRSS(),

@@ -165,9 +165,11 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	s.tellDevice()
 	if cfg.Peers == 1 {
 		alone := s.task.EngineConfig()
-		return s.checkMemory(&alone)
+		if err := s.checkMemory(&alone); err != nil {
+			return err
+		}
 	}
-	return nil
+	return s.loadBase(ctx)
 }
 
 // close releases everything that the session has opened.

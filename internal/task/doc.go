@@ -6,6 +6,7 @@
 //	model.go        the model keys: building the network
 //	data.go         the data keys: opening the samples; files.go reads local files, fetch.go gets them from peers
 //	parent.go       model.from: opening the model that the run starts from; weights.go reads its weights
+//	lora.go         the lora keys: adding adapters, and loading the parent as their base
 //	pixels.go       the scale on which a pretrained model takes its images
 //	finetune.go     the defaults of a run that starts from a model
 //	description.go  the description from which a joining peer builds the same task

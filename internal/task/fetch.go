@@ -49,8 +49,10 @@ func (a *attemptChunks) Chunk(ctx context.Context, i int) ([]byte, error) {
 
 // BeginAttempt ties further reads of fetched data to an attempt, which ends when ctx does.
 func (t *Task) BeginAttempt(ctx context.Context) {
-	if t.Fetched != nil {
-		t.Fetched.until.Store(&ctx)
+	for _, chunks := range []*attemptChunks{t.Fetched, t.baseChunks} {
+		if chunks != nil {
+			chunks.until.Store(&ctx)
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	maxChatContext = 2048       // longer chats need a model.context in the run file
 	smallModel     = 10_000_000 // up to this many parameters, the usual batch and evaluation take seconds on a CPU
 	manySamples    = 1000       // with fewer samples, the usual batch size would repeat each too often
+	loraWarmup     = 5          // the fewest steps of warmup for adapters
 	assumedSamples = 400        // if the data is not named yet
 )
 
@@ -27,18 +28,18 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	if d.From() == "" {
 		return nil
 	}
-	base, err := FindBase(d.From())
+	parent, err := FindParent(d.From())
 	if err != nil {
 		return err
 	}
-	d.Set("model.from", base.Path) // a folder's newest checkpoint may change
-	d.Inherit(base.Model)
+	d.Set("model.from", parent.Path) // a folder's newest checkpoint may change
+	d.Inherit(parent.Model)
 	if d.Data().Source == "chat" {
-		d.Default("model.context", min(textContext, base.Model.Positions)) // until the chats are measured
+		d.Default("model.context", min(textContext, parent.Model.Positions)) // until the chats are measured
 	} else {
-		d.Default("model.context", cmp.Or(base.Model.Context, min(textContext, base.Model.Positions)))
+		d.Default("model.context", cmp.Or(parent.Model.Context, min(textContext, parent.Model.Positions)))
 	}
-	d.Default("train.lr", tuningRate(base.Model.Dim))
+	d.Default("train.lr", tuningRate(fullRate, parent.Model.Dim))
 	d.Default("train.weight_decay", 0)
 	// With bf16, the run would evaluate rounded parameters but export exact ones.
 	d.Default("precision.params", "fp32")
@@ -50,6 +51,11 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	run, err := d.Run()
 	if err != nil {
 		return nil
+	}
+	if run.LoRA.On() {
+		d.Default("train.lr", tuningRate(loraRate, parent.Model.Dim))
+		d.Default("train.schedule", "constant")
+		d.Default("lora.base", storedForm(parent))
 	}
 	samples, err := fitToData(ctx, d, run)
 	if err != nil {
@@ -65,9 +71,17 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	return nil
 }
 
-// tuningRate returns a learning rate, rounded to one significant digit. Wider models need a lower rate with AdamW, so
-// the result is 1e-4 for a width of 576 and 1e-5 for 4096.
-func tuningRate(dim int) string { return strconv.FormatFloat(min(1e-3, 0.06/float64(dim)), 'e', 0, 64) }
+// Wider models need a lower learning rate with AdamW, so these are divided by the width. Training all parameters gets
+// 1e-4 for a width of 576 and 1e-5 for 4096. Adapters start from zero and need ten times as much.
+const (
+	fullRate = 0.06
+	loraRate = 0.6
+)
+
+// tuningRate returns a learning rate, rounded to one significant digit.
+func tuningRate(rate float64, dim int) string {
+	return strconv.FormatFloat(min(1e-3, rate/float64(dim)), 'e', 0, 64)
+}
 
 // fitBatch keeps steps and evaluations short, with enough microbatches for four peers.
 func fitBatch(d *runfile.Draft, run runfile.Run, samples int) error {
@@ -141,7 +155,11 @@ func longestSample(sets ...fsdp.Dataset) (longest int, err error) {
 // fitToSteps chooses the warmup length and the evaluation interval from the number of steps.
 func fitToSteps(d *runfile.Draft, run runfile.Run) {
 	steps := run.Train.Steps
-	d.Default("train.warmup", min(100, (steps+9)/10))
+	warmup := min(100, (steps+9)/10)
+	if run.LoRA.On() { // its rate is high
+		warmup = max(warmup, min(loraWarmup, steps))
+	}
+	d.Default("train.warmup", warmup)
 	if run.Train.EvalEvery > 0 {
 		d.Default("train.eval_every", max(min(10, (steps+1)/2), steps/10))
 	}

@@ -13,7 +13,7 @@ const forecastSteps = 128
 // Forecast is the memory and traffic that the formulas in docs/costs.md predict, assuming that one view lasts for the
 // whole run.
 type Forecast struct {
-	Rest     int64   // bytes held between steps; maximum over the members
+	Rest     int64   // bytes held between steps, with Task.Base; maximum over the members
 	Need     int64   // peak bytes without activations; maximum over the members
 	Received float64 // tensor bytes received per step; mean over the members
 	Run      float64 // the same for the whole run, including the first step's retry and the evaluations
@@ -43,7 +43,7 @@ func (t *Task) Forecast(views []fsdp.View) (f Forecast) {
 	for i := range views {
 		c := t.EngineConfigFor(&views[i])
 		rest, need := fsdp.Need(&c)
-		f.Rest, f.Need = max(f.Rest, rest), max(f.Need, need)
+		f.Rest, f.Need = max(f.Rest, rest+t.Base.Held()), max(f.Need, need)
 		f.Run += periodicEvaluations(c) / members
 		c.Hyper.Steps, c.Hyper.EvalEvery = min(steps, forecastSteps), 0
 		whole := float64(fsdp.Received(&c, retried))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"shoal/fsdp"
+	"shoal/internal/device"
 	"shoal/internal/place"
 	"shoal/kernel"
 	"shoal/report"
@@ -22,8 +23,24 @@ func GPUBytes(c *fsdp.Config, offload bool) int64 {
 	return need
 }
 
-// ActivationBudget returns a quarter of a device's memory, or what remains after need bytes if that is less.
-func ActivationBudget(memory, need int64) int64 { return max(1, min(memory/4, memory-need)) }
+// UseDevice completes c for a peer that offers this much memory and computes on dev, which is or wraps opened.
+// Activations get a quarter of the memory, or what the rest leaves if that is less.
+func (t *Task) UseDevice(c *fsdp.Config, opened *device.Device, dev kernel.Device, memory int64) {
+	c.Device, c.Offload = dev, opened.Offload
+	need := GPUBytes(c, opened.Offload)
+	if opened.Card > 0 {
+		memory = min(memory, opened.Card)
+	}
+	switch {
+	case t.Base == nil:
+	case opened.Card > 0:
+		pinned := min(max(0, t.baseRoom(memory)), t.Base.Size())
+		c.Base, need = t.Base.OnGPU(dev, pinned), need+pinned
+	default:
+		c.Base, need = t.Base.On(dev), need+t.Base.Held()
+	}
+	c.ActivationBudget = max(1, min(memory/4, memory-need))
+}
 
 // ExplainMemory adds advice to the error of a step that hit the container's memory limit. Other errors pass through.
 func ExplainMemory(err error) error {
@@ -37,8 +54,13 @@ func ExplainMemory(err error) error {
 // room returns a function that reports whether a peer can hold a given number of elements. It reserves space for a
 // step's temporary buffers, and a quarter of the memory for activations.
 func (t *Task) room() place.Room {
-	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
-	held := c.Hyper.StateBytes() + 4 // with its gradient
-	_, borrowed := fsdp.Need(&c)
+	held, borrowed := t.memoryCosts()
 	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
+}
+
+// memoryCosts returns the bytes that a peer needs for each element that it holds, and for a step's temporary buffers.
+func (t *Task) memoryCosts() (perElement, borrowed int64) {
+	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
+	_, borrowed = fsdp.Need(&c)
+	return c.Hyper.StateBytes() + 4, borrowed
 }

@@ -44,8 +44,9 @@ func llamaConfig(m runfile.Model) llama.Config {
 }
 
 // ModelInWords returns a short description of a run's model.
-func ModelInWords(r runfile.Run) string {
-	m := r.Model
+func ModelInWords(r runfile.Run) string { return networkInWords(r.Model) + loraInWords(r.LoRA) }
+
+func networkInWords(m runfile.Model) string {
 	switch m.Type {
 	case "gpt":
 		return fmt.Sprintf("GPT, %d blocks of width %d, context %d", m.Depth, m.Dim, m.Context)

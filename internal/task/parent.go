@@ -23,8 +23,8 @@ type ParentChunks interface {
 	Manifest() *data.Manifest
 }
 
-// A Base is a model on this machine that a run can start from.
-type Base struct {
+// A LocalParent is a model on this machine that a run can start from.
+type LocalParent struct {
 	Path  string // its folder; for a checkpoint, the folder of one step
 	Name  string
 	Model runfile.Model
@@ -32,8 +32,8 @@ type Base struct {
 	checkpoint *checkpoint.Entry // nil for a model folder
 }
 
-// FindBase reads the architecture of the model folder or checkpoint at path.
-func FindBase(path string) (*Base, error) {
+// FindParent reads the architecture of the model folder or checkpoint at path.
+func FindParent(path string) (*LocalParent, error) {
 	folder, err := pretrained.Dir(path)
 	if err != nil {
 		return nil, err
@@ -42,17 +42,17 @@ func FindBase(path string) (*Base, error) {
 		if e, err := checkpoint.Find(path); err != nil {
 			return nil, err
 		} else if e != nil {
-			return checkpointBase(e)
+			return checkpointParent(e)
 		}
 	}
 	m, err := pretrained.Architecture(folder)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return &Base{Path: path, Name: folderName(path), Model: m}, nil
+	return &LocalParent{Path: path, Name: folderName(path), Model: m}, nil
 }
 
-func checkpointBase(e *checkpoint.Entry) (*Base, error) {
+func checkpointParent(e *checkpoint.Entry) (*LocalParent, error) {
 	run, err := runfile.Parse([]byte(e.Manifest.RunFile))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", e.Path, err)
@@ -60,8 +60,11 @@ func checkpointBase(e *checkpoint.Entry) (*Base, error) {
 	if run.Model.Type == runfile.Custom {
 		return nil, fmt.Errorf("%s holds a Go program's own model: only that program can train it", e.Path)
 	}
+	if run.LoRA.On() {
+		return nil, fmt.Errorf("%s holds an adapter: export it and merge it into its base model first", e.Path)
+	}
 	name := fmt.Sprintf("%s at step %d", run.Name, e.Step)
-	return &Base{Path: e.Path, Name: name, Model: run.Model.Resolved(), checkpoint: e}, nil
+	return &LocalParent{Path: e.Path, Name: name, Model: run.Model.Resolved(), checkpoint: e}, nil
 }
 
 // folderName returns a name for a model that doesn't reveal its path. It recognizes the layout of Hugging Face's cache,
@@ -83,7 +86,7 @@ func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
 	case in.joined != nil:
 		err = t.joinParent(ctx, in)
 	case t.Run.Model.From != "":
-		err = t.openBase(ctx, t.Run.Model.From, in)
+		err = t.openLocalParent(ctx, t.Run.Model.From, in)
 	case in.Resume != "":
 		err = t.openSavedParent(ctx, in.Resume)
 	}
@@ -93,17 +96,17 @@ func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
 	return err
 }
 
-// openBase hashes the model at path. A checkpoint is exported first, so that peers only ever share model folders.
-func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
-	base, err := FindBase(path)
+// openLocalParent hashes the model at path. A checkpoint is exported first, so that peers only ever share folders.
+func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) error {
+	parent, err := FindParent(path)
 	if err != nil {
 		return err
 	}
-	if err := t.Run.Model.CheckParent(base.Model); err != nil && in.joined == nil { // joiners compare the files
+	if err := t.Run.Model.CheckParent(parent.Model); err != nil && in.joined == nil { // joiners compare the files
 		return err
 	}
-	dir := base.Path
-	if base.checkpoint != nil {
+	dir := parent.Path
+	if parent.checkpoint != nil {
 		if in.DataOnly {
 			return t.openSavedParent(ctx, filepath.Dir(dir))
 		}
@@ -112,8 +115,8 @@ func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
 		}
 		t.exported = dir
 		defer os.RemoveAll(dir) // open files stay readable; on Windows, Close removes them
-		if err := in.Export(ctx, *base.checkpoint, dir, nil); err != nil {
-			return fmt.Errorf("copy the model of %s to a temporary folder: %v", base.Path, err)
+		if err := in.Export(ctx, *parent.checkpoint, dir, nil); err != nil {
+			return fmt.Errorf("copy the model of %s to a temporary folder: %v", parent.Path, err)
 		}
 	}
 	names, err := pretrained.Files(os.DirFS(dir))
@@ -127,7 +130,7 @@ func (t *Task) openBase(ctx context.Context, path string, in *Inputs) error {
 	if err != nil {
 		return err
 	}
-	t.ParentChunks, t.Origin = files, &data.Parent{Name: base.Name, Files: files.Manifest().Identity}
+	t.ParentChunks, t.Origin = files, &data.Parent{Name: parent.Name, Files: files.Manifest().Identity}
 	return nil
 }
 
@@ -156,7 +159,7 @@ func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 	case parent == nil:
 		return nil
 	case in.From != "" && parent.Files.Compare(parent.Served) == "":
-		if err := t.openBase(ctx, in.From, in); err != nil {
+		if err := t.openLocalParent(ctx, in.From, in); err != nil {
 			return setting.Invalid("from", err)
 		}
 		if differs := parent.Compare(t.Origin); differs != "" {

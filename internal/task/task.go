@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"shoal/fsdp"
+	"shoal/internal/base"
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
@@ -43,6 +44,10 @@ type Task struct {
 	ParentChunks  ParentChunks // their contents
 	exported      string       // the temporary folder that they are in, if it is a checkpoint
 	newClassifier bool         // its classes are not the data's
+	network       model.Model  // its architecture: Model without adapters
+
+	Base       *base.Store    // the parent's weights in a LoRA run, after LoadBase; nil otherwise
+	baseChunks *attemptChunks // where Base reads them, if they are fetched
 }
 
 // Inputs is what a peer supplies besides the run file. The first six fields are those of shoal.Config.
@@ -129,8 +134,14 @@ func (t *Task) build(ctx context.Context, in Inputs) (err error) {
 		return fmt.Errorf("this run trains a Go program's own model (model.type: %s): join it with that program",
 			runfile.Custom)
 	}
-	if t.Model, err = BuildModel(m); err != nil {
+	if t.network, err = BuildModel(m); err != nil {
 		return err
+	}
+	if t.Model, err = Adapt(t.network, t.Run); err != nil {
+		return err
+	}
+	if t.Run.LoRA.On() && m.From == "" && in.joined == nil { // checkpoints don't hold the base
+		return ErrNoBase
 	}
 	if err := t.openParent(ctx, &in); err != nil {
 		return err

@@ -20,26 +20,34 @@ const (
 )
 
 func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
-	return pretrained.Open(folder, t.Model, pretrained.Options{Classes: t.Classes})
+	return pretrained.Open(folder, t.network, pretrained.Options{Classes: t.Classes})
 }
 
 // OpenWeights opens the parent's weights, which can be read until ctx ends. If the weights come from other peers, it
 // prefetches the ranges that this member holds in view v, and calls progress as the bytes are read.
 func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	progress func(done, total int64)) (*pretrained.Weights, error) {
+	w, _, err := t.openWeights(ctx, func(w *pretrained.Weights) []int { return t.heldChunks(w, v) }, progress)
+	return w, err
+}
+
+// openWeights is OpenWeights for the chunks that plan lists. It also returns their source if they are fetched.
+func (t *Task) openWeights(ctx context.Context, plan func(*pretrained.Weights) []int,
+	progress func(done, total int64)) (*pretrained.Weights, *attemptChunks, error) {
 	m := t.ParentChunks.Manifest()
 	f, fetched := t.ParentChunks.(*dataserve.Fetcher)
 	if !fetched {
-		return t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
+		w, err := t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
+		return w, nil, err
 	}
-	d := &download{Fetcher: f, progress: progress}
+	d := &download{attemptChunks: &attemptChunks{Fetcher: f}, progress: progress}
 	w, err := t.weightsIn(data.Folder(ctx, m, d))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	d.left = t.heldChunks(w, v)
+	d.left = plan(w)
 	d.total = chunkBytes(m, d.left)
-	return w, nil
+	return w, d.attemptChunks, nil
 }
 
 // DownloadBytes returns the size of the largest download of the parent by any joining member, given each member's first
@@ -56,6 +64,9 @@ func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
 	m := t.ParentChunks.Manifest()
 	for _, v := range views[1:] {
 		chunks := t.heldChunks(w, &v)
+		if t.Run.LoRA.On() {
+			chunks = t.chunksOfBase(w)
+		}
 		for i := range m.Leaves {
 			if m.Common(i) && !slices.Contains(chunks, i) {
 				chunks = append(chunks, i)
@@ -109,7 +120,7 @@ func chunkBytes(m *data.Manifest, chunks []int) (sum int64) {
 
 // download is a Fetcher for a single reader that knows in advance which chunks it will read.
 type download struct {
-	*dataserve.Fetcher
+	*attemptChunks
 	left        []int // the chunks that have not been read yet
 	ahead       int   // how many of them are requested
 	done, total int64 // bytes
@@ -119,16 +130,16 @@ type download struct {
 func (d *download) Chunk(ctx context.Context, i int) ([]byte, error) {
 	at := slices.Index(d.left, i)
 	if at < 0 {
-		return d.Fetcher.Chunk(ctx, i)
+		return d.attemptChunks.Chunk(ctx, i)
 	}
-	start, before := time.Now(), d.Stats().Received
+	start, before := time.Now(), d.Fetched()
 	b, err := d.Fetcher.Chunk(ctx, i)
 	if err != nil {
 		return nil, err
 	}
 	if time.Since(start) > quickChunk {
 		d.ahead = 0
-	} else if d.Stats().Received-before >= data.ChunkSize { // a cached or short chunk says nothing about the link
+	} else if d.Fetched()-before >= data.ChunkSize { // a cached or short chunk says nothing about the link
 		d.ahead = chunksAhead
 	}
 	d.left, d.done = slices.Delete(d.left, at, at+1), d.done+int64(len(b))

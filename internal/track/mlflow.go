@@ -174,9 +174,14 @@ func (m *mlflow) uploadModel(dir string) error {
 	if err != nil || root.Scheme != "mlflow-artifacts" {
 		return errors.New("the model wasn't uploaded, because the server doesn't serve this experiment's artifacts")
 	}
-	for _, name := range append([]string{pretrained.WeightsFile}, pretrained.CompanionFiles...) {
+	names := append([]string{pretrained.WeightsFile}, pretrained.CompanionFiles...)
+	if pretrained.IsAdapter(os.DirFS(dir)) {
+		names[0] = pretrained.AdapterWeightsFile
+		names = append(names, pretrained.AdapterConfigFile, pretrained.RecordFile)
+	}
+	for _, name := range names {
 		err := m.upload(m.ctx, root.EscapedPath()+"/model/"+name, filepath.Join(dir, name))
-		if err != nil && (name == pretrained.WeightsFile || !errors.Is(err, fs.ErrNotExist)) {
+		if err != nil && (name == names[0] || !errors.Is(err, fs.ErrNotExist)) {
 			return fmt.Errorf("upload %s: %w", name, err)
 		}
 	}

@@ -1,7 +1,7 @@
 """Uses a folder that Shoal wrote as a user of transformers would: use_folder.py FOLDER KIND:DATA ...
 
 For each pair it prints a line of JSON with all warnings and the mean loss. KIND is chat, text or images. For chats it
-adds the greedy answer to the first one, and whether generation stopped by itself.
+adds the greedy answer to the first one, and whether generation stopped by itself. FOLDER may be BASE+ADAPTER.
 """
 
 import json
@@ -13,6 +13,7 @@ from typing import Any
 
 import torch
 import transformers
+from peft import PeftModel
 from PIL import Image
 from transformers import AutoImageProcessor, AutoModelForCausalLM, AutoModelForImageClassification, AutoTokenizer
 
@@ -59,11 +60,14 @@ def on_images(model: transformers.PreTrainedModel, folder: str, path: Path) -> R
 
 def use(folder: str, data: str) -> Result:
     kind, path = data.split(":", 1)
+    folder, _, adapter = folder.partition("+")
     auto = AutoModelForImageClassification if kind == "images" else AutoModelForCausalLM
     log = logging.handlers.BufferingHandler(1000)
     transformers.logging.add_handler(log)
     with warnings.catch_warnings(record=True) as caught, torch.no_grad():
-        model, info = auto.from_pretrained(folder, output_loading_info=True)
+        model, info = auto.from_pretrained(folder, output_loading_info=True, dtype=torch.float32 if adapter else None)
+        if adapter:
+            model = PeftModel.from_pretrained(model, adapter)
         result = {"chat": on_chats, "text": on_text, "images": on_images}[kind](model, folder, Path(path))
     complaints = [f"{name}: {keys}" for name, keys in info.items() if keys]
     complaints += [str(w.message) for w in caught] + [record.getMessage() for record in log.buffer]

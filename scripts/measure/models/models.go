@@ -1,22 +1,34 @@
-// Package models times full training steps of pretrained models on one core, in the shoal program and in PyTorch.
+// Package models times training steps of pretrained models on one core, in the shoal program and in PyTorch.
 package models
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"shoal/scripts/internal/job"
-	"shoal/scripts/internal/torch"
 )
 
-// Each step trains on `batch` samples of equal length.
+// A step that trains all parameters has `batch` samples of equal length.
 const batch, tokens = 4, 256
 
-var names = []string{"SmolLM2-135M", "gpt2"}
+// The steps of the LoRA demo differ in length, so all of them are timed.
+const demoSteps = 16
+
+// A trial is one row of the table.
+type trial struct {
+	name, model string
+	lora        bool
+	target      float64 // the required speedup over PyTorch, in both wall time and CPU time
+}
+
+var trials = []trial{
+	{"SmolLM2-135M", "SmolLM2-135M", false, 1.2},
+	{"gpt2", "gpt2", false, 1.2},
+	{"LoRA demo", "SmolLM2-135M-Instruct", true, 1.15},
+}
 
 type config struct {
 	program, python string
@@ -46,13 +58,14 @@ func Setup(f *job.Flags) job.Run {
 		}
 		c := config{*program, *python, 1 + *steps}
 		var rows []row
-		for _, name := range names {
-			if !strings.Contains(name, *only) {
+		var names []string
+		for _, t := range trials {
+			if names = append(names, t.name); !strings.Contains(t.name, *only) {
 				continue
 			}
-			r, err := c.compare(ctx, filepath.Join(*folder, name))
+			r, err := c.compare(ctx, t, filepath.Join(*folder, t.model))
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
+				return nil, fmt.Errorf("%s: %w", t.name, err)
 			}
 			rows = append(rows, r)
 		}
@@ -64,14 +77,18 @@ func Setup(f *job.Flags) job.Run {
 }
 
 // compare trains the model in a folder with each of the two programs in turn.
-func (c config) compare(ctx context.Context, folder string) (r row, err error) {
-	r.name = filepath.Base(folder)
+func (c config) compare(ctx context.Context, t trial, folder string) (r row, err error) {
+	r.trial = t
+	run, err := c.runFile(ctx, folder, t.lora)
+	if err != nil {
+		return r, err
+	}
 	fmt.Fprintf(os.Stderr, "%s in Shoal\n", r.name)
-	if r.ours, err = c.ours(ctx, folder); err != nil {
+	if r.ours, err = c.ours(ctx, run); err != nil {
 		return r, err
 	}
 	fmt.Fprintf(os.Stderr, "%s in PyTorch\n", r.name)
-	if r.theirs, err = c.theirs(ctx, folder); err != nil {
+	if r.theirs, err = c.theirs(ctx, run); err != nil {
 		return r, err
 	}
 	if r.ours.Parameters != r.theirs.Parameters || len(r.ours.Clocks) != len(r.theirs.Clocks) {
@@ -79,13 +96,4 @@ func (c config) compare(ctx context.Context, folder string) (r row, err error) {
 			len(r.ours.Clocks), r.ours.Parameters, len(r.theirs.Clocks), r.theirs.Parameters)
 	}
 	return r, nil
-}
-
-func (c config) theirs(ctx context.Context, folder string) (s side, err error) {
-	p, err := torch.Start(ctx, c.python, "scripts/reference/timed_steps.py", 1)
-	if err != nil {
-		return s, err
-	}
-	err = p.Ask(map[string]any{"folder": folder, "batch": batch, "context": tokens, "steps": c.steps}, &s)
-	return s, errors.Join(err, p.Close())
 }

@@ -16,11 +16,7 @@ import (
 )
 
 // ours trains on one peer and saves the model, so that the peak memory covers all of a real run.
-func (c config) ours(ctx context.Context, folder string) (s side, err error) {
-	run, err := c.runFile(ctx, folder)
-	if err != nil {
-		return s, err
-	}
+func (c config) ours(ctx context.Context, run runfile.Run) (s side, err error) {
 	out, err := os.MkdirTemp("", "shoal-measure-")
 	if err != nil {
 		return s, err
@@ -46,18 +42,22 @@ func (c config) ours(ctx context.Context, folder string) (s side, err error) {
 }
 
 // runFile returns what `shoal init` writes for the folder, with the batch and steps of this measurement.
-func (c config) runFile(ctx context.Context, folder string) (runfile.Run, error) {
-	cmd := exec.CommandContext(ctx, c.program, "init", "--from", folder, "--data", "text:examples/harbour.txt",
-		"--steps", fmt.Sprint(c.steps))
+func (c config) runFile(ctx context.Context, folder string, lora bool) (runfile.Run, error) {
+	args := []string{"--data", "text:examples/harbour.txt", "--steps", fmt.Sprint(c.steps)}
+	if lora {
+		args = []string{"--data", "chat:examples/log.jsonl", "--steps", fmt.Sprint(demoSteps), "--lora"}
+	}
+	cmd := exec.CommandContext(ctx, c.program, append([]string{"init", "--from", folder}, args...)...)
 	cmd.Stderr = os.Stderr
 	text, err := cmd.Output()
 	if err != nil {
 		return runfile.Run{}, fmt.Errorf("%s init: %w", c.program, err)
 	}
 	run, err := runfile.Parse(text)
-	run.Model.Context, run.Data.Eval = tokens, 1
 	t := &run.Train
-	t.Batch, t.Microbatch, t.Warmup, t.EvalEvery, t.Keep = batch, batch, 0, 0, "last"
+	if t.EvalEvery, t.Keep = 0, "last"; !lora {
+		run.Model.Context, run.Data.Eval, t.Batch, t.Microbatch, t.Warmup = tokens, 1, batch, batch, 0
+	}
 	return run, err
 }
 

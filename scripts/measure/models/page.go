@@ -8,11 +8,8 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// target is the required speedup over PyTorch, in both wall time and CPU time.
-const target = 1.2
-
 type row struct {
-	name         string
+	trial
 	ours, theirs side
 }
 
@@ -31,12 +28,12 @@ func (r row) speedup() float64 {
 	return min(theirs.Wall/ours.Wall, theirs.CPU/ours.CPU)
 }
 
-func (r row) met() bool { return r.speedup() >= target && r.ours.Memory <= r.theirs.Memory }
+func (r row) met() bool { return r.speedup() >= r.target && r.ours.Memory <= r.theirs.Memory }
 
 func check(rows []row) (err error) {
 	for _, r := range rows {
 		if !r.met() {
-			err = errors.Join(err, fmt.Errorf("%s: want %v times PyTorch's speed in no more memory", r.name, target))
+			err = errors.Join(err, fmt.Errorf("%s: want %v times PyTorch's speed in no more memory", r.name, r.target))
 		}
 	}
 	return err

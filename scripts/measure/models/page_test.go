@@ -16,7 +16,7 @@ func TestTable(t *testing.T) {
 		"| 1.17 | 3.00 | 4.00 | **missed** |":                         steps(10, 12, 3),
 		"| 1.50 | 5.00 | 4.00 | **missed** |":                         steps(10, 8, 5),
 	} {
-		rows := []row{{"m", ours, steps(15, 14, 4)}}
+		rows := []row{{trial{name: "m", target: 1.2}, ours, steps(15, 14, 4)}}
 		got, err := string(table(rows)), check(rows)
 		if !strings.Contains(got, want) || (err != nil) != strings.Contains(want, "missed") {
 			t.Errorf("want %s, got %v and%s", want, err, got)

@@ -1,0 +1,146 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"shoal"
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
+	"shoal/runfile"
+)
+
+func TestInitLoRA(t *testing.T) {
+	dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
+	for flag, base := range map[string]string{"--lora": "fp32", "--qlora": "nf4"} {
+		run := initFrom(t, dir, "--data", logChats, flag)
+		want := runfile.LoRA{Rank: 8, Alpha: 16, Targets: runfile.AllLinear, Base: base}
+		if train := run.Train; run.LoRA != want || train.LR != 1e-3 || train.Warmup != 5 || train.Batch != 4 {
+			t.Errorf("%s: got %+v", flag, run)
+		}
+	}
+}
+
+func TestLoRAHasOneHash(t *testing.T) {
+	skipShort(t)
+	for _, flag := range []string{"--qlora", "--lora"} {
+		t.Run(flag, func(t *testing.T) {
+			if flag == "--lora" {
+				needLong(t)
+			}
+			oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), 200, flag)
+		})
+	}
+}
+
+// adapterRun returns a run that teaches a tiny model one answer.
+func adapterRun(t *testing.T, from, base string, steps int) *shoal.RunFile {
+	chats := "chat:" + saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chatLine("hi", "Ahoy there."), 20))
+	run := tuningRun(t, from, chats, steps, 2e-2)
+	run.LoRA, run.Precision.Params = runfile.LoRA{Rank: 4, Alpha: 8, Targets: runfile.AllLinear, Base: base}, "fp32"
+	return run
+}
+
+// evalLoss returns the loss that `shoal eval` prints.
+func evalLoss(t *testing.T, args ...string) float64 {
+	t.Helper()
+	loss := math.NaN()
+	_, number, _ := strings.Cut(shoalOut(t, append([]string{"eval"}, args...)...), ", loss ")
+	fmt.Sscan(number, &loss)
+	return loss
+}
+
+// The run, `eval --adapter`, the merged model and the exported checkpoint all agree.
+func TestAdapterFolder(t *testing.T) {
+	for name, base := range map[string]string{"llama": "bf16", "gpt2": "nf4", "qwen2": "fp32"} {
+		t.Run(name, func(t *testing.T) {
+			parent, tuned, whole, kept := downloaded(t, name), t.TempDir(), t.TempDir(), t.TempDir()
+			run := adapterRun(t, parent, base, 10)
+			run.Checkpoint.Every = 10
+			r := upAlone(t, run, "--out", tuned, "--checkpoint", kept)
+			data := "chat:" + run.Data.Path
+			shoalOut(t, "merge", parent, tuned, "--out", whole)
+			before := evalLoss(t, parent, "--data", data, "--other-data")
+			for _, args := range [][]string{{parent, "--adapter", tuned}, {whole}} {
+				loss := evalLoss(t, append(args, "--data", data, "--other-data")...)
+				if !(math.Abs(loss-float64(r.Eval.Loss)) < 2e-4) || !(loss < 0.95*before) {
+					t.Errorf("%v: loss %v; the run had %v, and the base %v", args, loss, r.Eval.Loss, before)
+				}
+			}
+			_, with, _ := chatWith(t, "hi", parent, "--adapter", tuned, "--tokens", "8")
+			if _, merged, _ := chatWith(t, "hi", whole, "--tokens", "8"); with != merged || with == "" {
+				t.Errorf("the adapter answers %q, and the merged model %q", with, merged)
+			}
+			exported := t.TempDir()
+			shoalOut(t, "checkpoint", "export", kept, "--out", exported)
+			if !maps.Equal(folderContents(t, exported), folderContents(t, tuned)) {
+				t.Error("the exported checkpoint differs from the run's folder")
+			}
+		})
+	}
+}
+
+func TestAdapterMistakes(t *testing.T) {
+	parent, tuned := downloaded(t, "llama"), t.TempDir()
+	upAlone(t, adapterRun(t, parent, "fp32", 1), "--out", tuned)
+	changed := func(dir, name, old, with string) string {
+		copied := filepath.Join(t.TempDir(), "copy")
+		if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
+		text := folderContents(t, dir)[name]
+		if old == "" { // the last value
+			old = text[len(text)-8:]
+			with = strings.Repeat("\x00", 8)
+		}
+		at := strings.LastIndex(text, old)
+		saveAs(t, copied, name, text[:at]+with+text[at+len(old):])
+		return copied
+	}
+	config := func(old, with string) string { return changed(tuned, "adapter_config.json", old, with) }
+	out := t.TempDir()
+	for want, args := range map[string][]string{
+		"--adapter":             {"chat", tuned},
+		"swap the two":          {"merge", tuned, parent, "--out", out},
+		"adapter_config.json":   {"chat", parent, "--adapter", parent},
+		"made for this model":   {"chat", downloaded(t, "gpt2"), "--adapter", tuned},
+		"in its weights":        {"merge", changed(parent, "model.safetensors", "", ""), tuned, "--out", out},
+		"hash":                  {"merge", parent, changed(tuned, "adapter_model.safetensors", "", ""), "--out", out},
+		"use_dora is not":       {"chat", parent, "--adapter", config(`"bias"`, `"use_dora": true, "bias"`)},
+		"with shape [2 ":        {"chat", parent, "--adapter", config(`"r": 4`, `"r": 2`)},
+		"choose another":        {"merge", parent, tuned, "--out", parent},
+		"--out: give a folder":  {"merge", parent, tuned},
+		"shoal merge":           {"init", "--from", tuned, "--data", logChats},
+		"--from":                {"init", "--lora", "--data", logChats},
+		"only a language model": {"chat", downloaded(t, "vit"), "--adapter", tuned},
+		"name is empty":         {"chat", parent, "--adapter", ""},
+	} {
+		if code, _, stderr := command(t, args...); code == exitOK || !strings.Contains(stderr, want) {
+			t.Errorf("%q: exit code %d, %s\nwant %s", args, code, stderr, want)
+		}
+	}
+}
+
+// Other programs would load a stale adapter on top of a whole model, or a stale model instead of an adapter.
+func TestAdapterAndModelReplaceEachOther(t *testing.T) {
+	run, out := adapterRun(t, downloaded(t, "llama"), "fp32", 1), t.TempDir()
+	full := *run
+	full.LoRA = runfile.LoRA{}
+	for _, r := range []*shoal.RunFile{run, &full, run} {
+		upAlone(t, r, "--out", out)
+		weights, _ := filepath.Glob(filepath.Join(out, "*.safetensors"))
+		want := map[bool]string{true: "adapter_model.safetensors", false: "model.safetensors"}[r.LoRA.On()]
+		if _, whole := folderContents(t, out)["config.json"]; whole == r.LoRA.On() ||
+			!slices.Equal(weights, []string{filepath.Join(out, want)}) {
+			t.Errorf("the folder has %v, want only %s", slices.Collect(maps.Keys(folderContents(t, out))), want)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) mergeCommand() *cobra.Command {
+	var out string
+	cmd := &cobra.Command{
+		Use:        "merge BASE ADAPTER --out FOLDER",
+		SuggestFor: []string{"fuse", "combine"},
+		Short:      "Merge a LoRA adapter into its base model",
+		Long: "Add a LoRA adapter to the model that it was trained on, and write the result as\n" +
+			"a whole model in Hugging Face's format. ADAPTER is a run's --out folder or an\n" +
+			"adapter from peft.",
+		Example: "  shoal merge smol tuned --out whole/",
+		Args:    takes(2, "the folder of a model and the folder of its adapter"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if out == "" {
+				return wrongInput{errors.New("--out: give a folder for the merged model")}
+			}
+			if args[1] == "" {
+				return wrongInput{errors.New("the name of the adapter's folder is empty")}
+			}
+			t, err := modelPaths{args[0], args[1]}.open()
+			if err != nil {
+				return err
+			}
+			defer t.Close()
+			if err := t.Merge(cmd.Context(), out, func(line string) { fmt.Fprintln(a.stderr, line) }); err != nil {
+				return err
+			}
+			printModel(a.stdout, modelPaths{dir: out}, "")
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&out, "out", "", "`folder` for the merged model")
+	return cmd
+}

@@ -1,0 +1,156 @@
+package pretrained
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"shoal/model"
+	"shoal/model/lora"
+	"shoal/runfile"
+)
+
+// The files of an adapter's folder.
+const (
+	AdapterConfigFile  = "adapter_config.json"
+	AdapterWeightsFile = "adapter_model.safetensors"
+
+	// RecordFile has what Shoal writes to the ConfigFile of a whole model. peft would warn about these keys in its own
+	// file, and other programs would take a ConfigFile to mean a whole model.
+	RecordFile = "shoal_config.json"
+)
+
+// AdapterPrefix begins the name of each tensor in AdapterWeightsFile.
+const AdapterPrefix = "base_model.model."
+
+// IsAdapter reports whether a folder holds an adapter and no whole model.
+func IsAdapter(fsys fs.FS) bool { return has(fsys, AdapterConfigFile) && !has(fsys, ConfigFile) }
+
+// DescribeAdapter returns the AdapterConfigFile for a run's adapters. base is the name of the model that they adapt.
+func DescribeAdapter(run runfile.Run, base string) map[string]any {
+	targets, gpt := run.LoRA.Layers(), run.Model.Type == "gpt"
+	switch {
+	case targets != nil:
+	case gpt: // other programs don't know peft's "all-linear"
+		targets = []string{"c_attn", "c_fc", "c_proj"}
+	default:
+		targets = []string{"down_proj", "gate_proj", "k_proj", "o_proj", "q_proj", "up_proj", "v_proj"}
+	}
+	return map[string]any{
+		"peft_type":               "LORA",
+		"task_type":               "CAUSAL_LM",
+		"base_model_name_or_path": base,
+		"r":                       run.LoRA.Rank,
+		"lora_alpha":              run.LoRA.Alpha,
+		"lora_dropout":            float(0),
+		"target_modules":          targets,
+		"fan_in_fan_out":          gpt,
+		"bias":                    "none",
+		"inference_mode":          true,
+	}
+}
+
+// Adapter is a LoRA adapter. Its Weights have the names that they have in the file.
+type Adapter struct {
+	Weights
+	Rank  int
+	Scale float32 // multiplies B A
+
+	// Layers maps the name of each adapted weight to the start of the names of its A and B.
+	Layers map[string]string
+}
+
+// OpenAdapter opens the adapter in a folder, and checks that it fits the network. It refuses the variants of LoRA that
+// are computed differently.
+func OpenAdapter(fsys fs.FS, network model.Model) (*Adapter, error) {
+	for _, name := range []string{AdapterConfigFile, AdapterWeightsFile} {
+		if !has(fsys, name) {
+			return nil, missingFile{name, "an adapter's folder holds " + AdapterConfigFile + " and " + AdapterWeightsFile}
+		}
+	}
+	a := &Adapter{Weights: Weights{tensors: map[string]tensor{}}, Layers: map[string]string{}}
+	if err := a.readConfig(fsys); err != nil {
+		return nil, err
+	}
+	stored, err := a.openNamed(fsys, AdapterWeightsFile)
+	if err == nil {
+		err = a.matchLayers(stored, network)
+	}
+	if err != nil {
+		a.Close()
+		return nil, err
+	}
+	return a, nil
+}
+
+func (a *Adapter) readConfig(fsys fs.FS) error {
+	c, err := readObject(fsys, AdapterConfigFile)
+	if err != nil {
+		return err
+	}
+	require(c, "peft_type", "LORA")
+	require(c, "bias", "none")
+	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
+		if isVariant(key, get[any](c, key, nil)) {
+			c.fail("%.40s is not supported: merge the adapter with peft instead", key)
+		}
+	}
+	a.Rank = positive(c, "r", 8)
+	divisor := float64(a.Rank)
+	if get(c, "use_rslora", false) {
+		divisor = math.Sqrt(divisor)
+	}
+	a.Scale = float32(positive(c, "lora_alpha", 8.0) / divisor)
+	return c.err
+}
+
+// variants are the keys that make an adapter more than a sum of the base and B A. Keys that begin with "use_" or end
+// in "_config" count too, because peft adds such variants often.
+var variants = []string{"alora_invocation_tokens", "alpha_pattern", "layer_replication", "lora_bias", "modules_to_save",
+	"rank_pattern", "target_parameters", "trainable_token_indices"}
+
+// isVariant reports whether a key of AdapterConfigFile asks for something that Shoal doesn't compute.
+func isVariant(key string, value any) bool {
+	switch text := fmt.Sprint(value); {
+	case key == "init_lora_weights": // the other methods change the base
+		return !slices.Contains([]string{"<nil>", "true", "false", "gaussian", "orthogonal"}, text)
+	case key == "use_rslora", slices.Contains([]string{"<nil>", "false", "[]", "map[]"}, text):
+		return false
+	}
+	return slices.Contains(variants, key) || strings.HasPrefix(key, "use_") || strings.HasSuffix(key, "_config")
+}
+
+// matchLayers assigns each pair of stored tensors to a linear layer.
+func (a *Adapter) matchLayers(stored map[string]tensor, network model.Model) error {
+	const advice = "check that the adapter was made for this model"
+	layers := map[string]model.BaseTensor{}
+	for name, weight := range lora.Layers(network) {
+		layers[bare(name)] = weight
+	}
+	for _, name := range slices.Sorted(maps.Keys(stored)) {
+		start := strings.TrimSuffix(strings.TrimSuffix(name, lora.SuffixA), lora.SuffixB)
+		weight, ok := layers[bare(strings.TrimPrefix(start, AdapterPrefix))]
+		if !ok || start == name || a.Layers[weight.Name] != "" && a.Layers[weight.Name] != start {
+			return fmt.Errorf("tensor %.100q belongs to no linear layer of the model's blocks: %s", name, advice)
+		}
+		out, in := weight.Shape[0], weight.Shape[1]
+		if weight.Transposed {
+			out, in = in, out
+		}
+		for _, p := range []model.Param{
+			{Name: start + lora.SuffixA, Shape: []int{a.Rank, in}}, {Name: start + lora.SuffixB, Shape: []int{out, a.Rank}},
+		} {
+			if t := stored[p.Name]; !t.DType.Float() || !slices.Equal(t.Shape, p.Shape) {
+				return fmt.Errorf("the model needs a tensor %s of floats with shape %v: %s", p.Name, p.Shape, advice)
+			}
+		}
+		a.tensors[name], a.Layers[weight.Name] = stored[name], start
+	}
+	if len(a.Layers) == 0 {
+		return fmt.Errorf("%s has no tensors: save the adapter again", AdapterWeightsFile)
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"shoal/fsdp"
+	"shoal/internal/setting"
+	"shoal/internal/task"
+	"shoal/report"
+	"shoal/swarm"
+)
+
+// loadBase loads the base of a LoRA run, and fetches it if this peer has no copy. That happens before the peer asks to
+// be admitted, so no step ever waits for it.
+func (s *session) loadBase(ctx context.Context) error {
+	if !s.task.Run.LoRA.On() {
+		return nil
+	}
+	least := s.task.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
+	if err := s.checkMemory(&least); err != nil { // don't download in vain
+		return err
+	}
+	if s.cfg.Joins() {
+		s.findDaemons(ctx)
+	}
+	memory := s.memory
+	if s.opened.Card > 0 && !s.opened.Offload { // the offer is the GPU's memory
+		memory = task.SpareMemory(1)
+	}
+	if err := s.task.LoadBase(ctx, memory, s.baseProgress()); err != nil {
+		return err
+	}
+	size, held, form := s.task.Base.Size(), s.task.Base.Held(), s.task.Run.LoRA.Base
+	if held == size {
+		s.notice("the base takes %s as %s; only the adapters travel in each step", report.Bytes(size), form)
+		return nil
+	}
+	source := "read from disk"
+	if s.cfg.Joins() && s.cfg.From == "" && s.cfg.Cache == noCache {
+		source = "fetched from other peers"
+	}
+	s.notice("the base takes %s as %s, and %s fit in memory; the rest is %s twice in each step: %s",
+		report.Bytes(size), form, report.Bytes(held), source, setting.OfferMore)
+	return nil
+}
+
+// findDaemons learns who else may have the base. If that fails, the peer in the link is still there to ask.
+func (s *session) findDaemons(ctx context.Context) {
+	contact := swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
+	list, err := swarm.Daemons(ctx, s.transport(), contact, s.link.Run, s.link.Secret)
+	if err != nil {
+		s.cfg.Log.Warn("the base will be fetched from one peer only", "err", err)
+	}
+	s.chunks.daemons.Store(&list)
+}
+
+// baseProgress returns a callback that shows the download's progress. It stays silent about a base that is cached.
+func (s *session) baseProgress() func(done, total int64) {
+	var told time.Time
+	before := s.parentBytes()
+	return func(done, total int64) {
+		if done < total && s.parentBytes() > before && time.Since(told) >= transferEvery {
+			told = time.Now()
+			s.notice("fetching the base: %d%% of %s", 100*done/total, report.Bytes(total))
+		}
+	}
+}
