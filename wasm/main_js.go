@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/sysinfo"
 )
 
 // commandsWaiting is the length of the command queue. No user clicks that fast; further commands are dropped.
 const commandsWaiting = 64
 
 func main() {
+	sysinfo.LimitGarbage() // a LoRA base is in the heap, which can't grow past 4 GiB and never shrinks
 	bridge := js.Global().Get("shoalPeer")
 	post := func(message any) {
 		text, err := json.Marshal(message)
