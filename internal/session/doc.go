@@ -30,6 +30,7 @@
 //	keep.go        which peer keeps the trained model
 //	chunks.go      serving and fetching the training data
 //	parent.go      serving and fetching the model that the run starts from
+//	base.go        loading that model as the base of a LoRA run
 //	history.go     past losses, evaluations and views, which late joiners fetch
 //
 // Information for the caller:
