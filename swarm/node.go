@@ -33,7 +33,8 @@ type (
 	Ban       = member.Ban
 )
 
-// Whether a member is an heir, which keeps the final parameters if no member that asked for them is left.
+// These values say whether a member is an heir. An heir keeps the final parameters if all the members that asked for
+// them have gone.
 const (
 	NoIdea  = wire.NoIdea
 	NoHeir  = wire.NoHeir
@@ -67,7 +68,7 @@ type Config struct {
 	Offer         Offer    // what this peer brings
 	Contact       *Contact // the member that a joiner asks first; nil for the creator
 
-	Peers   int           // creator: members that the first view waits for, itself included
+	Peers   int           // creator only: how many members the first view needs, including the creator
 	Exact   bool          // creator: admit only peers with the same kernel fingerprint
 	Run     []byte        // creator: the run's description, for Describe; at most 1 MiB
 	Ranges  []place.Range // creator: what the model is cut into
@@ -80,11 +81,11 @@ type Config struct {
 	Judge   func(Attempt) Decision
 	Standby bool
 	Room    place.Room
-	// History, if set, answers other members' calls of Node.History with at most 8 MiB. It may be called from any
-	// goroutine.
+	// History, if set, answers other members' calls to Node.History. A reply may have at most 8 MiB.
+	// It may be called from any goroutine.
 	History func(ask []byte) []byte
-	// OnWait, if set, is called when the members change, with their number and the number that the first view needs. It
-	// must not block.
+	// OnWait, if set, is called when the members change. It gets their count, and the count that the first view needs.
+	// It must not block.
 	OnWait func(have, want int)
 	// OnStuck, if set, is called with a one-line reason when the run gets stuck, and with "" when it resumes. It must
 	// not block.
@@ -158,11 +159,11 @@ type Node struct {
 	calls      chan func()        // to run in the loop
 	handshakes chan struct{}      // limits concurrent handshakes
 	relays     chan struct{}      // limits the streams carried for others
-	asking     chan struct{}      // limits concurrent searches for a carrier
+	asking     chan struct{}      // limits concurrent searches for a member to relay a stream
 	patience   patience
 	ctx        context.Context // cancelled to stop all goroutines
 	stop       context.CancelFunc
-	tasks      sync.WaitGroup  // all goroutines; add to it only through begin, from a task, or during Start
+	tasks      sync.WaitGroup  // tracks all goroutines; only n.begin, a running task or Start may add to it
 	life       context.Context // see Context
 	end        context.CancelCauseFunc
 	close      sync.Once
@@ -181,7 +182,7 @@ type Node struct {
 	view     *View                        // the last view returned by View or Next
 	entries  []Entry                      // not yet returned by View or Next
 	fence    uint64                       // the caller's current attempt
-	done     bool                         // Done was returned or waits in entries
+	done     bool                         // the EntryDone entry has been returned, or is queued in entries
 	away     bool                         // this member has left
 	deserted bool                         // this member has left, and nobody stayed
 	err      error                        // StoppedError, or why the node can't go on
@@ -419,8 +420,8 @@ func (n *Node) SetPhase(name string, unit int) { n.doing.Store(&phase{name, unit
 func (n *Node) Untimed() { n.untimed.Add(1) }
 
 // Prepared announces that this member can begin its first attempt, and waits until the rest of the view can too.
-// Call it if they may take long. Tensors that reach a member early stay unread, so they are no sign of life, but on a
-// slow link they still delay the heartbeats.
+// Call it if some members may be slow to get ready. Otherwise tensors may reach a member before it reads them. On a
+// slow link they delay heartbeats without counting as a sign of life, so a healthy member could look dead.
 func (n *Node) Prepared(ctx context.Context) error {
 	n.SetPhase(member.PhaseStart, -1)
 	for {
@@ -438,7 +439,8 @@ func (n *Node) Prepared(ctx context.Context) error {
 	}
 }
 
-// Heard reports that bytes have arrived from a peer on a stream of the caller's, as a sign of life. The call is cheap.
+// Heard records that one of the caller's own streams received bytes from a peer. This counts as a sign of life. The
+// call is cheap.
 func (n *Node) Heard(peer string) { n.heard.LoadOrStore(peer, true) }
 
 // Leave asks the others to take over this member's ranges and continue without it. They show the reason to their users.

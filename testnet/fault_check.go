@@ -100,8 +100,8 @@ func (c *Config) warning() string {
 			}
 		}
 		if copies, votes := promise(c.RunFile, alive, daemons); deaths.all > copies || deaths.daemons > votes {
-			return fmt.Sprintf("step %d: %d of %d peers fail at a time, "+
-				"the run promises to survive %d (mesh.backups: %d, %d voters): it may stop",
+			return fmt.Sprintf("step %d: %d of %d peers fail at once, "+
+				"but the run can only be sure to survive %d (mesh.backups: %d, %d voters), so it may stop",
 				step, deaths.all, alive, min(copies, votes), c.RunFile.Mesh.Backups, voters(daemons))
 		}
 		alive, daemons = alive-lost.all, daemons-lost.daemons

@@ -121,7 +121,7 @@ func TestWarning(t *testing.T) {
 	}{
 		{"one of five", 5, 0, 1, "fsdp", []string{"kill 1@step:5", "kill 2@step:6"}, ""},
 		{"two of five", 5, 0, 1, "fsdp", []string{"kill 1@step:5", "kill 2@step:5"},
-			"step 5: 2 of 5 peers fail at a time, the run promises to survive 1"},
+			"step 5: 2 of 5 peers fail at once, but the run can only be sure to survive 1"},
 		{"two of five with two backups", 5, 0, 2, "fsdp", []string{"kill 1@step:5", "stop 2@step:5"}, ""},
 		{"two of five of ddp", 5, 0, 1, "ddp", []string{"kill 1@step:5", "kill 2@step:5"}, ""},
 		{"no backups", 5, 0, 0, "fsdp", []string{"stop 1@step:5"}, "survive 0 (mesh.backups: 0, 5 voters)"},
@@ -130,7 +130,7 @@ func TestWarning(t *testing.T) {
 		{"leaving is no death", 5, 0, 0, "fsdp", []string{"leave 1@step:5", "leave 2@step:5"}, ""},
 		{"a tab has no vote", 1, 2, 1, "fsdp", []string{"kill 2@step:5", "kill 3@step:6"}, ""},
 		{"two tabs at a time", 3, 2, 1, "fsdp", []string{"kill 4@step:5", "kill 5@step:5"},
-			"step 5: 2 of 5 peers fail at a time, the run promises to survive 1"},
+			"step 5: 2 of 5 peers fail at once, but the run can only be sure to survive 1"},
 		{"a daemon of two, beside tabs", 2, 2, 1, "fsdp", []string{"kill 2@step:5"}, "1 voters"},
 	} {
 		run := runfile.Default()

@@ -301,8 +301,8 @@ func numeric(head []byte) bool {
 		uniformIDs(head)
 }
 
-// uniformIDs reports whether head consists of 16-bit ids, in either byte order, spread evenly over a vocabulary. The
-// high bytes then lack the largest values, which are common in the low bytes.
+// uniformIDs reports whether head consists of 16-bit ids, in either byte order, spread evenly over a vocabulary. In
+// such data the low byte takes every value up to 255, while the size of the vocabulary limits the high byte.
 func uniformIDs(head []byte) bool {
 	const enough = 4096
 	var most [2]byte
@@ -319,7 +319,7 @@ func uniformIDs(head []byte) bool {
 }
 
 // binaryShare samples the file in about 16 places. It returns the share of samples that are not text, and the offset of
-// the first one. Text in any encoding has few control characters, and more white space than control characters.
+// the first one.
 func (in *input) binaryShare() (share float64, first int64, err error) {
 	const places, length = 16, 16 << 10
 	step := max(length, in.size/places)
@@ -339,7 +339,8 @@ func (in *input) binaryShare() (share float64, first int64, err error) {
 	return float64(notText) / float64(max(1, looked)), first, nil
 }
 
-// textual reports whether b, taken from anywhere in a file, could be text in a byte-based encoding.
+// textual reports whether b, taken from anywhere in a file, could be text in a byte-based encoding. Such text has
+// few control characters, and more white space than control characters.
 func textual(b []byte) bool {
 	odd, blank := -1, 0 // allow one control character, such as a DOS end-of-file mark
 	for _, c := range b {

@@ -90,7 +90,7 @@ func resize(img *image.RGBA, size, channels int) []byte {
 }
 
 // cover calls f for each input pixel that overlaps output pixel i, when a row of side pixels is resized to size pixels.
-// units is the length of the overlap, where an input pixel is size units long and an output pixel is side units long.
+// f also gets the length of the overlap, on a scale where input pixels have length `size` and output pixels `side`.
 func cover(i, side, size int, f func(place int, units uint64)) {
 	lo, hi := i*side, (i+1)*side
 	for p := lo / size; p*size < hi; p++ {
