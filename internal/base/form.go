@@ -77,15 +77,22 @@ func (f Form) pack(t model.BaseTensor, read Read) (*packed, error) {
 }
 
 func packPieces(t model.BaseTensor, read Read) (*packed, error) {
-	half, room := make([]uint16, t.Len()), make([]float32, min(piece, t.Len()))
-	for at := 0; at < len(half); at += piece {
-		x := room[:min(piece, len(half)-at)]
+	half := make([]uint16, t.Len())
+	err := readPieces(t, read, func(at int, x []float32) { toBF16(half[at:], x) })
+	return &packed{dtype: kernel.BF16, data: kernel.Bytes(half)}, err
+}
+
+// readPieces calls use with each piece of a tensor, and the index of its first element.
+func readPieces(t model.BaseTensor, read Read, use func(at int, x []float32)) error {
+	room := make([]float32, min(piece, t.Len()))
+	for at := 0; at < t.Len(); at += piece {
+		x := room[:min(piece, t.Len()-at)]
 		if err := read(t.Name, at, x); err != nil {
-			return nil, err
+			return err
 		}
-		toBF16(half[at:], x)
+		use(at, x)
 	}
-	return &packed{dtype: kernel.BF16, data: kernel.Bytes(half)}, nil
+	return nil
 }
 
 func toBF16(y []uint16, x []float32) {

@@ -3,6 +3,7 @@ package base
 import (
 	"shoal/internal/nf4"
 	"shoal/kernel"
+	"shoal/kernel/ref"
 	"shoal/model"
 )
 
@@ -26,6 +27,9 @@ func (s *Store) OnGPU(dev kernel.Device, room int64) *Loader {
 
 // Open implements fsdp.Base. The device reports its own failures.
 func (l *Loader) Open(t model.BaseTensor) (kernel.Buffer, error) {
+	if !l.gpu && !t.Linear && l.store.kept[t.Name] == nil {
+		return l.stream(t)
+	}
 	p, err := l.store.get(t)
 	if err != nil {
 		return kernel.Buffer{}, err
@@ -43,6 +47,24 @@ func (l *Loader) Open(t model.BaseTensor) (kernel.Buffer, error) {
 		l.dev.FromBF16(dst, src)
 	} else {
 		l.dev.Copy(dst, src)
+	}
+	return dst, nil
+}
+
+// stream reads a tensor straight to the device. An embedding is too large for a second copy when memory is short.
+func (l *Loader) stream(t model.BaseTensor) (kernel.Buffer, error) {
+	dst := l.dev.Alloc(kernel.Gathered, kernel.F32, t.Len())
+	err := readPieces(t, l.store.read, func(at int, x []float32) {
+		if l.store.form.of(t) == BF16 {
+			for i, v := range x {
+				x[i] = ref.FromBF16(ref.ToBF16(v))
+			}
+		}
+		l.dev.Upload(dst.Slice(at, len(x)), kernel.Bytes(x))
+	})
+	if err != nil {
+		l.dev.Free(dst)
+		return kernel.Buffer{}, err
 	}
 	return dst, nil
 }

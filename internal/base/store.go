@@ -15,12 +15,15 @@ type Store struct {
 func Load(tensors []model.BaseTensor, form Form, read Read, room int64) (*Store, error) {
 	s := &Store{form: form, read: read, kept: map[string]*packed{}, size: form.Size(tensors...)}
 	for _, t := range tensors {
-		p, err := form.pack(t, read) // even without room, so that fetched bytes are on disk before they are needed
+		var err error
+		if n := form.Size(t); s.held+n <= room {
+			s.held += n
+			s.kept[t.Name], err = form.pack(t, read)
+		} else { // so that fetched bytes are on disk before they are needed
+			err = readPieces(t, read, func(int, []float32) {})
+		}
 		if err != nil {
 			return nil, err
-		}
-		if n := form.Size(t); s.held+n <= room {
-			s.kept[t.Name], s.held = p, s.held+n
 		}
 	}
 	return s, nil
