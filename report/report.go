@@ -27,6 +27,7 @@ type Report struct {
 	Exact             bool              `json:"exact"`  // precision.exact of the run file
 	ModelParameters   int64             `json:"model_parameters"`
 	Parent            *Parent           `json:"parent"` // nil if the run started from scratch
+	LoRA              *LoRA             `json:"lora"`   // nil if the run trained the model itself
 	Steps             int               `json:"steps"`
 	ResumedStep       int               `json:"resumed_step"` // step of the checkpoint resumed from; 0 for a new run
 	Loss              Losses            `json:"loss"`         // mean loss of each step's global batch
@@ -77,6 +78,14 @@ const (
 type Eval struct {
 	Accuracy float64 `json:"accuracy"` // 0 to 1
 	Loss     Number  `json:"loss"`     // mean per label
+}
+
+// LoRA describes the adapters that a run trained, as in the run file. ModelParameters counts only their parameters.
+type LoRA struct {
+	Rank    int     `json:"rank"`
+	Alpha   float64 `json:"alpha"`
+	Targets string  `json:"targets"`
+	Base    string  `json:"base"`
 }
 
 // Parent names the model that a run started from.

@@ -66,6 +66,9 @@ func (s *session) report(res *fsdp.Result) *report.Report {
 		r.Peers = append(r.Peers, row)
 	}
 	r.Parent = s.reportParent()
+	if l := report.LoRA(s.task.Run.LoRA); s.task.Run.LoRA.On() {
+		r.LoRA = &l
+	}
 	r.ModelParameters = int64(s.task.Layout().Parameters())
 	if res.Wall > 0 {
 		r.SamplesPerSecond = float64(max(0, res.RunSamples-res.Missed)) / res.Wall.Seconds()
