@@ -239,8 +239,8 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 		if cmd.Name() == "join" {
 			up = findUp(cmd)
 		}
-		beside := up != cmd || len(args) == 1 && args[0] == "-"
-		if beside {
+		var inputs []string
+		if up != cmd || len(args) == 1 && args[0] == "-" {
 			c := newest(dir)
 			if c == nil {
 				return resumeLine(cmd, up, nil, dir)
@@ -249,17 +249,35 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 			if err := durable.Write(files[0], []byte(c.RunFile), 0o666); err != nil {
 				return err.Error()
 			}
+			inputs = inputFlags(cmd, run, c.RunFile)
 		}
 		for i := range files {
 			files[i] = absolute(files[i])
 		}
-		if beside && run != nil && !cmd.Flags().Changed("data") {
-			for _, path := range run.Data.Paths() {
-				files = append(files, "--data", run.Data.Source+":"+absolute(path))
-			}
-		}
-		return resumeLine(cmd, up, files, dir)
+		return resumeLine(cmd, up, append(files, inputs...), dir)
 	}
+}
+
+// inputFlags returns flags for the paths that a checkpoint's run file leaves out, unless cmd has these flags. run is
+// nil for a peer that joined. It knows no paths, so its user gets placeholders to fill in.
+func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []string) {
+	saved, _ := shoal.ParseRunFile([]byte(stored)) // resuming reports any error
+	base, data := "PATH-TO-THE-MODEL", []string{"PATH-TO-THE-DATA"}
+	if run != nil {
+		base, data = absolute(run.Model.From), run.Data.Paths()
+		for i := range data {
+			data[i] = absolute(data[i])
+		}
+	}
+	if saved.LoRA.On() && !cmd.Flags().Changed("from") {
+		flags = []string{"--from", base}
+	}
+	if saved.Data.Files() && !cmd.Flags().Changed("data") {
+		for _, path := range data {
+			flags = append(flags, "--data", saved.Data.Source+":"+path)
+		}
+	}
+	return flags
 }
 
 // checkResume catches a mistyped --checkpoint folder. It fails if dir is missing but the run's checkpoints are in a
