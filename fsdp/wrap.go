@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"strconv"
@@ -150,9 +151,10 @@ func CheckFrozen(m model.Model, patterns string) error {
 	for _, p := range strings.Fields(patterns) {
 		unused[p] = true
 	}
+	first := ""
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
-			if !frozen(p.Name) {
+			if first = cmp.Or(first, p.Name); !frozen(p.Name) {
 				trained++
 			}
 			for pattern := range unused {
@@ -164,7 +166,7 @@ func CheckFrozen(m model.Model, patterns string) error {
 	}
 	for _, p := range strings.Fields(patterns) {
 		if unused[p] {
-			return fmt.Errorf("frozen: no parameter's name matches %q; the first one is %s", p, m.Units()[0].Params[0].Name)
+			return fmt.Errorf("frozen: no parameter's name matches %q; the first one is %s", p, first)
 		}
 	}
 	if trained == 0 {

@@ -30,6 +30,7 @@ func TestLoRAFaults(t *testing.T) {
 	for text, want := range map[string]string{
 		"{model: {type: vit}, lora: {rank: 8}}":      "lora.rank: has no meaning with model.type vit",
 		"lora: {rank: 0, base: nf4}":                 "lora.base: has no meaning",
+		"lora: {}":                                   "lora: is empty",
 		"lora: {r: 8}":                               `unknown key "lora.r", use rank`,
 		"lora: {target_modules: [q_proj]}":           "use targets",
 		"lora: {targets: '.*proj'}":                  "names such as `q_proj v_proj`",

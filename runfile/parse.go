@@ -102,6 +102,9 @@ func (p *parser) mapping(section string, n *yaml.Node) {
 	if section == "" && p.rejectOtherFile(n) {
 		return
 	}
+	if section == "lora" && len(n.Content) == 0 { // any other empty section means its defaults, but these turn LoRA off
+		p.fault(n.Line, section, "is empty, write `lora: {rank: %d}` or leave it out", defaultRank)
+	}
 	lines := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
@@ -66,6 +68,9 @@ func TestAdapterFolder(t *testing.T) {
 			run := adapterRun(t, parent, base, 10)
 			run.Checkpoint.Every = 10
 			r := upAlone(t, run, "--out", tuned, "--checkpoint", kept)
+			if page, _ := r.HTML(); r.LoRA == nil || r.LoRA.Base != base || !strings.Contains(string(page), "LoRA of rank 4") {
+				t.Errorf("the report describes the adapter as %+v, or its page doesn't", r.LoRA)
+			}
 			data := "chat:" + run.Data.Path
 			shoalOut(t, "merge", parent, tuned, "--out", whole)
 			before := evalLoss(t, parent, "--data", data, "--other-data")
@@ -106,22 +111,25 @@ func TestAdapterMistakes(t *testing.T) {
 		return copied
 	}
 	config := func(old, with string) string { return changed(tuned, "adapter_config.json", old, with) }
-	out := t.TempDir()
+	out, frozen := t.TempDir(), adapterRun(t, parent, "fp32", 1)
+	frozen.Train.Frozen = "q_proj"
 	for want, args := range map[string][]string{
-		"--adapter":             {"chat", tuned},
-		"swap the two":          {"merge", tuned, parent, "--out", out},
-		"adapter_config.json":   {"chat", parent, "--adapter", parent},
-		"made for this model":   {"chat", downloaded(t, "gpt2"), "--adapter", tuned},
-		"in its weights":        {"merge", changed(parent, "model.safetensors", "", ""), tuned, "--out", out},
-		"hash":                  {"merge", parent, changed(tuned, "adapter_model.safetensors", "", ""), "--out", out},
-		"use_dora is not":       {"chat", parent, "--adapter", config(`"bias"`, `"use_dora": true, "bias"`)},
-		"with shape [2 ":        {"chat", parent, "--adapter", config(`"r": 4`, `"r": 2`)},
-		"choose another":        {"merge", parent, tuned, "--out", parent},
-		"--out: give a folder":  {"merge", parent, tuned},
-		"shoal merge":           {"init", "--from", tuned, "--data", logChats},
-		"--from":                {"init", "--lora", "--data", logChats},
-		"only a language model": {"chat", downloaded(t, "vit"), "--adapter", tuned},
-		"name is empty":         {"chat", parent, "--adapter", ""},
+		"--adapter":                   {"chat", tuned},
+		"swap the two":                {"merge", tuned, parent, "--out", out},
+		"adapter_config.json":         {"chat", parent, "--adapter", parent},
+		"made for this model":         {"chat", downloaded(t, "gpt2"), "--adapter", tuned},
+		"in its weights":              {"merge", changed(parent, "model.safetensors", "", ""), tuned, "--out", out},
+		"hash":                        {"merge", parent, changed(tuned, "adapter_model.safetensors", "", ""), "--out", out},
+		"use_dora=true is not":        {"chat", parent, "--adapter", config(`"bias"`, `"use_dora": true, "bias"`)},
+		"with shape [2 ":              {"chat", parent, "--adapter", config(`"r": 4`, `"r": 2`)},
+		"choose another":              {"merge", parent, tuned, "--out", parent},
+		"--out: give a folder":        {"merge", parent, tuned},
+		"shoal merge":                 {"init", "--from", tuned, "--data", logChats},
+		"--from":                      {"init", "--lora", "--data", logChats},
+		"only a language model":       {"chat", downloaded(t, "vit"), "--adapter", tuned},
+		"leave out --lora":            {"init", "--lora", "--from", downloaded(t, "vit")},
+		"the first one is base_model": {"plan", writeRun(t, frozen)},
+		"name is empty":               {"chat", parent, "--adapter", ""},
 	} {
 		if code, _, stderr := command(t, args...); code == exitOK || !strings.Contains(stderr, want) {
 			t.Errorf("%q: exit code %d, %s\nwant %s", args, code, stderr, want)
@@ -141,6 +149,20 @@ func TestAdapterAndModelReplaceEachOther(t *testing.T) {
 		if _, whole := folderContents(t, out)["config.json"]; whole == r.LoRA.On() ||
 			!slices.Equal(weights, []string{filepath.Join(out, want)}) {
 			t.Errorf("the folder has %v, want only %s", slices.Collect(maps.Keys(folderContents(t, out))), want)
+		}
+	}
+}
+
+// A checkpoint has neither the base nor the data, so the command to resume must name both.
+func TestResumeNamesBaseAndData(t *testing.T) {
+	run := adapterRun(t, downloaded(t, "llama"), "nf4", 1)
+	stored := string(runfile.Marshal(run.WithoutPaths()))
+	for known, want := range map[*shoal.RunFile][]string{
+		run: {"--from", run.Model.From, "--data", "chat:" + run.Data.Path},
+		nil: {"--from", "PATH-TO-THE-MODEL", "--data", "chat:PATH-TO-THE-DATA"},
+	} {
+		if got := inputFlags(new(cobra.Command), known, stored); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -208,6 +208,10 @@ func (o *overrides) applyLoRA(d *runfile.Draft) error {
 	if d.From() == "" {
 		return wrongInput{task.ErrNoBase}
 	}
+	if parent, err := task.FindParent(d.From()); err == nil && !parent.Model.Language() { // FineTune reports any error
+		return wrongInput{fmt.Errorf("only a language model can have an adapter, and %s classifies images: "+
+			"leave out --lora and --qlora", d.From())}
+	}
 	if d.UseLoRA(); o.qlora {
 		d.Set("lora.base", "nf4")
 	}

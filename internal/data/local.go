@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -146,7 +147,9 @@ func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 		return nil, fmt.Errorf("data: %s: %w", f.Path, err)
 	}
 	b, err := f.view.chunk(offset, n)
-	if err != nil {
+	if errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("data: %s: it was truncated: %w", f.Path, ErrChanged)
+	} else if err != nil {
 		return nil, fmt.Errorf("data: %s: bytes from %d on: %w", f.Path, offset, err)
 	}
 	if verified {

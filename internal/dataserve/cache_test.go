@@ -3,6 +3,7 @@ package dataserve
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -134,9 +135,15 @@ func TestDiskThatFails(t *testing.T) {
 	if err := os.Remove(folder); err != nil {
 		t.Fatal(err)
 	}
+	if d.put(hashOf(chunk(2)), chunk(2)); d.broken || !d.find(2) {
+		t.Errorf("a deleted folder isn't created again: broken is %v", d.broken)
+	}
+	if err := errors.Join(os.RemoveAll(folder), os.WriteFile(folder, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
 	d.put(hashOf(chunk(1)), chunk(1))
 	if !d.broken || d.find(1) {
-		t.Errorf("a folder that is gone: broken is %v", d.broken)
+		t.Errorf("a folder that became a file: broken is %v", d.broken)
 	}
 }
 

@@ -120,6 +120,9 @@ func (d *disk) put(h data.Hash, b []byte) {
 
 // write creates the chunk's file atomically.
 func (d *disk) write(h data.Hash, b []byte) error {
+	if err := os.MkdirAll(d.folder, 0o700); err != nil { // the user may delete the cache at any time
+		return err
+	}
 	f, err := os.CreateTemp(d.folder, h.String()[:8]+"-*"+partSuffix)
 	if err != nil {
 		return err

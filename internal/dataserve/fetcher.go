@@ -243,7 +243,9 @@ func (f *Fetcher) answer(i int, c *call) {
 	if fetched {
 		f.fetched.Add(int64(len(c.b)))
 	}
-	f.missing.got(i)
+	if f.ctx.Err() == nil { // a stopped Fetcher has no good news
+		f.missing.got(i)
+	}
 	f.mu.Lock()
 	delete(f.calls, i)
 	close(c.done)

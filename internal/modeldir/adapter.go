@@ -89,8 +89,8 @@ func (m *Model) takeRecord(record Config) error {
 }
 
 func (m *Model) otherBase(trainedOn *data.Parent, what string) error {
-	return fmt.Errorf("the adapter was trained on %.100q, and %s differs from that model in its %s: give that model "+
-		"(or remove %s to use the adapter anyway)", trainedOn.Name, m.dir, what, pretrained.RecordFile)
+	return fmt.Errorf("the adapter was trained on %.100q, and %s differs from that model in its %s: give that model",
+		trainedOn.Name, m.dir, what)
 }
 
 // verifyAdapter checks the adapter against its state hash, and the base against the hashes of its weights' files.

@@ -174,6 +174,9 @@ func (w *Writer) place(paths map[string]string, dir string) error {
 	if err := w.file.Place(filepath.Join(dir, w.companions.layout.weights)); err != nil {
 		return err
 	}
+	if old.owns(old.layout.weights) && old.layout != w.companions.layout {
+		w.notice(fmt.Sprintf("%s replaces %s in %s", w.companions.layout.weights, old.layout.weights, dir))
+	}
 	// The configuration comes last and completes the model.
 	for _, name := range slices.Backward(slices.Concat(folderFiles, weightFiles)) {
 		path := filepath.Join(dir, name)

@@ -94,8 +94,8 @@ func (a *Adapter) readConfig(fsys fs.FS) error {
 	require(c, "peft_type", "LORA")
 	require(c, "bias", "none")
 	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
-		if isVariant(key, get[any](c, key, nil)) {
-			c.fail("%.40s is not supported: merge the adapter with peft instead", key)
+		if value := get[any](c, key, nil); isVariant(key, value) {
+			c.fail("%.40s=%.40s is not supported: merge the adapter with peft instead", key, fmt.Sprint(value))
 		}
 	}
 	a.Rank = positive(c, "r", 8)

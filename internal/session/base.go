@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"shoal/fsdp"
@@ -18,8 +19,9 @@ func (s *session) loadBase(ctx context.Context) error {
 		return nil
 	}
 	least := s.task.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
-	if err := s.checkMemory(&least); err != nil { // don't download in vain
-		return err
+	if _, need := fsdp.Need(&least); need > s.memory { // don't download in vain
+		return fmt.Errorf("memory: a step needs more than %s, plus the adapters and activations, but this peer offers %s: %s",
+			report.Bytes(need), report.Bytes(s.memory), setting.OfferMore)
 	}
 	if s.cfg.Joins() {
 		s.findDaemons(ctx)
