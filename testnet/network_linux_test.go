@@ -109,7 +109,7 @@ func TestFaultByRole(t *testing.T) {
 	if len(hit) != 4 || !maps.Equal(rows, want) {
 		t.Errorf("faults %+v", r.Faults)
 	}
-	if len(notices) != 1 || !strings.HasPrefix(notices[0], "step 800: 2 of 3 peers fail at a time") {
+	if len(notices) != 1 || !strings.HasPrefix(notices[0], "step 800: 2 of 3 peers fail at once") {
 		t.Errorf("notices %q", notices)
 	}
 }
