@@ -249,6 +249,7 @@ check-cuda:
 long-unit:
 	$(call step,all WebAssembly kernels,$(GOTEST) ./kernel/wasm/bits && $(GOTEST) ./kernel/wasm -long)
 	$(call step,the bytes of all strategies,$(GOTEST) -run '(PlanOf|Received)Bytes' .)
+	$(call step,more schedules of the log,$(GOTEST) ./swarm/member -run '^TestSchedules$$' -schedules 1000)
 	$(call step,all tests of scripts,cd scripts && $(GOTEST) ./...)
 
 # The skipped tests take minutes under the race detector, and others cover the same goroutines.

@@ -549,7 +549,7 @@ func TestSchedules(t *testing.T) {
 	case n == 0 && (testing.Short() || raceEnabled):
 		n = 40
 	case n == 0:
-		n = 500
+		n = 150
 	}
 	for seed, wrong := first, 0; seed < first+uint64(n) && wrong < 5; seed++ {
 		cryptotest.SetGlobalRandom(t, seed) // raft's election timeouts
