@@ -137,7 +137,8 @@ func begin(t *testing.T, cmd *exec.Cmd) *program {
 		t.Fatal(err)
 	}
 	go func() {
-		for s := bufio.NewScanner(out); s.Scan(); {
+		s := bufio.NewScanner(out)
+		for s.Buffer(nil, 1<<26); s.Scan(); { // a late joiner prints all past losses on one line
 			p.stdout <- s.Text()
 		}
 		close(p.stdout)
