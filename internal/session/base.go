@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/fsdp"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/report"
@@ -18,8 +17,7 @@ func (s *session) loadBase(ctx context.Context) error {
 	if !s.task.Run.LoRA.On() {
 		return nil
 	}
-	least := s.task.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
-	if _, need := fsdp.Need(&least); need > s.memory { // don't download in vain
+	if _, need := s.task.MemoryCosts(); need > s.memory { // don't download in vain
 		return fmt.Errorf("memory: a step needs more than %s, plus the adapters and activations, but this peer offers %s: %s",
 			report.Bytes(need), report.Bytes(s.memory), setting.OfferMore)
 	}

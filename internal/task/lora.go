@@ -95,6 +95,6 @@ func (t *Task) chunksOfBase(w *pretrained.Weights) (list []int) {
 // baseRoom returns how much of a peer's memory is left for the base. It reserves space for all adapters, for a step's
 // temporary buffers, and a quarter of the memory for activations.
 func (t *Task) baseRoom(memory int64) int64 {
-	perElement, borrowed := t.memoryCosts()
+	perElement, borrowed := t.MemoryCosts()
 	return memory - memory/4 - borrowed - perElement*int64(t.Layout().Parameters())
 }

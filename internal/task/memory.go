@@ -54,12 +54,12 @@ func ExplainMemory(err error) error {
 // room returns a function that reports whether a peer can hold a given number of elements. It reserves space for a
 // step's temporary buffers, and a quarter of the memory for activations.
 func (t *Task) room() place.Room {
-	held, borrowed := t.memoryCosts()
+	held, borrowed := t.MemoryCosts()
 	return func(mebibytes, elements int64) bool { return (borrowed+held*elements)>>20 < mebibytes-mebibytes/4 }
 }
 
-// memoryCosts returns the bytes that a peer needs for each element that it holds, and for a step's temporary buffers.
-func (t *Task) memoryCosts() (perElement, borrowed int64) {
+// MemoryCosts returns the bytes that a peer needs for each element that it holds, and for a step's temporary buffers.
+func (t *Task) MemoryCosts() (perElement, borrowed int64) {
 	c := t.EngineConfigFor(&fsdp.View{Size: 2, Standby: true})
 	_, borrowed = fsdp.Need(&c)
 	return c.Hyper.StateBytes() + 4, borrowed
