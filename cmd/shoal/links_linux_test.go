@@ -24,6 +24,9 @@ var (
 func (l *lan) limit(rate string, machines ...int) {
 	l.t.Helper()
 	for _, i := range machines {
+		// tbf cuts a packet that exceeds its burst into frames, using the cores that the peers need. A network card does
+		// that in hardware.
+		l.ip("-n", l.machines[i], "link", "set", "shoal0", "gso_max_size", "60000")
 		for space, device := range map[string]string{l.machines[i]: "shoal0", l.hub: port(i)} {
 			tc := exec.Command("tc", "-n", space, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
 				"burst", "64kb", "latency", "50ms")

@@ -33,6 +33,10 @@ func newLAN(t *testing.T, n int) *lan {
 	}
 	l := &lan{t: t, number: lans.Add(1)}
 	l.hub = l.namespace("hub")
+	// A switch has no firewall. The setting only exists if the kernel has that module, so an error is fine.
+	_ = inNamespace(l.hub, func() error {
+		return os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0)
+	})
 	for _, name := range []string{"hub", "far"} {
 		l.ip("-n", l.hub, "link", "add", name, "type", "bridge")
 		l.ip("-n", l.hub, "link", "set", name, "up")
