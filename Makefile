@@ -125,7 +125,8 @@ GOTEST := go test -vet=off -shuffle=on -timeout 30m
 packages = $$(go list ./... | grep -v -w $(1:%=-e %))
 
 # The race detector needs a C compiler, and the fake GPU driver needs C++. clang builds the kernels for browsers and
-# GPUs, and QEMU runs those for arm64. Any Go from 1.21 on downloads the version in go.mod by itself.
+# GPUs, and QEMU runs those for arm64. Tests of networks need root, ip and nft. Any Go from 1.21 on downloads the
+# version in go.mod by itself.
 install-needs:
 	@need=""; command -v go >/dev/null || need="golang-go"; \
 	command -v gcc >/dev/null || command -v clang >/dev/null || need="$$need gcc libc6-dev"; \
@@ -138,6 +139,7 @@ install-needs:
 	command -v node >/dev/null || need="$$need nodejs"; command -v npm >/dev/null || need="$$need npm"; \
 	command -v clang-19 >/dev/null && command -v wasm-ld-19 >/dev/null || need="$$need clang-19 lld-19"; \
 	command -v qemu-aarch64 >/dev/null || need="$$need qemu-user"; \
+	[ "$$(id -u)" != 0 ] || { command -v ip && command -v nft; } >/dev/null || need="$$need iproute2 nftables"; \
 	if [ -n "$$need" ]; then \
 		if [ "$$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then \
 			echo "make test needs: $$need" >&2; exit 1; \

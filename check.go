@@ -54,6 +54,16 @@ func (c *Config) Check() error {
 		{"device", func() error { return device.Check(c.Device) }},
 		{"listen", func() error { return each(c.Listen, peer.CheckListen) }},
 		{"announce", func() error { return each(c.Announce, peer.CheckAnnounce) }},
+		{"relay", func() error { return checkRelay(c.Relay) }},
+		{"cluster", func() error {
+			switch {
+			case c.Cluster == nil:
+				return nil
+			case c.RunFile == nil || c.Link != "":
+				return errors.New("every peer of a cluster needs the run file, and none a link")
+			}
+			return c.session().Cluster.Check()
+		}},
 		{"resume", func() error {
 			switch {
 			case c.Resume && c.Checkpoint == "":
@@ -134,6 +144,17 @@ func CheckPause(run RunFile, dir string) error {
 		return err
 	}
 	return modeldir.CheckPause(dir, m, run.Train)
+}
+
+func checkRelay(relay string) error {
+	if relay == "" {
+		return nil
+	}
+	_, addr, err := peer.CutCode(relay)
+	if err != nil {
+		return errors.New("the token before the @ is cut short or mistyped: copy the address that `shoal relay` printed")
+	}
+	return peer.CheckAnnounce(addr)
 }
 
 func each(list []string, check func(string) error) error {

@@ -2,6 +2,7 @@ package shoal
 
 import (
 	"log/slog"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/session"
@@ -32,8 +33,8 @@ type Config struct {
 	// os.UserCacheDir.
 	Cache string
 
-	// Link is the link of the run to join (see OnLink). Leave it empty to start a run, or to join one by its name on
-	// the local network (see LAN).
+	// Link is the link of the run to join (see OnLink), or its short form (see Live.ShortLink). Leave it empty to start
+	// a run, or to join one by its name on the local network (see LAN).
 	Link string
 	// Via lists the addresses (host:port or multiaddrs) of peers that help with finding a run. They need not be members
 	// of that run. A starting peer publishes its run through them, and a joining peer looks the run up through them.
@@ -44,6 +45,8 @@ type Config struct {
 	LAN string
 	// Peers is how many peers a new run waits for, this one included. 0 means 1.
 	Peers int
+	// Cluster, if set, lets every peer use the same RunFile: it joins the run if that exists, or else starts it.
+	Cluster *Cluster
 
 	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU that has enough
 	// memory and matches the CPU's results bit for bit. If there is no such GPU, it selects the CPU.
@@ -62,6 +65,15 @@ type Config struct {
 	Listen []string
 	// Announce lists additional addresses at which others can dial this peer.
 	Announce []string
+	// Relay is the address of a meeting point, exactly as `shoal relay` prints it: HOST:PORT or TOKEN@HOST:PORT. It
+	// becomes part of the link, so that others can reach this peer behind its router.
+	Relay string
+	// MapPorts asks the router to forward this peer's ports, by UPnP or NAT-PMP.
+	MapPorts bool
+	// Carry limits the traffic that this peer carries for members that can't reach each other, in bits per second. If
+	// it is negative, this peer only introduces them. 0 means as much as they need, but once that exceeds this peer's
+	// own traffic, they prefer any other carrier.
+	Carry float64
 	// Identity is the file that holds this peer's key. It is created if missing. Empty means a new key for this run.
 	Identity string
 
@@ -118,6 +130,15 @@ type Config struct {
 	hooks session.Hooks // set only by tests
 }
 
+// Cluster lets the peers of a batch job find each other without passing a link around. They may start in any order.
+type Cluster struct {
+	Token string        // a secret of at least 16 characters that all peers share
+	Job   string        // tells apart the runs that use one token; may be empty
+	At    string        // host:port of the first peer
+	First bool          // this is the first peer: it listens on that port, and starts the run unless it is going already
+	Wait  time.Duration // how long to wait for the other peers; 0 means 10 minutes
+}
+
 // session copies c into the internal configuration.
 func (c *Config) session() *session.Config {
 	s := &session.Config{
@@ -125,6 +146,7 @@ func (c *Config) session() *session.Config {
 		From: c.From, Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
+		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
 		OnLost: c.OnLost, OnHistory: c.OnHistory, Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,

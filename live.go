@@ -38,6 +38,10 @@ func (l *Live) Transports() []string { return l.live().Transports() }
 // original link has gone.
 func (l *Live) Links() (links []string) { return l.live().Links() }
 
+// ShortLink returns a form of this peer's link that is short enough to type: CODE@HOST:PORT. The peer or meeting point
+// at that address supplies the rest. ShortLink returns "" if there is no such address.
+func (l *Live) ShortLink() string { return l.live().ShortLink() }
+
 // Last reports whether this peer is the run's only daemon (a peer that is not a browser). If so, the run ends when this
 // peer leaves.
 func (l *Live) Last() bool { return l.live().Last() }

@@ -25,6 +25,18 @@ type Config struct {
 	// a multiaddr or host:port, where host may be a name. Default: only the addresses of the interfaces.
 	Announce []string
 
+	// MapPorts asks the router to forward the listening ports, by UPnP or NAT-PMP, in the background.
+	MapPorts bool
+
+	// Public makes the host a meeting point for any two peers, and a node of the DHT. Default: one of the two must
+	// belong to the host's run.
+	Public bool
+
+	// Carry limits what the host carries for others, in bytes per second. If it is negative, every circuit has the
+	// limits for strangers: 128 KiB each way and 2 minutes. Default: no limit, but once the host carries as much as it
+	// sends of its own, peers prefer any other carrier.
+	Carry float64
+
 	// MaxPeers is the number of other peers to allow for. Connections, streams and memory are capped accordingly. A
 	// larger value costs nothing until the peers connect. Default 64, at most 4096.
 	MaxPeers int
@@ -48,6 +60,7 @@ type settings struct {
 	listen   []listenAddr
 	announce []ma.Multiaddr
 	good     *goodAddrs // not a setting: filled in while the host runs
+	daemon   *daemon    // the same; nil in a browser
 }
 
 // listenAddr is one address to listen on. An optional one may fail because the machine has no such network.
@@ -58,7 +71,7 @@ type listenAddr struct {
 
 // validate fills in defaults. An error names the setting.
 func (c Config) validate() (settings, error) {
-	s := settings{Config: c, good: newGoodAddrs()}
+	s := settings{Config: c, good: newGoodAddrs(), daemon: newDaemon()}
 	if s.MaxPeers == 0 {
 		s.MaxPeers = defaultMaxPeers
 	}

@@ -2,11 +2,9 @@ package peer
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/p2p/muxer/yamux"
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
@@ -21,8 +19,8 @@ func (h *Host) Connection(peerID string) string {
 	if err != nil {
 		return ""
 	}
-	c, err := h.host.Network().DialPeer(network.WithNoDial(context.Background(), "describing it"), id)
-	if err != nil {
+	c := h.best(id)
+	if c == nil {
 		return ""
 	}
 	parts := []string{transportNames[kindOf(c.RemoteMultiaddr())]}

@@ -84,7 +84,7 @@ func goroutines() int {
 // settle waits until count is at most want.
 func settle(t *testing.T, what string, want int, count func() int) {
 	t.Helper()
-	end := time.After(patience)
+	end := time.After(patient)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for count() > want {
@@ -105,13 +105,13 @@ func timedOut(err error) bool {
 // dial makes a connection.
 func (tr browserTransport) dial(t *testing.T) transport.CapableConn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	defer cancel()
 	c, err := tr.Dial(ctx, tr.addr, tr.id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	guard := time.AfterFunc(3*patience, func() { c.Close() }) // so that AcceptStream returns
+	guard := time.AfterFunc(3*patient, func() { c.Close() }) // so that AcceptStream returns
 	t.Cleanup(func() { guard.Stop() })
 	return c
 }
@@ -119,13 +119,13 @@ func (tr browserTransport) dial(t *testing.T) transport.CapableConn {
 // ask opens a stream and sends a command to the remote end.
 func ask(t *testing.T, c transport.CapableConn, line string) network.MuxedStream {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	defer cancel()
 	s, err := c.OpenStream(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.SetDeadline(time.Now().Add(patience))
+	s.SetDeadline(time.Now().Add(patient))
 	if _, err := io.WriteString(s, line+"\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func TestContractDial(t *testing.T) {
 // Dial rejects the wrong peer, and gives up on a silent one when the context ends.
 func TestContractDialFails(t *testing.T) {
 	eachContract(t, func(t *testing.T, tr browserTransport) {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), patient)
 		defer cancel()
 		other, err := peer.Decode(somePeer)
 		if err != nil {
@@ -192,7 +192,7 @@ func TestContractDialFails(t *testing.T) {
 		if _, err := tr.Dial(short, nobody, tr.id); err == nil {
 			t.Error("dialling an address without a listener succeeded")
 		}
-		if d := time.Since(begin); d > patience/2 {
+		if d := time.Since(begin); d > patient/2 {
 			t.Errorf("it took %v", d)
 		}
 		if hashes := certHashes(tr.addr); len(hashes) > 0 { // try the hashes of another certificate
@@ -232,7 +232,7 @@ func TestContractStreams(t *testing.T) {
 
 // messages sends n messages of 2 KiB on a stream and checks the echo.
 func messages(t *testing.T, c transport.CapableConn, n int) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*patient)
 	defer cancel()
 	s, err := c.OpenStream(ctx)
 	if err != nil {
@@ -240,7 +240,7 @@ func messages(t *testing.T, c transport.CapableConn, n int) {
 		return
 	}
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(2 * patience))
+	s.SetDeadline(time.Now().Add(2 * patient))
 	sent := make([]byte, 2048*n)
 	rand.Read(sent)
 	wrote := make(chan error, 1)
@@ -273,7 +273,7 @@ func TestContractAccept(t *testing.T) {
 			}
 			echoes.Go(func() {
 				defer in.Close()
-				in.SetDeadline(time.Now().Add(patience))
+				in.SetDeadline(time.Now().Add(patient))
 				if _, err := io.Copy(in, in); err != nil {
 					t.Error(err)
 				}
@@ -417,7 +417,7 @@ func TestContractDeadlines(t *testing.T) {
 			t.Errorf("Read: %v", err)
 		}
 		// The stream still works.
-		s.SetReadDeadline(time.Now().Add(patience))
+		s.SetReadDeadline(time.Now().Add(patient))
 		io.WriteString(s, "hello")
 		s.CloseWrite()
 		if got := readAll(t, s); got != "hello" {
@@ -449,7 +449,7 @@ func TestContractBackpressure(t *testing.T) {
 			t.Errorf("Write: %v", err)
 		}
 		t.Logf("%d KiB were buffered", written>>10)
-		s.SetDeadline(time.Now().Add(patience))
+		s.SetDeadline(time.Now().Add(patient))
 		n, err := s.Write(chunk)
 		if err != nil {
 			t.Errorf("Write after the deadline: %v", err)

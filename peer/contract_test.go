@@ -156,14 +156,14 @@ func report(c transport.CapableConn, text string) {
 
 // roundTrip sends text on a new stream and checks the echo.
 func roundTrip(c transport.CapableConn, text string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	defer cancel()
 	s, err := c.OpenStream(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(patience))
+	s.SetDeadline(time.Now().Add(patient))
 	if _, err := io.WriteString(s, text); err != nil {
 		return err
 	}

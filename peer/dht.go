@@ -78,8 +78,8 @@ func runCID(run string) (cid.Cid, error) {
 	return cid.NewCidV1(cid.Raw, mh), err
 }
 
-// ProvideRun publishes this peer as a member of the run until the Host is closed, so that FindRun can find it. No other
-// node has to be connected yet: nodes that connect later receive the record too.
+// ProvideRun publishes this peer as a member of the run until the Host is closed, so that FindRun and FindCode can find
+// it. No other node has to be connected yet: nodes that connect later receive the record too.
 func (h *Host) ProvideRun(l Link) error {
 	node, err := h.dhtNode()
 	if err != nil {
@@ -101,13 +101,11 @@ func (h *Host) ProvideRun(l Link) error {
 	}
 	h.disc.runs[runKey(l.Run)] = l.Secret
 	h.disc.mu.Unlock()
-	if !h.begin(&h.handlers) {
+	h.provided.Store(&l)
+	h.published.signal()
+	if !h.background(func() { h.keepProviding(node, id) }) {
 		return ErrClosed
 	}
-	go func() {
-		defer h.handlers.Done()
-		h.keepProviding(node, id)
-	}()
 	return nil
 }
 
@@ -223,6 +221,11 @@ func (h *Host) lookup(ctx context.Context, node *dht.IpfsDHT, run, secret string
 	defer context.AfterFunc(h.ctx, cancel)()
 	if err := h.reach(ctx, targets); err != nil {
 		return Link{}, fmt.Errorf("%w: %w", ErrRunNotFound, err)
+	}
+	for _, t := range targets {
+		if c := h.direct(t.id); c != nil {
+			h.reserve(c) // it may be the meeting point of a member behind a router
+		}
 	}
 	id, err := runCID(run)
 	if err != nil {

@@ -119,7 +119,7 @@ func TestRecordsAreSpread(t *testing.T) {
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.After(patience); ; {
+	for end := time.After(patient); ; {
 		known, err := hosts[3].disc.node.ProviderStore().GetProviders(testContext(t), id.Hash())
 		if err != nil {
 			t.Fatal(err)

@@ -35,6 +35,12 @@ var (
 	// ran here and has ended, or it runs elsewhere and its address also belongs to this machine.
 	ErrHere = errors.New("the connection was refused by this machine")
 
+	// ErrNoMeetingPoint is wrapped by Open, along with ErrUnreachable, when none of the peer's meeting points answers.
+	ErrNoMeetingPoint = errors.New("its meeting point doesn't answer")
+
+	// ErrNotMet is wrapped by Open, along with ErrUnreachable, when a meeting point answers but doesn't reach the peer.
+	ErrNotMet = errors.New("it is not at its meeting point")
+
 	// ErrProtocol is wrapped by Open when the peer has no handler for the protocol.
 	ErrProtocol = errors.New("peer doesn't speak this protocol; it may run another version of the program")
 

@@ -16,15 +16,13 @@ type goodAddrs struct {
 	mu    sync.Mutex
 	order []string // oldest first, as addrKey
 	known map[string]bool
-
-	rankCircuits func([]ma.Multiaddr) // sorts circuit addresses; may be nil
 }
 
 func newGoodAddrs() *goodAddrs { return &goodAddrs{known: map[string]bool{}} }
 
 // connected is called by libp2p for each new connection.
 func (g *goodAddrs) connected(_ network.Network, c network.Conn) {
-	if c.Stat().Direction == network.DirOutbound && !throughCircuit(c) {
+	if dialled(c) && !throughCircuit(c) {
 		g.add(c.RemoteMultiaddr())
 	}
 }

@@ -70,7 +70,7 @@ func TestSeveralListeners(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(patient))
 		c.Close()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/host"
@@ -18,6 +19,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	ma "github.com/multiformats/go-multiaddr"
 	msmux "github.com/multiformats/go-multistream"
+	"golang.org/x/sync/singleflight"
+
+	"shoal/internal/patience"
 )
 
 const (
@@ -37,7 +41,15 @@ type Host struct {
 	log      *slog.Logger
 	maxPeers int
 	disc     discovery
-	relaying relaying
+	daemon   *daemon
+
+	run, provided atomic.Pointer[Link] // see Use and ProvideRun
+	reservations  reservations
+	searches      singleflight.Group // for circuits, by peer id
+	patience      patience.Patience
+	connsChanged  event // a connection has opened or closed
+	addrsChanged  event // this host's own addresses have changed
+	published     event // meeting points need a new deposit
 
 	ctx    context.Context // ends when Close begins
 	cancel context.CancelFunc
@@ -58,20 +70,24 @@ func newHost(h host.Host, id *identity, s settings) *Host {
 	ctx, cancel := context.WithCancel(context.Background())
 	out := &Host{
 		host: h, identity: id, announce: s.announce, good: s.good, ends: newLastEndpoints(),
-		log: s.Log, maxPeers: s.MaxPeers, ctx: ctx, cancel: cancel,
+		log: s.Log, maxPeers: s.MaxPeers, ctx: ctx, cancel: cancel, daemon: s.daemon,
+		reservations: reservations{at: map[peer.ID]*reservation{}},
 	}
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: s.good.connected, DisconnectedF: out.disconnected})
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: out.ends.connected})
-	s.good.rankCircuits = out.rankCircuits
+	h.Network().Notify(&network.NotifyBundle{ConnectedF: out.connected})
+	h.SetStreamHandler(pingProtocol, func(s network.Stream) { s.Close() })
+	handleRequests(out, punchProtocol, out.answerPunch)
 	return out
 }
 
 // Self returns this peer's id.
 func (h *Host) Self() string { return h.host.ID().String() }
 
-// Addrs returns the multiaddrs at which others can dial this peer: first Config.Announce, then the listening addresses
-// with their actual ports, loopback last. It returns at most 32, the limit of a Link. A browser has one circuit address
-// per connected daemon, and so none before its first Open.
+// Addrs returns the multiaddrs at which others can dial this peer: first Config.Announce and forwarded ports, then
+// addresses through meeting points, then the listening addresses with their actual ports, loopback last. It returns at
+// most 32, the limit of a Link. A browser has one circuit address per connected daemon, and so none before its first
+// Open.
 func (h *Host) Addrs() []string { return texts(h.addrs()) }
 
 func texts(addrs []ma.Multiaddr) []string {
@@ -83,8 +99,11 @@ func texts(addrs []ma.Multiaddr) []string {
 }
 
 // Open opens a stream to a peer. If there is no connection yet, it dials addrs and any addresses that it already knows.
-// It returns once the peer has agreed to speak proto, and gives up after 30 s even if ctx allows more. The error may
-// wrap ErrUnreachable, ErrRefused, ErrWrongPeer, ErrProtocol, ErrClosed or the context's error.
+// If they don't answer, it asks a third peer to carry the connection. It returns once the peer has agreed to speak
+// proto, and gives up after 30 s even if ctx allows more. The error may wrap ErrUnreachable, ErrRefused, ErrWrongPeer,
+// ErrNotMet, ErrNoMeetingPoint, ErrProtocol, ErrClosed or the context's error.
+//
+// A carried stream is reset when a direct connection replaces its circuit. Open it again to use that connection.
 //
 // Closing the stream ends both directions: the other end reads the remaining data and then EOF, and its writes fail
 // within 2 s. The stream also has a CloseWrite() error method.
@@ -146,24 +165,19 @@ func (h *Host) open(ctx context.Context, id peer.ID, addrs []ma.Multiaddr, proto
 	if id == h.host.ID() {
 		return nil, fmt.Errorf("dial peer %s: %w: that is this peer itself", id, ErrUnreachable)
 	}
-	h.host.Peerstore().AddAddrs(id, addrs, peerstore.TempAddrTTL) // callers pass them to every Open
-	conn, err := h.dial(ctx, id)
-	if errors.Is(err, ErrRefused) {
+	own, points := splitAddrs(addrs)
+	h.host.Peerstore().AddAddrs(id, own, peerstore.TempAddrTTL) // callers pass them to every Open
+	conn, err := h.connect(ctx, id, points)
+	if err != nil {
 		return nil, err
 	}
+	if !throughCircuit(conn) {
+		if r := h.reserve(conn); h.daemon == nil { // a browser has no address without its reservations
+			_ = r.wait(ctx) // keep logs the error
+		}
+	}
+	s, err := h.newStream(ctx, conn, proto)
 	if err != nil {
-		return nil, dialError(ctx, id, h.host.Peerstore().Addrs(id), err)
-	}
-	h.reserve(ctx, conn)
-	if ctx.Err() != nil { // yamux leaks a stream that is opened with a cancelled context
-		return nil, fmt.Errorf("open stream to peer %s: %w", short(id), context.Cause(ctx))
-	}
-	s, err := conn.NewStream(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("open stream to peer %s: %w", short(id), singleLine{err})
-	}
-	if err := negotiate(ctx, s, proto); err != nil {
-		s.Reset()
 		return nil, fmt.Errorf("open stream to peer %s: %w", short(id), err)
 	}
 	return s, nil
@@ -244,6 +258,10 @@ func (h *Host) OnDisconnect(f func(peer string)) {
 
 func (h *Host) disconnected(n network.Network, c network.Conn) {
 	id := c.RemotePeer()
+	h.connsChanged.signal()
+	if other := h.direct(id); h.reservations.end(c) && other != nil {
+		h.reserve(other)
+	}
 	if n.Connectedness(id) == network.Connected {
 		return // another connection is still open
 	}
@@ -251,13 +269,7 @@ func (h *Host) disconnected(n network.Network, c network.Conn) {
 	callbacks := h.disconnect
 	h.mu.Unlock()
 	for _, f := range callbacks {
-		if !h.begin(&h.handlers) {
-			return
-		}
-		go func() {
-			defer h.handlers.Done()
-			f(id.String())
-		}()
+		h.background(func() { f(id.String()) })
 	}
 }
 
@@ -293,6 +305,18 @@ func (h *Host) begin(g *sync.WaitGroup) bool {
 		return false
 	}
 	g.Add(1)
+	return true
+}
+
+// background runs f in a goroutine that Close waits for. It returns false if Close has begun.
+func (h *Host) background(f func()) bool {
+	if !h.begin(&h.handlers) {
+		return false
+	}
+	go func() {
+		defer h.handlers.Done()
+		f()
+	}()
 	return true
 }
 

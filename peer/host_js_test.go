@@ -24,12 +24,12 @@ import (
 
 const (
 	testProto = "/shoal/test/1"
-	patience  = 20 * time.Second
+	patient   = 20 * time.Second
 	bulk      = 64 << 20 // bytes
 )
 
 // The daemons of browser_test.go.
-func daemon(t *testing.T) Link      { return linkOf(t, "SHOAL_DAEMON") }
+func daemonLink(t *testing.T) Link  { return linkOf(t, "SHOAL_DAEMON") }
 func other(t *testing.T) Link       { return linkOf(t, "SHOAL_OTHER") }
 func restartable(t *testing.T) Link { return linkOf(t, "SHOAL_RESTART") }
 func freezable(t *testing.T) Link   { return linkOf(t, "SHOAL_FREEZER") }
@@ -63,7 +63,7 @@ func kinds(t *testing.T, l Link) map[kind][]string {
 }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -99,7 +99,7 @@ func (h *Host) mustOpen(t *testing.T, id string, addrs []string, proto string) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(patient))
 	return c.(*streamConn)
 }
 
@@ -125,7 +125,7 @@ func echoHandler(_ string, c net.Conn) {
 
 // Each transport works alone, and so do all of them together.
 func TestTabEcho(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	each := kinds(t, l)
 	each[kindOther] = l.Addrs
 	for k, addrs := range each {
@@ -158,7 +158,7 @@ func TestTabEcho(t *testing.T) {
 
 // Chromium's WebTransport is used on a secure page.
 func TestTabHasWebTransport(t *testing.T) {
-	daemon(t)
+	daemonLink(t)
 	if strings.Contains(userAgent(), "Firefox/") {
 		t.Skip("not in Firefox")
 	}
@@ -169,7 +169,7 @@ func TestTabHasWebTransport(t *testing.T) {
 
 // A page loaded over http from another machine has no WebTransport.
 func TestTabInsecure(t *testing.T) {
-	daemon(t)
+	daemonLink(t)
 	if js.Global().Get("isSecureContext").Bool() {
 		t.Skip("this page is a secure one")
 	}
@@ -180,7 +180,7 @@ func TestTabInsecure(t *testing.T) {
 
 // One stream carries 64 MiB each way, without losing data or leaking memory.
 func TestTabBulk(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	for k, addrs := range kinds(t, l) {
 		t.Run(k.String(), func(t *testing.T) {
 			h := newTab(t)
@@ -211,7 +211,7 @@ func (h *Host) send(t *testing.T, id string, addrs []string, n int) float64 {
 	t.Helper()
 	c := h.mustOpen(t, id, addrs, sumProto)
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(3 * patience))
+	c.SetDeadline(time.Now().Add(3 * patient))
 	chunk := make([]byte, 1<<20)
 	rand.Read(chunk)
 	want := sumOf(chunk, n)
@@ -242,7 +242,7 @@ func (h *Host) fetch(t *testing.T, id string, addrs []string, n int) float64 {
 	t.Helper()
 	c := h.mustOpen(t, id, addrs, sendProto)
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(3 * patience))
+	c.SetDeadline(time.Now().Add(3 * patient))
 	binary.Write(c, binary.LittleEndian, int64(n))
 	sum := sha256.New()
 	chunk := make([]byte, 1<<20)
@@ -266,7 +266,7 @@ func (h *Host) fetch(t *testing.T, id string, addrs []string, n int) float64 {
 
 // No data is lost on a thousand streams opened right after connecting, with as many at a time as a Host allows.
 func TestTabStreams(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	for k, addrs := range kinds(t, l) {
 		t.Run(k.String(), func(t *testing.T) {
 			h := newTab(t)
@@ -282,7 +282,7 @@ func TestTabStreams(t *testing.T) {
 						return
 					}
 					defer c.Close()
-					c.SetDeadline(time.Now().Add(patience))
+					c.SetDeadline(time.Now().Add(patient))
 					text := fmt.Sprint("stream ", i)
 					io.WriteString(c, text)
 					c.(*streamConn).CloseWrite()
@@ -298,7 +298,7 @@ func TestTabStreams(t *testing.T) {
 
 // Data written before Close arrives. Reads and writes then fail on both sides.
 func TestTabClose(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	for k, addrs := range kinds(t, l) {
 		t.Run(k.String(), func(t *testing.T) {
 			h := newTab(t)
@@ -320,7 +320,7 @@ func TestTabClose(t *testing.T) {
 }
 
 func TestTabErrors(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	h := newTab(t)
 	_, err := h.Open(testContext(t), l.Peer, l.Addrs, "/shoal/nobody/1")
 	refuse(t, err, ErrProtocol)
@@ -351,7 +351,7 @@ func TestTabRestart(t *testing.T) {
 			})
 			c := h.mustOpen(t, l.Peer, addrs, testProto)
 			defer c.Close()
-			h.do(t, daemon(t), "restart")
+			h.do(t, daemonLink(t), "restart")
 			if _, err := c.Read(make([]byte, 1)); err == nil || timedOut(err) {
 				t.Errorf("Read: %v", err)
 			}
@@ -375,7 +375,7 @@ func TestTabFrozen(t *testing.T) {
 	h, helper := newTabs(t)
 	c := h.mustOpen(t, l.Peer, l.Addrs, testProto)
 	defer c.Close()
-	helper.do(t, daemon(t), "freeze")
+	helper.do(t, daemonLink(t), "freeze")
 	io.WriteString(c, "hello")
 	c.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -385,7 +385,7 @@ func TestTabFrozen(t *testing.T) {
 	if _, err := c.Write([]byte{1}); err == nil {
 		t.Error("a stream survives Drop")
 	}
-	again := h.mustOpen(t, l.Peer, daemon(t).Addrs, testProto)
+	again := h.mustOpen(t, l.Peer, daemonLink(t).Addrs, testProto)
 	defer again.Close()
 	io.WriteString(again, "back")
 	again.CloseWrite()
@@ -396,7 +396,7 @@ func TestTabFrozen(t *testing.T) {
 
 // Two tabs reach one another through the daemon that both are connected to, if they are members of a run.
 func TestTabCircuit(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	a, b := newTabs(t)
 	if len(b.Addrs()) != 0 {
 		t.Errorf("addresses before any connection: %v", b.Addrs())
@@ -415,7 +415,7 @@ func TestTabCircuit(t *testing.T) {
 	})
 	a.do(t, l, "relaying")
 	_, err := a.Open(testContext(t), b.Self(), b.Addrs(), testProto)
-	refuse(t, err, ErrUnreachable, "PERMISSION_DENIED")
+	refuse(t, err, ErrNotMet)
 
 	a.do(t, l, "member")
 	b.do(t, l, "member")
@@ -437,7 +437,7 @@ func TestTabCircuit(t *testing.T) {
 
 // When the relay goes away, tabs switch to another daemon that both are connected to, without being given its address.
 func TestTabCircuitMoves(t *testing.T) {
-	l, second := daemon(t), restartable(t)
+	l, second := daemonLink(t), restartable(t)
 	a, b := newTabs(t)
 	b.Handle(testProto, echoHandler)
 	b.do(t, l, "relaying")
@@ -465,7 +465,7 @@ func TestTabCircuitMoves(t *testing.T) {
 
 // A daemon that reaches a tab through a relay asks the tab to dial back.
 func TestTabDialledBack(t *testing.T) {
-	l := daemon(t)
+	l := daemonLink(t)
 	h := newTab(t)
 	h.Handle(testProto, echoHandler)
 	h.do(t, l, "member")

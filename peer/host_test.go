@@ -25,11 +25,11 @@ import (
 
 const testProto = "/shoal/test/1"
 
-// patience is the timeout for things that should happen at once.
-const patience = 20 * time.Second
+// patient is the timeout for things that should happen at once.
+const patient = 20 * time.Second
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -63,7 +63,7 @@ func open(t testing.TB, from, to *Host) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(patient))
 	return c
 }
 
@@ -73,7 +73,7 @@ func receive[T any](t testing.TB, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
+	case <-time.After(patient):
 		t.Fatal("timed out")
 		panic("unreachable")
 	}
@@ -165,7 +165,7 @@ func TestDeadlineIsNotTheEnd(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("Read: %v", err)
 		}
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(patient))
 		if _, err := c.Write([]byte("hello")); err != nil {
 			t.Fatal(err)
 		}

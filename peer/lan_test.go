@@ -94,7 +94,7 @@ func TestAnswerLAN(t *testing.T) {
 	} {
 		ours, theirs := net.Pipe()
 		go func() {
-			theirs.SetDeadline(time.Now().Add(patience))
+			theirs.SetDeadline(time.Now().Add(patient))
 			theirs.Write([]byte(tc.asks))
 			theirs.Close()
 		}()

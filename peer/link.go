@@ -21,14 +21,46 @@ import (
 // Link holds what a peer needs to join a run: a member's id and addresses, the run's id, and the secret.
 //
 // Its text form is "shoal:" followed by lower-case base32, a single word that survives shells, chat programs and URLs.
-// It encodes, in order: the version (1 byte), peer id, run, secret, number of addresses, the addresses, and a CRC-32C
-// of all that. Variable-length fields have a length prefix. Version 2 compresses the addresses and their number with
-// DEFLATE, because all WebTransport addresses repeat the same two hashes. String uses whichever version is shorter.
+// It encodes, in order: the version (1 byte), peer id, run, secret, role (1 byte), token, number of addresses, the
+// addresses, and a CRC-32C of all that. Variable-length fields have a length prefix. The addresses and their number are
+// compressed with DEFLATE, because they repeat hashes and peer ids. String writes version 3. Versions 1 and 2 have no
+// role and no token, and version 1 isn't compressed.
 type Link struct {
 	Peer   string   // peer id
-	Addrs  []string // multiaddrs at which to dial it, at most 32
+	Addrs  []string // multiaddrs at which to dial it, directly or through meeting points; at most 32
 	Run    string   // the run's id; printable ASCII, at most 128 bytes
 	Secret string   // from NewSecret; printable ASCII, at most 128 bytes
+	Role   Role     // what its holder may do
+	Token  string   // lets the run's peers send tensors through a relay (see Host.Token); may be empty
+}
+
+// Role says what the holder of a link may do. Each role allows less than the one before.
+type Role uint8
+
+// The values of Role.
+const (
+	Member    Role = iota // takes part fully
+	Volunteer             // only computes
+	Watcher               // only looks
+)
+
+func (r Role) String() string {
+	if r > Watcher {
+		return fmt.Sprintf("role %d", uint8(r))
+	}
+	return [...]string{"member", "volunteer", "watcher"}[r]
+}
+
+// For returns the link for a role that allows less than l's own. Its secret is a hash of l's, so its holder can't work
+// back to a stronger link. For any other role it returns l.
+func (l Link) For(role Role) Link {
+	for ; l.Role < min(role, Watcher); l.Role++ {
+		l.Secret = hex.EncodeToString(derive("role", l.Secret)[:16])
+	}
+	if l.Role == Watcher {
+		l.Token = ""
+	}
+	return l
 }
 
 // ErrBadLink is wrapped by each error of ParseLink.
@@ -36,8 +68,8 @@ var ErrBadLink = errors.New("not a usable link")
 
 const (
 	linkPrefix   = "shoal:"
-	linkVersion  = 1
-	linkPacked   = 2    // the version whose addresses are compressed
+	linkPacked   = 2 // the first version whose addresses are compressed
+	linkVersion  = 3
 	maxLinkText  = 8192 // bytes
 	maxLinkAddrs = 32
 	maxLinkField = 128 // bytes of run and secret
@@ -77,13 +109,16 @@ func (l Link) encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	head := appendField(nil, []byte(id))
-	for _, f := range []struct{ name, text string }{{"run", l.Run}, {"secret", l.Secret}} {
+	for _, f := range []struct{ name, text string }{{"run", l.Run}, {"secret", l.Secret}, {"token", l.Token}} {
 		if len(f.text) > maxLinkField || !printable(f.text) {
 			return nil, fmt.Errorf("link's %s must be printable ASCII, at most %d bytes", f.name, maxLinkField)
 		}
-		head = appendText(head, f.text)
 	}
+	if l.Role > Watcher {
+		return nil, fmt.Errorf("link has %v, which this program doesn't know", l.Role)
+	}
+	head := appendText(appendText(appendField([]byte{linkVersion}, []byte(id)), l.Run), l.Secret)
+	head = appendText(append(head, byte(l.Role)), l.Token)
 	if len(l.Addrs) > maxLinkAddrs {
 		return nil, fmt.Errorf("link has %d addresses, at most %d", len(l.Addrs), maxLinkAddrs)
 	}
@@ -98,11 +133,7 @@ func (l Link) encode() ([]byte, error) {
 		}
 		addrs = appendField(addrs, a.Bytes())
 	}
-	version := byte(linkVersion)
-	if packed := deflate(addrs); len(packed) < len(addrs) {
-		version, addrs = linkPacked, packed
-	}
-	b := slices.Concat([]byte{version}, head, addrs)
+	b := slices.Concat(head, deflate(addrs))
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
 }
 
@@ -120,24 +151,28 @@ func ParseLink(text string) (Link, error) {
 		crc32.Checksum(b[:len(b)-4], castagnoli) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return Link{}, fmt.Errorf("%w: it is cut short or mistyped", ErrBadLink)
 	}
-	if b[0] != linkVersion && b[0] != linkPacked {
+	if b[0] < 1 || b[0] > linkVersion {
 		return Link{}, fmt.Errorf("%w: it has version %d, but this program reads versions up to %d",
-			ErrBadLink, b[0], linkPacked)
+			ErrBadLink, b[0], linkVersion)
 	}
-	l, err := decodeLink(b[1:len(b)-4], b[0] == linkPacked)
+	l, err := decodeLink(b[1:len(b)-4], b[0])
 	if err != nil {
 		return Link{}, fmt.Errorf("%w: %w", ErrBadLink, err)
 	}
 	return l, nil
 }
 
-// decodeLink decodes the fields after the version. If packed is true, the addresses are compressed.
-func decodeLink(b []byte, packed bool) (l Link, err error) {
+// decodeLink decodes the fields after the version.
+func decodeLink(b []byte, version byte) (l Link, err error) {
 	d := linkDecoder{b: b}
 	id := d.field(maxLinkPeer)
 	l.Run = d.text()
 	l.Secret = d.text()
-	if packed && d.err == nil {
+	if version >= linkVersion {
+		l.Role = Role(d.uvarint(127))
+		l.Token = d.text()
+	}
+	if version >= linkPacked && d.err == nil {
 		d.b, d.err = inflate(d.b)
 	}
 	for n := d.count(); n > 0 && d.err == nil; n-- {

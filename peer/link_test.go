@@ -167,10 +167,10 @@ func FuzzDecodeLink(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b[1:len(b)-4], b[0] == linkPacked)
+		f.Add(b[1:len(b)-4], b[0])
 	}
-	f.Fuzz(func(t *testing.T, b []byte, packed bool) {
-		l, err := decodeLink(b, packed)
+	f.Fuzz(func(t *testing.T, b []byte, version byte) {
+		l, err := decodeLink(b, version)
 		if err != nil {
 			return
 		}
@@ -190,7 +190,7 @@ func ExampleParseLink() {
 	_, err = ParseLink(text[:40])
 	fmt.Println(err)
 	// Output:
-	// shoal:aetaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lauasgbkfm4aqqbgaaabaobqpuhez6l4g
+	// shoal:amtaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lauasgbkfm4aacyxema44bqgez3dl6eaqaaap7744tkkf2
 	// [/ip4/192.0.2.7/tcp/4001] <nil>
 	// not a usable link: it is cut short or mistyped
 }
@@ -211,5 +211,50 @@ func refuse(t testing.TB, err, want error, parts ...string) {
 	}
 	if strings.ContainsAny(err.Error(), "\n\t") {
 		t.Errorf("error is not one line: %q", err)
+	}
+}
+
+// Links of versions 2 and 3 must always parse too.
+func TestLaterLinkVersions(t *testing.T) {
+	const v2 = "shoal:aitaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lieasgrlhrgv433ybencwpcnlzxxqci2fm6" +
+		"e2xtppaerukz4jvpg66iipbygqycykbeeaobqfaqbqeaiaclqgaooaydcm5rv7san4zggiys77aldthajpwixtevtckimf4wvxxa4s7i" +
+		"womnn6h2zphxavbyt42eafcpv4nkkb55slzf3lfpxo2bbllkn7h4mll3j5shwgpcoqvzm4vk52xtz623mg6nh3zwooz23fuf2r3pk4gd" +
+		"f64mulnavdb4xombqgiydcmbtgaylamvqghy27fchcccdrimza44lkxjgqzg4d5yzhhmgugmydbawda7cibbipqjg534eblidauhygkt" +
+		"aaqdq7oravr6dac6tw56daohif2zsaaaaab777ywtzz5a"
+	const v3 = "shoal:amtaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lieasgrlhrgv433ybencwpcnlzxxqci" +
+		"2fm6e2xtppaerukz4jvpg66iipbygqycykbeeaobqfaqbqeaiaaetgwn3rnuwtg6dsmewtmzbsmywwcyrumnrocybzydamjtwgx6" +
+		"ibxteyzdcl74bmwomkmard54hambdamtrv66exlhciyo5veiy3oibhkux36ke5rvy7oapgxpgiaaaaad777ykcr77a"
+	third := someLink()
+	third.Role, third.Token = Volunteer, "k7qm-3xra-6d2f-ab4c"
+	for text, want := range map[string]Link{v2: longLink(), v3: third} {
+		if got, err := ParseLink(text); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, %v; the link would now be %s", got, err, want)
+		}
+	}
+}
+
+// Each role has its own secret and code, and a link can only be made weaker.
+func TestRoles(t *testing.T) {
+	member := someLink()
+	member.Token = "token"
+	volunteer, watcher := member.For(Volunteer), member.For(Watcher)
+	if !reflect.DeepEqual(volunteer.For(Watcher), watcher) || !reflect.DeepEqual(watcher.For(Member), watcher) {
+		t.Errorf("watcher: %+v", watcher)
+	}
+	codes := map[string]bool{member.Code(): true, volunteer.Code(): true, watcher.Code(): true}
+	if len(codes) != 3 || watcher.Token != "" || volunteer.Token == "" {
+		t.Errorf("codes %v, tokens %q and %q", codes, volunteer.Token, watcher.Token)
+	}
+}
+
+func TestParseCode(t *testing.T) {
+	for _, typed := range []string{"k7qm-3xra-ol2f-ab4c", "K7QM3XRA012FA84C", " k7qm 3xra ol2f ab4c "} {
+		if got, err := ParseCode(typed); got != "k7qm-3xra-ol2f-ab4c" || err != nil {
+			t.Errorf("%q: %q, %v", typed, got, err)
+		}
+	}
+	for _, typed := range []string{"", "k7qm-3xra-ol2f-ab4", "k7qm-3xra-ol2f-ab4cd", "k7qm-3x9a-ol2f-ab4c"} {
+		_, err := ParseCode(typed)
+		refuse(t, err, ErrBadLink, "16 letters")
 	}
 }

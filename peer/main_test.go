@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	}
 	code := m.Run()
 	if code == 0 {
-		if left := leaked(patience); left != "" {
+		if left := leaked(patient); left != "" {
 			fmt.Fprintf(os.Stderr, "goroutines left behind:\n%s\n", left)
 			code = 1
 		}
@@ -42,7 +42,7 @@ const bulk = 1 << 20 // bytes that helpers send each other over each address
 // helper is the main function of a helper process. A listener prints its link and serves until stdin closes. A joiner
 // reads a link from stdin and prints what it saw.
 func helper(role string, in io.Reader, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), patient)
 	defer cancel()
 	switch role {
 	case "listen":

@@ -89,6 +89,6 @@ func windowFor(roundTrip time.Duration) uint32 {
 // streamsWith returns the limit on a connection's incoming streams, given their window size in bytes. It bounds how
 // much a stranger can make us buffer, but is always more than a member needs.
 func streamsWith(window uint32) uint32 {
-	const enough = 32
+	const enough = 48 // a circuit to each of 31 other members, and its own streams
 	return max(enough, min(streamsPerPeer, 2*memoryPerPeer/window))
 }

@@ -39,7 +39,7 @@ func New(ctx context.Context, c Config) (*Host, error) {
 		return nil, err
 	}
 	out := newHost(h, id, s)
-	if err := out.startRelaying(); err != nil {
+	if err := out.startDaemon(s); err != nil {
 		out.Close()
 		return nil, err
 	}

@@ -39,6 +39,7 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 		libp2p.Transport(websocket.New, websocket.WithHandshakeTimeout(addrTimeout)),
 		libp2p.Transport(webtransport.New, webtransport.WithHandshakeTimeout(addrTimeout)),
 		libp2p.WithFxOption(fx.Decorate(sharedPorts)),
+		libp2p.WithFxOption(fx.Populate(&s.daemon.quic)),
 		libp2p.WithFxOption(fx.NopLogger), // silence the setup log; New returns any error
 		libp2p.Security(libp2ptls.ID, newCoalescingTLS),
 		libp2p.Security(noise.ID, noise.New),
@@ -52,7 +53,7 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
 		libp2p.DisableIdentifyAddressDiscovery(),
-		libp2p.EnableRelay(), // needed to reach browsers; startRelaying makes this host a relay too
+		libp2p.EnableRelay(), // lets this host use circuits; startRelay makes it a relay too
 		libp2p.DisableMetrics(),
 	)
 	if err != nil {

@@ -14,8 +14,8 @@ const (
 )
 
 // rankDials schedules the dials to a peer. Addresses that have answered before come first. Next is TCP, which is
-// fastest and resets at once when a peer is killed. Then come QUIC (for networks that block TCP), WebTransport and
-// WebSocket (for browsers), and circuits. Loopback addresses are last in each group.
+// fastest and resets at once when a peer is killed. Then comes QUIC (for networks that block TCP), then WebTransport
+// and WebSocket (for browsers). Loopback addresses are last in each group.
 //
 // A silent address does not delay the next ones, so all dials start within about 2 s. The dialler skips the delay when
 // no dial is in flight, so a refused address costs no time.
@@ -41,8 +41,8 @@ func (g *goodAddrs) rankDials(addrs []ma.Multiaddr) []network.AddrDelay {
 				group = append(group, a)
 			}
 		}
-		if k == kindCircuit && g.rankCircuits != nil {
-			g.rankCircuits(group)
+		if k == kindCircuit { // dialThrough has already waited for the direct addresses
+			next = 0
 		}
 		put(group)
 	}

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -67,7 +66,7 @@ func (l *lastEndpoints) connected(_ network.Network, c network.Conn) {
 		l.order = append(l.order, id)
 	}
 	e := endpoint{at.Addr(), at.Port()}
-	if c.Stat().Direction != network.DirOutbound {
+	if !dialled(c) {
 		e.port = 0
 	}
 	l.at[id] = e // zero for QUIC, which has no refusals
@@ -110,27 +109,12 @@ func tcpEndpoint(a ma.Multiaddr) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(ip.Unmap(), uint16(port)), err == nil && err2 == nil && port != 0
 }
 
-// dial returns a connection to a peer, dialling one if necessary. A relay is the last resort; see [Note: circuits].
-func (h *Host) dial(ctx context.Context, id peer.ID) (network.Conn, error) {
-	conn, err := h.dialDirect(ctx, id)
-	if err == nil || ctx.Err() != nil || errors.Is(err, ErrRefused) {
-		return conn, err
-	}
-	if !slices.ContainsFunc(h.host.Peerstore().Addrs(id), isCircuit) {
-		return nil, err
-	}
-	if conn, err = h.dialCircuit(ctx, id); err != nil {
-		return nil, err
-	}
-	return h.upgradeToDirect(ctx, conn), nil
-}
-
 // dialDirect is dial without relays. See [Note: a refused redial].
 func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error) {
 	// Forcing a direct dial also skips libp2p's backoff. The caller decides how often to retry.
 	direct := network.WithForceDirectDial(ctx, "shoal")
 	ports := h.ends.ports(id, h.host.Peerstore().Addrs(id))
-	if len(ports) == 0 || h.alive(id) {
+	if len(ports) == 0 || h.best(id) != nil {
 		return h.host.Network().DialPeer(direct, id)
 	}
 	direct, giveUp := context.WithCancel(direct)
@@ -154,11 +138,6 @@ func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error)
 		return nil, refusedError(id, ports)
 	}
 	return conn, err
-}
-
-// alive reports whether there is an open connection to a peer.
-func (h *Host) alive(id peer.ID) bool {
-	return slices.ContainsFunc(h.host.Network().ConnsToPeer(id), func(c network.Conn) bool { return !c.IsClosed() })
 }
 
 // refusedByAll reports whether all the ports refuse connections.

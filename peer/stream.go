@@ -105,6 +105,14 @@ func (c *streamConn) Carried() (bytes int64, busy time.Duration) {
 	return raw.bytes.Load(), time.Duration(raw.busy.Load())
 }
 
+// Moved reports whether the stream's connection has been replaced by another one to the same peer. If so, the
+// stream's end says nothing about the peer's health.
+func (c *streamConn) Moved() bool {
+	conn := c.s.Conn()
+	best := c.host.best(conn.RemotePeer())
+	return best != nil && best != conn
+}
+
 // explain converts libp2p's errors to the ones that users of a net.Conn expect.
 func (c *streamConn) explain(what string, err error) error {
 	if err == nil || err == io.EOF {

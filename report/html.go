@@ -25,6 +25,7 @@ type page struct {
 	AnyBackup,
 	AnyBase bool
 	AnyRetry bool
+	Carrying []string
 }
 
 // A row is a peer and the figures derived for its table row. Shares are in percent.
@@ -96,7 +97,7 @@ func (p *page) ShownFaults() []Fault { return p.Faults[:min(len(p.Faults), maxSh
 func (p *page) FaultsHidden() int    { return len(p.Faults) - len(p.ShownFaults()) }
 
 func (r *Report) page() *page {
-	p := &page{Report: r, Chart: r.chart(1000, 1000), Timing: r.timing()}
+	p := &page{Report: r, Chart: r.chart(1000, 1000), Timing: r.timing(), Carrying: r.carrying()}
 	largest := int64(0)
 	for i := range r.Peers {
 		largest = max(largest, r.Peers[i].rest())

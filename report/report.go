@@ -124,6 +124,8 @@ type Peer struct {
 	PayloadRawBytes  int64 `json:"payload_raw_bytes"`  // tensors sent, before packing
 	PayloadWireBytes int64 `json:"payload_wire_bytes"` // tensors sent, after packing
 	ParentBytes      int64 `json:"parent_bytes"`       // fetched of the parent; not part of BytesReceived
+	CarriedBytes     int64 `json:"carried_bytes"`      // passed on for other peers; not part of the figures above
+	CarriedPeers     int   `json:"carried_peers"`      // peers that it reached only through a third one at the end
 
 	// Work and time.
 	Samples       int64   `json:"samples"`

@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -173,6 +174,22 @@ func TestFormats(t *testing.T) {
 	} {
 		if c.got != c.want {
 			t.Errorf("got %q, want %q", c.got, c.want)
+		}
+	}
+}
+
+func TestCarryingIsShown(t *testing.T) {
+	r := sample(3)
+	r.Peers[0].CarriedBytes, r.Peers[1].CarriedPeers, r.Peers[2].CarriedBytes = 5<<20, 1, 11_000
+	var table strings.Builder
+	page, err := r.HTML()
+	if err := errors.Join(err, r.Table(&table, 100)); err != nil {
+		t.Fatal(err)
+	}
+	for _, shown := range []string{table.String(), string(page)} {
+		if !strings.Contains(shown, "rank 0 carried 5.00 MiB for other peers") ||
+			!strings.Contains(shown, "rank 1 needed a carrier to reach 1 of") || strings.Contains(shown, "rank 2 carried") {
+			t.Errorf("got %s", shown)
 		}
 	}
 }

@@ -73,16 +73,35 @@ func (r *Report) Table(w io.Writer, width int) error {
 			return err
 		}
 	}
+	var remarks []string
 	for _, p := range r.Peers {
-		if !p.StandingBy {
-			continue
+		if p.StandingBy {
+			remarks = append(remarks, fmt.Sprintf("rank %d was standing by: too slow to hold a shard", p.Rank))
 		}
-		if _, err := fmt.Fprintf(w, "rank %d was standing by: too slow to hold a shard\n", p.Rank); err != nil {
+	}
+	for _, remark := range append(remarks, r.carrying()...) {
+		if _, err := fmt.Fprintln(w, remark); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// carrying returns a line for each peer that carried the traffic of others, and for each that needed a carrier.
+func (r *Report) carrying() (lines []string) {
+	for _, p := range r.Peers {
+		if p.CarriedBytes >= minCarried {
+			lines = append(lines, fmt.Sprintf("rank %d carried %s for other peers", p.Rank, Bytes(p.CarriedBytes)))
+		}
+		if p.CarriedPeers > 0 {
+			lines = append(lines, fmt.Sprintf("rank %d needed a carrier to reach %d of the others", p.Rank, p.CarriedPeers))
+		}
+	}
+	return lines
+}
+
+// minCarried hides the few bytes that it takes to introduce peers to each other.
+const minCarried = 1 << 20
 
 // line joins one row's cells, skipping columns of width 0.
 func line(cells [][]string, wide []int, row int) string {

@@ -52,7 +52,7 @@ type Status struct {
 	Relaying    Relaying  `json:"relaying"`
 }
 
-// Relaying describes the traffic that this peer relays for browsers, which can't reach each other directly. All fields
+// Relaying describes the traffic that this peer carries for others that can't reach each other directly. All fields
 // are 0 if this peer is a browser.
 type Relaying struct {
 	Circuits     int   `json:"circuits"`      // open connections between two other peers
@@ -60,6 +60,7 @@ type Relaying struct {
 	Bytes        int64 `json:"bytes"`         // bytes relayed in both directions since this peer joined
 	MostCircuits int   `json:"most_circuits"` // limit on circuits per peer
 	MostPeers    int   `json:"most_peers"`    // limit on Peers
+	Full         bool  `json:"full"`          // it carries as much as it sends of its own, or more
 }
 
 // Member is one peer of the run.
@@ -75,6 +76,7 @@ type Member struct {
 	BackedUp int64  `json:"backed_up"`    // bytes that it backs up for other peers
 	ToFill   int    `json:"to_fill"`      // ranges that it has yet to receive
 	Micros   int64  `json:"microseconds"` // time per microbatch; 0 if unknown, -1 if it has no work right now
+	Carrier  string `json:"carried_by"`   // id of the peer that carries the connection to it; empty if none does
 }
 
 // Fault records the removal of a peer from the run.

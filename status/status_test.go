@@ -61,7 +61,7 @@ func TestWriteIsBounded(t *testing.T) {
 	s.Name, s.RunID, s.Peer, s.Stuck, s.Stalled, s.Phase, s.Leader = long, long, long, long, long, long, ""
 	s.Step, s.Steps, s.Loss, s.Retries, s.View, s.Fence = 1e9, 1e9, -1e9, 1e9, math.MaxUint64, math.MaxUint64
 	s.Generation = math.MaxUint64
-	s.Relaying = Relaying{1e9, 1e9, 1 << 60, 1e9, 1e9}
+	s.Relaying = Relaying{1e9, 1e9, 1 << 60, 1e9, 1e9, true}
 	for i := range s.Members {
 		m := &s.Members[i]
 		m.Peer, m.Kind, m.Owned, m.BackedUp, m.ToFill, m.Micros = long, long, 1<<53, 1<<53, 999, 1e9

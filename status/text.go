@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -52,9 +53,13 @@ func (s *Status) Write(w io.Writer) error {
 	if s.Stalled != "" {
 		paragraph(&b, "slow", s.Stalled)
 	}
-	if r := s.Relaying; r.Peers > 0 || r.Circuits > 0 {
-		paragraph(&b, "relays", fmt.Sprintf("%d circuit%s (at most %d a peer) for %d browser%s (at most %d), %s",
-			r.Circuits, plural(r.Circuits), r.MostCircuits, r.Peers, plural(r.Peers), r.MostPeers, report.Bytes(r.Bytes)))
+	label := "paths"
+	for _, text := range s.paths() {
+		paragraph(&b, label, text)
+		label = ""
+	}
+	if text := s.carries(); text != "" {
+		paragraph(&b, "carries", text)
 	}
 	if text := s.waitsFor(); text != "" {
 		paragraph(&b, "now", text)
@@ -128,6 +133,38 @@ func (s *Status) mesh() string {
 	}
 	if s.Generation > 0 {
 		text += fmt.Sprintf(", generation %d of the log", s.Generation)
+	}
+	return text
+}
+
+// paths returns a sentence for each peer that carries connections of this one.
+func (s *Status) paths() (list []string) {
+	carried := map[string][]string{}
+	for _, m := range s.Members {
+		if m.Carrier != "" {
+			carried[m.Carrier] = append(carried[m.Carrier], short(m.Peer))
+		}
+	}
+	for _, by := range slices.Sorted(maps.Keys(carried)) {
+		who := short(by)
+		if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.Peer == by }) {
+			who = "the relay " + who
+		}
+		list = append(list, "carried by "+who+": "+strings.Join(carried[by], ", "))
+	}
+	return list
+}
+
+// carries describes what this peer passes on for others. It returns "" if there is nothing at the moment.
+func (s *Status) carries() string {
+	r := s.Relaying
+	if r.Circuits == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%d connection%s between other peers, %s so far", r.Circuits, plural(r.Circuits),
+		report.Bytes(r.Bytes))
+	if r.Full {
+		text += "; that is at least as much as its own traffic, so this peer's line limits the run"
 	}
 	return text
 }

@@ -220,7 +220,7 @@ func (n *Node) answerDaemons(m *wire.Control) *wire.Control {
 	var list []Contact
 	for _, p := range n.Members() {
 		if p.Offer.Kind == "daemon" {
-			list = append(list, Contact{Peer: p.Peer, Addrs: p.Addrs})
+			list = append(list, Contact{Peer: p.Peer, Addrs: p.Addrs, Fingerprint: p.Offer.Fingerprint})
 		}
 	}
 	body, err := wire.Marshal(list)
@@ -301,10 +301,6 @@ func (n *Node) readMember(hello *wire.Control, conn net.Conn) error {
 		return err
 	}
 	r := bufio.NewReader(countingReader{conn, n})
-	_, carried := conn.(carriedHere)
-	if !carried {
-		n.noteIncoming(hello.From, false)
-	}
 	for {
 		if err := conn.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
 			return err
@@ -312,10 +308,6 @@ func (n *Node) readMember(hello *wire.Control, conn net.Conn) error {
 		m, err := wire.ReadControl(r, wire.MaxControl)
 		if err != nil {
 			return err
-		}
-		if carried { // the first message shows that the carried stream is in use
-			carried = false
-			n.noteIncoming(hello.From, true)
 		}
 		if m.Kind < wire.ControlRaft {
 			return fmt.Errorf("message of kind %d on a member's stream", m.Kind)

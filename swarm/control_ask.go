@@ -20,7 +20,7 @@ func (e *memberRefusal) Error() string {
 
 // askMember opens a control stream to another member for one request and its answer.
 func (n *Node) askMember(ctx context.Context, to Member, m *wire.Control) (*wire.Control, error) {
-	conn, err := n.open(ctx, exchangeMember{to.ID, to.Peer, to.Addrs}, wire.ControlProtocol)
+	conn, err := n.cfg.Transport.Open(ctx, to.Peer, to.Addrs, wire.ControlProtocol)
 	if err != nil {
 		return nil, fmt.Errorf("ask peer %s: %w", to.Short(), err)
 	}

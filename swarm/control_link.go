@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"shoal/swarm/wire"
@@ -30,19 +29,14 @@ type controlLink struct {
 	n    *Node
 	to   Member
 	done chan struct{} // closed when the sender has ended
-	up   atomic.Bool   // a direct stream is open
-
-	asked int // which member to ask next to relay the stream; owned by the loop
 
 	mu      sync.Mutex
 	conn    net.Conn // nil while there is none
 	queue   [][]byte // encoded
 	bytes   int
-	since   time.Time     // when conn was opened, or the last search for a better path ended
-	seeking bool          // a search is running
-	due     bool          // a search should start
-	silent  bool          // the search closed conn on purpose
-	instead net.Conn      // the replacement that the search found, if any
+	since   time.Time     // when conn was opened, or its path was last checked
+	seeking bool          // its path is being checked
+	moved   bool          // conn ends because its path is being replaced
 	ending  bool          // send what is queued, then end
 	linger  time.Duration // how long the stream stays open after that, since closing it may discard sent data
 	wake    chan struct{} // signals that the queue or the ending flag has changed
@@ -108,11 +102,6 @@ func (l *controlLink) isEnding() bool {
 // refused redial is how a killed process is detected. The core decides what follows: see swarm/member/liveness.go.
 func (l *controlLink) run() {
 	pause, known := redialFirst, false
-	defer func() {
-		if conn := l.replacement(); conn != nil {
-			conn.Close()
-		}
-	}()
 	for {
 		var opened time.Time
 		err := l.session(func() { opened, known, pause = time.Now(), true, redialFirst })
@@ -123,10 +112,10 @@ func (l *controlLink) run() {
 		if _, ending := l.take(); ending { // drop the queued messages
 			return
 		}
-		silent := l.wasSilent()
+		moved := l.wasMoved()
 		l.n.call(func() {
 			l.n.core.Unreachable(l.to.ID)
-			if !opened.IsZero() && !silent {
+			if !opened.IsZero() && !moved {
 				l.n.core.LinkDown(l.to.ID)
 			}
 			if known && errors.Is(err, ErrRefused) {
@@ -151,12 +140,9 @@ func (l *controlLink) run() {
 
 // session opens a stream and sends on it until it breaks. It returns nil when the sender should stop.
 func (l *controlLink) session(begun func()) error {
-	conn := l.replacement()
-	if conn == nil {
-		var err error
-		if conn, err = l.dial(); err != nil {
-			return err
-		}
+	conn, err := l.dial()
+	if err != nil {
+		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(l.n.ctx, func() { conn.Close() })()
@@ -200,9 +186,10 @@ func (l *controlLink) session(begun func()) error {
 func (l *controlLink) attach(conn net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, carried := conn.(*carriedConn)
+	if old, ok := l.conn.(movable); ok && old.Moved() {
+		l.moved = true
+	}
 	l.conn, l.since = conn, time.Now()
-	l.up.Store(conn != nil && !carried)
 }
 
 // awaitClose waits up to l.linger for the other side to close the stream.
@@ -221,20 +208,18 @@ func (l *controlLink) awaitClose(broken chan struct{}) {
 // dial opens a stream and introduces this member. A rejected stream doesn't mean that the other member is dead: one
 // that was just admitted has no handler yet.
 func (l *controlLink) dial() (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.n.ctx, l.n.patience.limit(controlDial))
+	ctx, cancel := context.WithTimeout(l.n.ctx, l.n.patience.Limit(controlDial))
 	defer cancel()
 	begin := time.Now()
-	conn, err := l.n.open(ctx, l.target(), wire.ControlProtocol)
+	conn, err := l.n.cfg.Transport.Open(ctx, l.to.Peer, l.to.Addrs, wire.ControlProtocol)
 	if err != nil {
 		return nil, err
 	}
 	if conn, err = l.greet(l.n.ctx, conn); err == nil {
-		l.n.patience.answered(time.Since(begin))
+		l.n.patience.Answered(time.Since(begin))
 	}
 	return conn, err
 }
-
-func (l *controlLink) target() exchangeMember { return exchangeMember{l.to.ID, l.to.Peer, l.to.Addrs} }
 
 // greet sends a Hello on conn. It closes conn if the handshake fails or ctx ends first.
 func (l *controlLink) greet(ctx context.Context, conn net.Conn) (net.Conn, error) {
@@ -275,7 +260,7 @@ func (n *Node) toMember(kind wire.ControlKind, id uint64) *wire.Control {
 
 // write sends an encoded message.
 func (n *Node) write(conn net.Conn, b []byte) error {
-	if err := conn.SetWriteDeadline(time.Now().Add(n.patience.limit(controlTimeout))); err != nil {
+	if err := conn.SetWriteDeadline(time.Now().Add(n.patience.Limit(controlTimeout))); err != nil {
 		return err
 	}
 	sent, err := conn.Write(b)

@@ -7,7 +7,7 @@
 // and refused redials, and node_loop.go passes on heartbeats and ticks. The log then ends the attempt with a view that
 // omits the dead member, and the others repeat the step.
 //
-// A broken data stream is no evidence of death. It is simply reopened, through a third member if necessary. A member
+// A broken data stream is no evidence of death. It is simply reopened, on another path if necessary. A member
 // that can't finish an attempt sends no Ready and waits for the log's decision. If the log has no quorum, the run waits
 // until the voters return or someone calls Node.Recover. The rules are in docs/protocol.md.
 //
@@ -29,9 +29,8 @@
 // # Files
 //
 //	node*.go      Node, and the loop that drives the log
-//	control*.go   control streams: handshakes, joining, messages of the log
+//	control*.go   control streams: handshakes, joining, messages of the log, silent paths
 //	exchange*.go  data streams: the collectives
-//	relay*.go     reaching a member through a third one
 //	recover.go    starting a new log after the quorum is lost
 //
 // The log itself is in swarm/member. The wire formats are in swarm/wire and swarm/codec.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"shoal/internal/patience"
 	"shoal/swarm/codec"
 	"shoal/swarm/wire"
 )
@@ -66,10 +67,8 @@ type exchangeConfig struct {
 	Self      uint64 // this member's id
 	Packing   codec.Packing
 	Log       *slog.Logger // nil: silent
-	// Open opens a stream to a member. The default is Transport.Open.
-	Open func(ctx context.Context, to exchangeMember, protocol string) (net.Conn, error)
 	// Patience stretches timeouts when members answer slowly. If it is nil, they stay fixed.
-	Patience *patience
+	Patience *patience.Patience
 }
 
 func (c *exchangeConfig) validate() error {
@@ -77,12 +76,7 @@ func (c *exchangeConfig) validate() error {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	if c.Patience == nil {
-		c.Patience = &patience{}
-	}
-	if c.Open == nil {
-		c.Open = func(ctx context.Context, to exchangeMember, protocol string) (net.Conn, error) {
-			return c.Transport.Open(ctx, to.Peer, to.Addrs, protocol)
-		}
+		c.Patience = &patience.Patience{}
 	}
 	switch {
 	case c.Transport == nil:

@@ -119,24 +119,6 @@ func (x *exchange) setGeneration(g uint64) {
 	x.change.Broadcast()
 }
 
-// resetCarried resets the data streams that reach a member through a relay, so that they are reopened directly if
-// possible.
-func (x *exchange) resetCarried(id uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	l := x.links[id]
-	if l == nil || x.closed {
-		return
-	}
-	var carried []net.Conn
-	for _, o := range l.out {
-		if c, ok := o.conn.(*carriedConn); ok {
-			carried = append(carried, c)
-		}
-	}
-	x.closeLater(carried)
-}
-
 // speed returns the sum of the links' recent speeds, in bytes per second. Unused links count as 0.
 func (x *exchange) speed() (sum float64) {
 	x.mu.Lock()

@@ -106,7 +106,7 @@ func (o *outgoing) run() {
 			backoff, since = minBackoff, time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > o.x.cfg.Patience.limit(unreachable):
+		case time.Since(since) > o.x.cfg.Patience.Limit(unreachable):
 			o.fail(err)
 		}
 		if !o.pause(backoff) {
@@ -164,9 +164,9 @@ func (o *outgoing) session() (moved bool, err error) {
 // open dials, says hello and makes the stream the current one.
 func (o *outgoing) open() (net.Conn, error) {
 	x := o.x
-	ctx, cancel := context.WithTimeout(o.l.ctx, x.cfg.Patience.limit(dialTimeout))
+	ctx, cancel := context.WithTimeout(o.l.ctx, x.cfg.Patience.Limit(dialTimeout))
 	defer cancel()
-	conn, err := x.cfg.Open(ctx, o.l.to, wire.DataProtocol)
+	conn, err := x.cfg.Transport.Open(ctx, o.l.to.Peer, o.l.to.Addrs, wire.DataProtocol)
 	if err != nil {
 		return nil, fmt.Errorf("opening a stream: %w", err)
 	}

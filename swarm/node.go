@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"shoal/internal/patience"
 	"shoal/internal/place"
 	"shoal/swarm/codec"
 	"shoal/swarm/member"
@@ -57,6 +58,8 @@ const (
 type Contact struct {
 	Peer  string
 	Addrs []string
+
+	Fingerprint string `cbor:",omitempty"` // of its kernels; set only by Daemons
 }
 
 // Config configures a Node. It must not be modified after Start.
@@ -153,14 +156,11 @@ type Node struct {
 	stuck  string                        // why the run can't continue, or ""
 	stall  stall
 	ballot ballot // see Recover
-	ticks  uint64
 
 	inbox      chan *wire.Control // messages from members, with From verified
 	calls      chan func()        // to run in the loop
 	handshakes chan struct{}      // limits concurrent handshakes
-	relays     chan struct{}      // limits the streams carried for others
-	asking     chan struct{}      // limits concurrent searches for a member to relay a stream
-	patience   patience
+	patience   patience.Patience
 	ctx        context.Context // cancelled to stop all goroutines
 	stop       context.CancelFunc
 	tasks      sync.WaitGroup  // tracks all goroutines; only n.begin, a running task or Start may add to it
@@ -234,16 +234,15 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		cfg: cfg, id: mc.ID, core: core,
 		links: map[uint64]*controlLink{}, joins: map[uint64]chan *wire.Control{},
 		inbox: make(chan *wire.Control, inboxSize), calls: make(chan func()),
-		handshakes: make(chan struct{}, maxHandshakes), relays: make(chan struct{}, maxRelays),
-		asking:   make(chan struct{}, maxAsking),
-		finished: make(chan struct{}), left: make(chan struct{}), change: make(chan struct{}),
+		handshakes: make(chan struct{}, maxHandshakes),
+		finished:   make(chan struct{}), left: make(chan struct{}), change: make(chan struct{}),
 		conns: map[uint64]map[net.Conn]bool{},
 	}
 	n.doing.Store(&phase{unit: -1})
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.life, n.end = context.WithCancelCause(n.ctx)
 	n.exchange, err = newExchange(exchangeConfig{Transport: cfg.Transport, Run: cfg.RunID, Self: n.id, Packing: packing,
-		Log: cfg.Log, Open: n.open, Patience: &n.patience})
+		Log: cfg.Log, Patience: &n.patience})
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +250,6 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.flush()
 	n.tasks.Go(n.loop)
 	cfg.Transport.Handle(wire.ControlProtocol, n.handleControl)
-	cfg.Transport.Handle(wire.RelayProtocol, n.handleRelay)
 	return n, nil
 }
 
@@ -490,9 +488,7 @@ func (n *Node) Close() error {
 		case <-n.left:
 		case <-timer.C:
 		}
-		for _, p := range []string{wire.ControlProtocol, wire.RelayProtocol} {
-			n.cfg.Transport.Handle(p, nil)
-		}
+		n.cfg.Transport.Handle(wire.ControlProtocol, nil)
 		n.call(n.finishLinks)
 		n.update(func() { n.closed = true })
 		n.awaitLinks()

@@ -17,15 +17,9 @@ import (
 )
 
 // refusing adapts a memnet host for a Node by translating its ErrRefused.
-type refusing struct {
-	*memnet.Host
-	opening func(protocol string) // called before a stream is opened, if set
-}
+type refusing struct{ *memnet.Host }
 
 func (h refusing) Open(ctx context.Context, peer string, addrs []string, protocol string) (net.Conn, error) {
-	if h.opening != nil {
-		h.opening(protocol)
-	}
 	c, err := h.Host.Open(ctx, peer, addrs, protocol)
 	if errors.Is(err, memnet.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrRefused, err)
@@ -39,8 +33,8 @@ type cluster struct {
 	net     *memnet.Network
 	want    int
 	backups int
-	end     int // the last step
-	opening func(protocol string)
+	end     int                               // the last step
+	wrap    func(i int, h refusing) Transport // may be nil
 	nodes   []*Node
 	hosts   []*memnet.Host
 	running sync.WaitGroup
@@ -55,7 +49,7 @@ var ranges = []place.Range{{Group: 0, Size: 1000}, {Group: 0, Size: 1000}, {Grou
 	{Group: 1, Size: 700}, {Group: 1, Size: 300}}
 
 func (c *cluster) config(i int) Config {
-	cfg := Config{Transport: refusing{Host: c.net.Host(peerName(i)), opening: c.opening}, RunID: "run", Secret: "secret",
+	cfg := Config{Transport: refusing{Host: c.net.Host(peerName(i))}, RunID: "run", Secret: "secret",
 		Run: []byte("description"), Peers: c.want,
 		Ranges: ranges, Backups: c.backups, Exact: true, Decide: c.decide,
 		Offer: Offer{Kind: "daemon", Weight: 10, Cores: i + 1, ModelHash: "model", Fingerprint: "kernels"}}
@@ -95,6 +89,9 @@ func (c *cluster) addWith(i int, change func(*Config)) *Node {
 	c.t.Helper()
 	cfg := c.config(i)
 	host := cfg.Transport.(refusing).Host
+	if c.wrap != nil {
+		cfg.Transport = c.wrap(i, refusing{host})
+	}
 	change(&cfg)
 	n, err := Start(c.t.Context(), cfg)
 	if err != nil {

@@ -55,3 +55,21 @@ func (r *bitRate) String() string {
 }
 
 func (r *bitRate) Type() string { return "speed" }
+
+// carryLimit is a bitRate that may also be "none", which is stored as -1.
+type carryLimit struct{ bitRate }
+
+func (c *carryLimit) Set(text string) error {
+	if text == "none" {
+		c.bitRate = -1
+		return nil
+	}
+	return c.bitRate.Set(text)
+}
+
+func (c *carryLimit) String() string {
+	if c.bitRate < 0 {
+		return "none"
+	}
+	return c.bitRate.String()
+}

@@ -395,14 +395,15 @@ func TestPage(t *testing.T) {
 	link := up.line(t, "shoal:")
 	_, address, _ := strings.Cut(up.says(t, "in a browser: "), "in a browser: ")
 	url, fragment, _ := strings.Cut(address, "#")
-	if fragment != link || !strings.HasPrefix(url, "http://127.0.0.1:") {
-		t.Fatalf("the page is at %s, the link is %s", address, link)
-	}
-	up.line(t, "step ")
 	l, err := peer.ParseLink(link)
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || fragment != l.Code() || !strings.HasPrefix(url, "http://127.0.0.1:") {
+		t.Fatalf("the page is at %s, the link is %s (%v)", address, link, err)
 	}
+	watch := strings.Fields(up.says(t, "to watch only"))[3]
+	up.line(t, "step ")
+	startProgram(t, "join", watch).refused(t, "for watching only")
+	startProgram(t, "join", url+"#aaaa-bbbb-cccc-dddd").refused(t, "doesn't know this code")
+	startProgram(t, "join", address, "--listen", "127.0.0.1:0").line(t, "step ")
 	get := func(path, authorization string) (int, []byte) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), "GET", url+path, nil)

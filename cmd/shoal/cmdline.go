@@ -117,5 +117,9 @@ func resumeLine(cmd, to *cobra.Command, args []string, dir string) string {
 			words = append(words, name, fromAnywhere(f.Name, v.String()))
 		}
 	})
-	return commandLine(append(words, "--checkpoint", absolute(dir), "--resume")...)
+	words = append(words, "--checkpoint", absolute(dir))
+	if to.Flags().Lookup("resume") != nil { // `shoal run` resumes by itself
+		words = append(words, "--resume")
+	}
+	return commandLine(words...)
 }

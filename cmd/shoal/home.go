@@ -14,7 +14,7 @@ import (
 // pathFlags are the flags that name files or folders, in every command.
 var pathFlags = []string{
 	"adapter", "cache", "checkpoint", "data", "dist", "from", "heir", "identity", "out", "plan", "profile", "report",
-	"run", "tensorboard",
+	"run", "tensorboard", "token-file",
 }
 
 // tilde matches a leading ~ in a path, with an optional source prefix as in --data.

@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"shoal/internal/page"
+	"shoal/peer"
 )
 
 func (a *app) joinCommand() *cobra.Command {
@@ -15,12 +21,13 @@ func (a *app) joinCommand() *cobra.Command {
 		Use:        "join LINK | RUN-ID.SECRET --via ADDRESS | --lan NAME",
 		SuggestFor: []string{"connect", "attach", "worker", "client"},
 		Short:      "Join a run by its link, through any peer, or by name on a LAN",
-		Long: "Join a run. The link that `shoal up` prints is all you need. The short form\n" +
-			"RUN-ID.SECRET also needs --via with the address of a peer, which may belong to\n" +
-			"any run. If a run was started with --lan, you can join it by name on the local\n" +
-			"network.",
+		Long: "Join a run. The link that `shoal up` prints is all you need, and so is its\n" +
+			"short form CODE@ADDRESS or the address of the run's page. RUN-ID.SECRET also\n" +
+			"needs --via with the address of a peer, which may belong to any run. If a run\n" +
+			"was started with --lan, you can join it by name on the local network.",
 		Example: "  shoal join shoal:...\n" +
 			"  shoal join shoal:... --memory 4GiB --cores 2\n" +
+			"  shoal join k7qm-3xra-6d2f-ab4c@example.org:4001\n" +
 			"  shoal join 5f0c...9a.c3e1...07 --via 192.0.2.10:4001\n" +
 			"  shoal join --lan digits",
 		Args: takesLinkUnless(&n.lan),
@@ -30,8 +37,8 @@ func (a *app) joinCommand() *cobra.Command {
 				return err
 			}
 			if n.lan == "" {
-				if cfg.Link = bareLink(strings.Join(args, " ")); cfg.Link == "" {
-					return wrongInput{errors.New("the link is empty, copy the one that `shoal up` printed")}
+				if cfg.Link, err = linkIn(cmd.Context(), args); err != nil {
+					return err
 				}
 			}
 			cfg.Files, cfg.From, cfg.Cache = strings.Join(files, "\n"), from, cache
@@ -72,6 +79,23 @@ func takesLinkUnless(lan *string) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// linkIn returns the link that the arguments name. If they are a page's address with a code, it asks the page's server.
+func linkIn(ctx context.Context, args []string) (string, error) {
+	link := bareLink(strings.Join(args, " "))
+	if link == "" {
+		return "", wrongInput{errors.New("the link is empty, copy the one that `shoal up` printed")}
+	}
+	address, err := url.Parse(link)
+	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
+		return link, nil
+	}
+	code, err := peer.ParseCode(address.Fragment)
+	if err != nil {
+		return "", fmt.Errorf("the address must end with # and a code: %w", err)
+	}
+	return page.Link(ctx, address, code)
 }
 
 // bareLink extracts the link from pasted text. It removes the quotes, brackets and line breaks that chat and mail

@@ -97,6 +97,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	switch {
 	case errors.As(err, &paused): // endPaused has already told the user
 		return exitInterrupted
+	case errors.Is(err, errTold):
+		return exitFailed
 	case errors.Is(context.Cause(ctx), errInterrupted):
 		code, err = exitInterrupted, errInterrupted
 	case errors.Is(err, errInterrupted):
@@ -128,6 +130,7 @@ func (a *app) root() *cobra.Command {
 			"  shoal up run.yaml --peers 3          start a run; prints a link\n" +
 			"  shoal join LINK                      join it from another terminal or machine\n" +
 			"  shoal join LINK --memory 4GiB        more memory means a larger share\n" +
+			"  shoal doctor LINK                    find out why a machine can't join\n" +
 			"  shoal status                         show progress and fault tolerance\n" +
 			"  source <(shoal completion bash)      enable completion (also zsh and fish)",
 		Version:       version.Long(),
@@ -149,7 +152,8 @@ func (a *app) root() *cobra.Command {
 		return expandHomeInPaths(cmd, args)
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
-	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.testnetCommand(),
+	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.runCommand(),
+		a.relayCommand(), a.doctorCommand(), a.testnetCommand(),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.benchCommand(), a.tabCommand(), &cobra.Command{

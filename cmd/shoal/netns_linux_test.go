@@ -128,7 +128,7 @@ func TestTwoMachines(t *testing.T) {
 	file := writeRun(t, smallRun(6))
 	up := startCommand(t, "ip", "netns", "exec", ns[0], self(t), "up", file, "--peers", "3", "--report", t.TempDir())
 	link := up.line(t, "shoal:")
-	up.says(t, "--announce HOST:PORT") // the addresses are private
+	up.says(t, "--relay HOST:PORT") // the addresses are private
 	here := startCommand(t, "ip", "netns", "exec", ns[1], self(t), "join", link, "--report", t.TempDir())
 	there := startCommand(t, "ip", "netns", "exec", ns[1], self(t), "join", link, "--report", t.TempDir())
 	var hashes []string
@@ -148,11 +148,7 @@ func TestLinkOfAnotherNetwork(t *testing.T) {
 	parallel(t)
 	home, away := newLAN(t, 1), newLAN(t, 2)
 	link := home.start(0, "up", writeRun(t, smallRun(6)), "--peers", "2").line(t, "shoal:")
-	self, other := away.start(0, "join", link), away.start(1, "join", link)
-	self.refused(t, "the connection was refused by this machine (10.77.0.1:")
-	if text := self.stderr.String(); !strings.Contains(text, "--announce HOST:PORT") ||
-		strings.Contains(text, "is the run over") {
-		t.Errorf("stderr is %q", text)
+	for _, p := range []*program{away.start(0, "join", link), away.start(1, "join", link)} {
+		p.refused(t, "the link works only in the network that it was made in")
 	}
-	other.refused(t, "is the run over, or is a firewall in the way?")
 }

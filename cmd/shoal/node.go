@@ -4,24 +4,24 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/page"
 	"shoal/peer"
-	"shoal/swarm"
 )
 
-// nodeFlags holds the flags that `up` and `join` share.
+// nodeFlags holds the flags of the commands that run a peer.
 type nodeFlags struct {
 	memory           byteSize
 	cores            int
 	kernel, device   string
 	listen, announce []string
-	identity         string
+	identity, relay  string
+	carry            carryLimit
+	noPortMapping    bool
 	report, out      string
 	checkpoint       string
 	metrics          string
@@ -61,6 +61,12 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringSliceVar(&n.listen, "listen", nil,
 		"`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
 	f.StringSliceVar(&n.announce, "announce", nil, "additional `address` at which others can dial this peer, host:port")
+	f.StringVar(&n.relay, "relay", "",
+		"`address` of a meeting point, as shoal relay prints it; others can then join from outside this network")
+	f.Var(&n.carry, "carry", "most traffic to carry for members that can't reach each other, as in 20Mbit, or none "+
+		"(default: what they need, but others take over once it exceeds this peer's own)")
+	f.BoolVar(&n.noPortMapping, "no-port-mapping", os.Getenv(noPortMapping) != "",
+		"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
 	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
@@ -84,28 +90,26 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 	return shoal.Config{
 		Memory: int64(n.memory), Cores: n.cores, Kernel: n.kernel, Device: n.device,
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
-		Via: n.via, LAN: n.lan, Slow: n.slow,
+		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: n.relay, Carry: float64(n.carry.bitRate),
 		Log: a.log,
 	}, nil
 }
 
-// linkWarning is printed with every link. It follows the link, because scripts read that from the first line.
-const linkWarning = "before you share the link: anyone who joins can read the data and the model"
+// noPortMapping names a variable that turns --no-port-mapping on, for a whole machine or a test.
+const noPortMapping = "SHOAL_NO_PORT_MAPPING"
 
-// otherWays returns lines that explain how to join without the link.
-func otherWays(link, lan string) (ways []string) {
-	l, err := peer.ParseLink(link)
-	if err != nil {
-		return nil
+// mapsPorts reports whether to ask the router for a port. It is opened only if peers from outside are expected.
+func (n *nodeFlags) mapsPorts(cfg *shoal.Config) bool {
+	if n.noPortMapping || cfg.Cluster != nil || cfg.LAN != "" || len(cfg.Announce) > 0 {
+		return false
 	}
-	ways = append(ways, "or, with the address of any peer: shoal join "+l.Invitation()+" --via HOST:PORT")
-	if lan != "" {
-		ways = append(ways, "or, on this network: shoal join --lan "+lan)
+	if l, err := peer.ParseLink(cfg.Link); err == nil {
+		return peer.ReachOf(l.Addrs) > peer.ThisNetwork
 	}
-	return ways
+	return cfg.Link != "" || cfg.Peers > 1 || cfg.Relay != ""
 }
 
-// node runs this process's peer and shows its progress and result. Both `up` and `join` end here.
+// node runs this process's peer and shows its progress and result. All commands that train end here.
 func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if cfg.Out == noOut {
 		cfg.Out = ""
@@ -121,41 +125,13 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	defer tracked.close()
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
-	d.linkDue = cfg.RunFile != nil
-	var self string
-	cfg.OnSelf = func(id string) {
-		self = "this is peer " + swarm.Short(id)
-		if !d.linkDue {
-			d.Line("%s", self)
-		}
-	}
-	var site *page.Server
-	if cfg.RunFile == nil {
-		cfg.OnOwnLink = func(link string) {
-			d.Line("others can join through this peer, too: shoal join %s", link)
-			for _, way := range pageLinks(site, link) {
-				d.Line("%s", way)
-			}
-			d.Line(linkWarning)
-		}
-	}
-	cfg.OnLink = func(link string) {
-		lines := append(otherWays(link, cfg.LAN), pageLinks(site, link)...)
-		reach := reachOf(link)
-		if cfg.Peers > 1 && reach == thisNetwork {
-			lines = append(lines, "only machines on this network can join. For others, forward a port on the router "+
-				"and add --listen :PORT --announce HOST:PORT, or start the run on a machine they can reach")
-		}
-		d.Link(link, append(lines, linkWarning, self)...)
-		if cfg.Peers > 1 && len(cfg.Listen)+len(cfg.Announce) == 0 && reach == thisMachine {
-			fmt.Fprintln(a.stderr,
-				"shoal: this machine has no network address that others can reach: only processes on this machine can join")
-		}
-	}
-	if site, err = n.servePage(&cfg); err != nil {
+	cfg.MapPorts = n.mapsPorts(&cfg)
+	invite := newInvitation(d, a.stderr, &cfg)
+	site, err := n.servePage(&cfg)
+	if err != nil {
 		return err
 	}
-	if site != nil {
+	if invite.site = site; site != nil {
 		defer site.Close()
 	}
 	stopServing, err := observe(&cfg, n.metrics)
@@ -167,14 +143,17 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if err != nil {
 		return err
 	}
-	if cfg.RunFile != nil {
+	heir := ""
+	if cfg.Cluster != nil && !cfg.Cluster.First {
+		heir = n.out
+	} else if cfg.RunFile != nil {
 		var removeUnused func()
 		cfg.Out, removeUnused = keepModel(n.out, cfg.RunFile, cfg.OnNotice)
 		defer removeUnused()
 	}
 	kept := new(spare)
 	if n.out != noOut {
-		kept = spareModel(&cfg, "")
+		kept = spareModel(&cfg, heir)
 	}
 	running, end := pausable(ctx, &cfg, d.Notice)
 	r, err := shoal.Run(running, cfg)

@@ -15,9 +15,6 @@ import (
 // noPage is the value of --page that turns the page off.
 const noPage = "none"
 
-// maxPageAddresses limits how many of the page's addresses are printed.
-const maxPageAddresses = 4
-
 // servePage serves the join page for browsers at the --page address. The page shows the run as soon as this peer has
 // joined it. The server is nil if there is no page.
 func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
@@ -55,7 +52,9 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 	}
 	cfg.OnOwnLink = func(link string) {
 		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
-			h.Run(func() any { return live.About() }, l.Secret)
+			h.Run(func() any { return live.About() }, l.Secret, l.Code())
+			watcher := l.For(peer.Watcher)
+			h.Run(func() any { return withoutLink(live.About()) }, watcher.Secret, watcher.Code())
 		}
 		if linked != nil {
 			linked(link)
@@ -77,14 +76,8 @@ func pageHost(listen []string) string {
 	return ""
 }
 
-// pageLinks returns lines with the URLs that a browser can open to join. s may be nil.
-func pageLinks(s *page.Server, link string) (ways []string) {
-	if s == nil {
-		return nil
-	}
-	list := s.Addresses()
-	for _, address := range list[:min(len(list), maxPageAddresses)] {
-		ways = append(ways, "or in a browser: "+address+"#"+link)
-	}
-	return ways
+// withoutLink returns what a watcher may know.
+func withoutLink(a shoal.About) shoal.About {
+	a.Link = ""
+	return a
 }

@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	os.Setenv(asProgram, strconv.Itoa(os.Getpid()))
+	os.Setenv(noPortMapping, "1") // tests leave the real router alone
 	peer.LogTo(slog.DiscardHandler)
 	code := m.Run()
 	if dir := builtPeer.dir; dir != "" {

@@ -16,11 +16,12 @@ func (a *app) upCommand() *cobra.Command {
 	var o *overrides
 	cmd := &cobra.Command{
 		Use:        "up RUN.yaml",
-		SuggestFor: []string{"run", "start", "launch", "fit", "serve", "begin", "create"},
+		SuggestFor: []string{"start", "launch", "fit", "serve", "begin", "create"},
 		Short:      "Start a run and print a link for others to join",
 		Long: "Start the run that RUN.yaml describes, print a link for others to join, wait for\n" +
 			"them, and train. Use - to read the run file from stdin.",
 		Example: "  shoal up run.yaml --peers 3\n" +
+			"  shoal up run.yaml --peers 3 --relay example.org:4001\n" +
 			"  shoal up run.yaml --peers 2 --listen :4001 --announce example.org:4001\n" +
 			"  shoal up run.yaml --report my-report/ --out my-model/\n" +
 			"  shoal up run.yaml --checkpoint kept/ --resume\n" +

@@ -160,7 +160,7 @@ var rules = []rule{
 var notForBrowser = []string{
 	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest",
 	"shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...", "shoal/internal/page",
-	"shoal/internal/tab",
+	"shoal/internal/tab", "shoal/internal/doctor",
 }
 
 func matches(path string, patterns []string) bool {

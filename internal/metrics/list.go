@@ -72,6 +72,11 @@ var fromStatus = []metric{
 	gauge("shoal_open_streams", "Open libp2p streams.", func(s *status.Status) float64 { return float64(s.Streams) }),
 	gauge("shoal_open_connections", "Open connections to other peers.",
 		func(s *status.Status) float64 { return float64(s.Connections) }),
+	gauge("shoal_carried_peers", "Members that this peer reaches only through a third one.", carriedPeers),
+	gauge("shoal_carrying_connections", "Connections that this peer carries between two others.",
+		func(s *status.Status) float64 { return float64(s.Relaying.Circuits) }),
+	counter("shoal_carrying_bytes_total", "Bytes that this peer has carried for others.",
+		func(s *status.Status) float64 { return float64(s.Relaying.Bytes) }),
 }
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -104,6 +109,13 @@ func own(s *status.Status) status.Member {
 		}
 	}
 	return status.Member{}
+}
+
+func carriedPeers(s *status.Status) (n float64) {
+	for _, m := range s.Members {
+		n += truth(m.Carrier != "")
+	}
+	return n
 }
 
 func truth(yes bool) float64 {

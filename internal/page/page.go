@@ -51,10 +51,9 @@ type Handler struct {
 	files   map[string]*file
 	answers chan struct{} // semaphore for requests in flight
 
-	mu     sync.Mutex
-	about  func() any // nil until the run exists
-	secret string
-	told   time.Time // when run.json was last served
+	mu    sync.Mutex
+	about map[string]func() any // by Authorization header; empty until the run exists
+	told  time.Time             // when run.json was last served
 }
 
 // NewHandler returns a Handler, or ErrNotBuilt.
@@ -63,14 +62,16 @@ func NewHandler(c Config) (*Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Handler{files: files, answers: make(chan struct{}, maxAnswers)}, nil
+	return &Handler{files: files, about: map[string]func() any{}, answers: make(chan struct{}, maxAnswers)}, nil
 }
 
-// Run starts serving the result of about as /run.json, to clients that know the secret.
-func (h *Handler) Run(about func() any, secret string) {
+// Run starts serving the result of about as /run.json, to clients that know one of the secrets.
+func (h *Handler) Run(about func() any, secrets ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.about, h.secret = about, secret
+	for _, secret := range secrets {
+		h.about[Authorization(secret)] = about
+	}
 }
 
 // Linger gives open pages time to see that the run is over. It waits for lingerTime or until ctx ends. If no page has
@@ -130,15 +131,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // tell serves run.json.
 func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
-	about, secret := h.about, h.secret
+	started := len(h.about) > 0
+	var about func() any
+	for key, f := range h.about {
+		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte(key)) == 1 {
+			about = f
+		}
+	}
 	h.mu.Unlock()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Content-Type", "application/json")
 	code, what := http.StatusOK, any(nil)
 	switch {
-	case about == nil:
+	case !started:
 		code, what = http.StatusServiceUnavailable, failure{"the run has not started yet"}
-	case subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte(Authorization(secret))) != 1:
+	case about == nil:
 		code, what = http.StatusUnauthorized, failure{"you need the run's link to see this"}
 	default:
 		h.mu.Lock()

@@ -41,7 +41,16 @@ func StandBy(ranges []Range, peers []Peer, backups int, slow []int, room Room) [
 
 // Fits reports whether every peer has room for its share. A share of at most usual[rank] always fits.
 func Fits(ranges []Range, peers []Peer, backups int, usual []int64, room Room) bool {
-	for r, n := range Start(ranges, peers, backups).Held(ranges, len(peers)) {
+	return fits(ranges, peers, peers, backups, usual, room)
+}
+
+// FitsAs reports whether every peer has room for the share that it gets if the weights are those of reweighted.
+func FitsAs(ranges []Range, peers, reweighted []Peer, backups int, room Room) bool {
+	return fits(ranges, peers, reweighted, backups, Start(ranges, peers, backups).Held(ranges, len(peers)), room)
+}
+
+func fits(ranges []Range, peers, placed []Peer, backups int, usual []int64, room Room) bool {
+	for r, n := range Start(ranges, placed, backups).Held(ranges, len(peers)) {
 		if n > usual[r] && !room(peers[r].Weight, n+n/tolerance) { // a load may exceed its share by this much
 			return false
 		}

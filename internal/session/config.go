@@ -25,6 +25,10 @@ type Config struct {
 	Link, LAN, Identity   string
 	Via, Listen, Announce []string
 	Peers                 int
+	Relay                 string
+	Carry                 float64
+	MapPorts              bool
+	Cluster               *Cluster
 
 	Device, Kernel string
 	Memory         int64

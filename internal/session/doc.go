@@ -8,6 +8,8 @@
 //	config.go      the settings; platform.go has the defaults that differ in a browser
 //	session.go     Run: prepare, connect, then one membership after another
 //	device.go      opening the device and checking its memory
+//	network.go     the host, its meeting point, and notices about paths
+//	cluster.go     finding or starting the run of a cluster
 //	find.go        finding a run, and making it discoverable
 //	join.go        starting or joining the run's log
 //	membership.go  training, rolling back and leaving
@@ -17,7 +19,6 @@
 //
 // Adapters between the packages:
 //
-//	transport.go   peer.Host as a swarm.Transport
 //	comm.go        swarm.Node as an fsdp.Comm
 //	judge.go       fsdp.Decider as the judge that the log's leader calls
 //

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/setting"
+	"shoal/internal/contact"
 	"shoal/peer"
 )
 
@@ -18,24 +18,13 @@ const (
 
 // checkFind validates Link, Via and LAN without using the network.
 func (c *Config) checkFind() error {
-	short := c.Link != "" && len(c.Via) > 0
 	switch {
 	case c.Link != "" && c.LAN != "":
 		return errors.New("lan: a peer that has a link needs no name on the local network")
 	case c.Link == "" && c.RunFile == nil && len(c.Via) > 0:
 		return errors.New("via: say which run to look for, as RUN-ID.SECRET")
-	case short:
-		_, _, err := peer.ParseInvitation(c.Link)
-		return err
-	case c.Link != "" && strings.Contains(c.Link, "."):
-		if _, _, err := peer.ParseInvitation(c.Link); err != nil {
-			return err
-		}
-		return fmt.Errorf("%w: the short form RUN-ID.SECRET needs the address of a peer to ask: %s",
-			peer.ErrBadLink, setting.AddVia)
 	case c.Link != "":
-		_, err := peer.ParseLink(c.Link)
-		return err
+		return contact.Check(c.Link, c.Via)
 	}
 	return nil
 }
@@ -44,21 +33,13 @@ func (c *Config) checkFind() error {
 func (s *session) find(ctx context.Context) (peer.Link, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, findTimeout, peer.ErrRunNotFound)
 	defer cancel()
-	switch {
-	case s.cfg.Link == "":
+	if s.cfg.Link == "" {
 		s.notice("looking for the run %s on the local network ...", s.cfg.LAN)
 		return s.host.FindLAN(ctx, s.cfg.LAN, func(names []string) {
 			s.notice("nobody here has a run %s, but there is %s; still looking ...", s.cfg.LAN, strings.Join(names, ", "))
 		})
-	case len(s.cfg.Via) > 0:
-		run, secret, err := peer.ParseInvitation(s.cfg.Link)
-		if err != nil {
-			return peer.Link{}, err
-		}
-		s.notice("looking for the run through %s ...", strings.Join(s.cfg.Via, ", "))
-		return s.host.FindRun(ctx, run, secret, s.cfg.Via)
 	}
-	return peer.ParseLink(s.cfg.Link)
+	return contact.Find(ctx, s.host, s.cfg.Link, s.cfg.Via, s.say)
 }
 
 // advertise makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"sync"
 
 	"shoal/internal/checkpoint"
+	"shoal/internal/contact"
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
 	"shoal/internal/task"
@@ -25,39 +27,32 @@ type entry struct {
 
 // open connects to the network. A joining peer also fetches the run's description, but doesn't become a member yet.
 func (s *session) open(ctx context.Context) (start entry, err error) {
-	s.host, err = peer.New(ctx, peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
-		Version: version.Version, Log: s.cfg.Log})
-	if err != nil {
+	if err := s.listen(ctx); err != nil {
 		return start, err
 	}
-	s.host.RelayFor(s.isMember)
-	if s.cfg.OnSelf != nil {
-		s.cfg.OnSelf(s.host.Self())
-	}
 	if !s.cfg.Joins() {
-		s.link = peer.Link{Peer: s.host.Self(), Addrs: s.host.Addrs(), Run: s.runID, Secret: peer.NewSecret()}
+		s.link.Peer, s.link.Run, s.link.Secret = s.host.Self(), s.runID, cmp.Or(s.link.Secret, peer.NewSecret())
+		if err := s.meet(ctx); err != nil {
+			return start, err
+		}
 		start.Run, err = s.task.Describe(s.task.Resume)
 		return start, err
 	}
 	if s.link, err = s.find(ctx); err != nil {
 		return start, err
 	}
-	contact := swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
-	start.Contacts = []swarm.Contact{contact}
-	b, err := swarm.Describe(ctx, s.transport(), contact, s.link.Run, s.link.Secret)
-	if errors.Is(err, peer.ErrUnreachable) {
-		why := "is the run over, or is a firewall in the way?"
-		if errors.Is(err, peer.ErrHere) {
-			why = "it has ended, or it is on another machine, which must announce a reachable address (" +
-				setting.Announce + ")."
-		}
-		return start, fmt.Errorf("%w: %s Any other peer of the run will do: its link, or %s",
-			err, why, setting.JoinVia+s.link.Invitation())
+	if err := s.meet(ctx); err != nil {
+		return start, err
 	}
+	start.Contacts = []swarm.Contact{{Peer: s.link.Peer, Addrs: s.link.Addrs}}
+	b, err := contact.Describe(ctx, s.host, s.transport(), s.link, s.say)
 	if err != nil {
 		return start, err
 	}
 	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
+		return start, err
+	}
+	if err := s.checkSameRun(); err != nil {
 		return start, err
 	}
 	if err := s.prepareParent(); err != nil {

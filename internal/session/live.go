@@ -10,7 +10,6 @@ import (
 	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/kernel"
-	"shoal/peer"
 	"shoal/report"
 	"shoal/status"
 	"shoal/swarm"
@@ -32,7 +31,7 @@ func (s *session) startLive() {
 func (s *session) relaying() status.Relaying {
 	r := s.host.Relaying()
 	return status.Relaying{Circuits: r.Circuits, Peers: r.Peers, Bytes: r.Bytes,
-		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers}
+		MostCircuits: r.MostCircuits, MostPeers: r.MostPeers, Full: r.Full}
 }
 
 // traffic returns the bytes that this peer has sent and received, by class.
@@ -122,12 +121,20 @@ func (l *Live) Links() (links []string) {
 		if p.Peer == s.host.Self() || p.Offer.Kind == "browser" {
 			continue
 		}
-		link := peer.Link{Peer: p.Peer, Addrs: p.Addrs, Run: s.link.Run, Secret: s.link.Secret}.String()
-		if link != "" {
-			links = append(links, link)
+		link := s.link
+		if link.Peer, link.Addrs = p.Peer, p.Addrs; link.Check() == nil {
+			links = append(links, link.String())
 		}
 	}
 	return links
+}
+
+// ShortLink returns CODE@HOST:PORT, or "".
+func (l *Live) ShortLink() string {
+	if s := l.currentSession(); s != nil {
+		return s.host.Short()
+	}
+	return ""
 }
 
 // Recover continues a stuck run without its lost members.

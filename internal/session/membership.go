@@ -29,8 +29,9 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 	if err := s.enter(ctx, start); err != nil {
 		return nil, s.explainEnded(err)
 	}
+	defer s.watchNetwork()()
 	defer s.node.Close()
-	first, err := s.node.View(ctx)
+	first, err := s.firstView(ctx)
 	if err != nil {
 		return nil, s.explainEnded(err)
 	}
@@ -53,7 +54,8 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 	if res.Paused {
 		return s.paused(res)
 	}
-	if rep = s.report(res); s.out == nil || !s.keepsModel() {
+	rep = s.report(res)
+	if s.markFinished(rep); s.out == nil || !s.keepsModel() {
 		return rep, nil
 	}
 	err = s.out.Finish(s.runID, rep.ModelHash())

@@ -15,6 +15,8 @@ func (s *session) notice(format string, args ...any) {
 	}
 }
 
+func (s *session) say(line string) { s.notice("%s", line) }
+
 // onWait reports the number of peers to Config.OnWait until the run starts.
 func (s *session) onWait(have, want int) {
 	if s.cfg.OnWait != nil && s.view.Load() == nil {

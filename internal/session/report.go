@@ -31,7 +31,7 @@ func (s *session) reportRow(res *fsdp.Result) []byte {
 		BytesSent:     traffic.BytesSent + traffic.ControlSent + chunksSent,
 		BytesReceived: traffic.BytesReceived + traffic.ControlReceived + chunksReceived,
 		ControlSent:   traffic.ControlSent, ControlReceived: traffic.ControlReceived,
-		ParentBytes:     s.parentBytes(),
+		ParentBytes: s.parentBytes(), CarriedBytes: s.host.Relaying().Bytes, CarriedPeers: s.carriedPeers(),
 		PayloadRawBytes: traffic.PayloadRaw, PayloadWireBytes: traffic.PayloadWire,
 		Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
 		FirstMS: report.InMillis(res.First), Steps: res.Steps,

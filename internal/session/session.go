@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"shoal/kernel"
 	"shoal/peer"
 	"shoal/report"
+	"shoal/runfile"
 	"shoal/swarm"
 )
 
@@ -31,7 +33,8 @@ type session struct {
 	host       *peer.Host
 	link       peer.Link // the run's link
 	runID      string
-	undo       func() // removes the folders created for Config.Out if they are empty; may be nil
+	expected   *runfile.Run // in a cluster: the run file of a peer that joins
+	undo       func()       // removes the folders created for Config.Out if they are empty; may be nil
 	chunks     chunkService
 	checkpoint *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
 	lock       *checkpoint.Lock       // on Config.Checkpoint; nil if that is empty
@@ -71,6 +74,13 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
+	s.fillDefaults()
+	defer s.closeHost()
+	if cfg.Cluster != nil {
+		if err := s.findInCluster(life); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.prepare(life); err != nil {
 		s.closeCheckpoint()
 		return nil, setting.Wrap(ctx, err)
@@ -105,9 +115,7 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 	}
 }
 
-// prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
-// doesn't use the network.
-func (s *session) prepare(ctx context.Context) (err error) {
+func (s *session) fillDefaults() {
 	cfg := &s.cfg
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -118,6 +126,12 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if cfg.Peers == 0 {
 		cfg.Peers = 1
 	}
+}
+
+// prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
+// doesn't use the network.
+func (s *session) prepare(ctx context.Context) (err error) {
+	cfg := &s.cfg
 	if err := cfg.checkFind(); err != nil {
 		return err
 	}
@@ -150,7 +164,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	s.tellData()
-	s.runID = s.task.NewRunID()
+	s.runID = cmp.Or(s.link.Run, s.task.NewRunID()) // a cluster has chosen one already
 	if err := s.openCheckpoints(ctx); err != nil {
 		return err
 	}
@@ -180,10 +194,15 @@ func (s *session) close() {
 	if s.chunks.parent != nil {
 		s.chunks.parent.Close()
 	}
-	if s.host != nil {
-		s.host.Close()
-	}
+	s.closeHost()
 	s.closeCheckpoint()
 	s.opened.Close()
 	s.task.Close()
+}
+
+// closeHost may be called twice.
+func (s *session) closeHost() {
+	if s.host != nil {
+		s.host.Close()
+	}
 }

@@ -146,7 +146,7 @@ func (l *Live) rate() float64 {
 // Status returns a snapshot of the run.
 func (l *Live) Status() status.Status {
 	l.mu.Lock()
-	s, node, lacks := l.base, l.node, l.dataWait
+	s, node, lacks, session := l.base, l.node, l.dataWait, l.session
 	s.Step, s.Samples, s.Loss, s.Retries = l.now.step, l.now.samples, report.Number(l.now.loss), l.retry
 	s.SamplesAdded, s.Eval, s.BestEval = l.added, l.eval, l.best
 	s.SamplesPerSecond = l.rate()
@@ -160,6 +160,9 @@ func (l *Live) Status() status.Status {
 	}
 	if node != nil {
 		addMesh(&s, node.Status())
+	}
+	for i := 0; session != nil && i < len(s.Members); i++ {
+		s.Members[i].Carrier = session.host.Path(s.Members[i].Peer).Carrier
 	}
 	if s.Stuck == "" {
 		s.Stuck = lacks

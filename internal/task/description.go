@@ -76,6 +76,17 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 	return t, nil
 }
 
+// NameOf returns the name in a run's description, or "the run" if it can't be read.
+func NameOf(b []byte) string {
+	var d description
+	if json.Unmarshal(b, &d) == nil {
+		if run, err := runfile.Parse([]byte(d.RunFile)); err == nil && run.Name != "" {
+			return run.Name
+		}
+	}
+	return "the run"
+}
+
 // ResumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.
 type ResumePoint struct {
 	Manifest string        `json:"manifest"` // hash

@@ -19,13 +19,13 @@ export async function startDaemon(standby = 'never') {
   return start(
     run.replace(/steps: \d+/, 'steps: 1000000'),
     ['up', 'run.yaml', '--peers', '1', '--page', '127.0.0.1:0'],
-    (line) => line.match(/https?:\/\/\S+#shoal:\S+/)?.[0],
+    (line) => line.match(/https?:\/\/\S+#\S+/)?.[0],
   );
 }
 
 /** Starts another daemon of the same run, and waits until it has done a step. */
 export const startOther = (daemon) =>
-  start('', ['join', daemon.address.split('#')[1]], (line) => line.match(/^step [1-9]/)?.[0]);
+  start('', ['join', daemon.address], (line) => line.match(/^step [1-9]/)?.[0]);
 
 /** Starts the program and waits for a line that find matches. The match is returned as address. */
 async function start(run, args, find) {

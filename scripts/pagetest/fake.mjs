@@ -167,11 +167,11 @@ export function runJSON(changes = {}) {
 }
 
 /** Serves the page on a free local port. A test may set answer to the content of run.json, or to a status code. */
-export async function serve({ isolated = true } = {}) {
+export async function serve({ isolated = true, accepts = secret } = {}) {
   const key =
     'Shoal ' +
     createHash('sha256')
-      .update('shoal page\0' + secret)
+      .update('shoal page\0' + accepts)
       .digest('hex');
   const out = { answer: runJSON(), asked: 0, port: 0, close: null };
   const server = createServer(async (request, response) => {

@@ -86,6 +86,22 @@ onPage('before joining: the run, who is in it, what joining uses', {}, async (pa
   assert.deepEqual(await told(page), []);
 });
 
+const code = 'unly-srxo-ltdo-gsnm';
+const typed = { hash: 'UNLYSRX0-1tdo-gsnm', accepts: code };
+onPage('a code is enough to join', { ...typed, answer: runJSON({ link: makeLink() }) }, async (page) => {
+  await word(page, 'Not joined');
+  await joined(page);
+  assert.equal((await told(page))[0].link, makeLink());
+});
+
+onPage('a watcher sees the run and cannot join', { ...typed, answer: runJSON({ link: '' }) }, async (page) => {
+  await word(page, 'Watching');
+  assert.match(await text(page, 'figures'), /^Step 120 of 450/);
+  assert.deepEqual(await shown(page), []);
+  assert.ok(await page.isHidden('#offer'));
+  assert.deepEqual(await told(page), []);
+});
+
 const hideMemory = () => delete Navigator.prototype.deviceMemory;
 onPage('a browser that hides its memory can lend enough for a real model', { init: hideMemory }, async (page) => {
   await word(page, 'Not joined');

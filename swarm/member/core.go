@@ -126,7 +126,8 @@ type Core struct {
 	untimed  uint64 // see SetUntimed
 	saved    string // name of the newest checkpoint that this member can read, or ""
 	leaving  string // why this member is leaving, or ""
-	deserted bool   // this member has left, and nobody stayed
+	carried  carried
+	deserted bool // this member has left, and nobody stayed
 	lead     leadership
 	pace     pace
 	stuck    stuck
@@ -158,6 +159,7 @@ type peer struct {
 	readyAt  uint64   // tick
 	gone     *Message // its claim that this member was removed; its next heartbeat clears this
 
+	carried  bool // from its heartbeats; see SetCarried
 	prepared bool // a heartbeat of it has named a phase
 }
 
@@ -275,7 +277,7 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 	p.index, p.gone = max(p.index, m.Index), nil
 	c.snapshotArrived(m.From, m.Index)
 	p.waits, p.saved = waits{m.Fence, m.Phase, m.Unit, m.IDs}, m.Saved
-	p.prepared = p.prepared || m.Phase != ""
+	p.prepared, p.carried = p.prepared || m.Phase != "", m.Carried
 	if m.Untimed != p.untimed {
 		p.untimed, c.pace.untimed = m.Untimed, c.tick
 	}
@@ -395,7 +397,7 @@ func (c *Core) beatTo(id uint64) {
 		return
 	}
 	m := &Message{Kind: wire.ControlBeat, To: id, Fence: c.st.Fence, Index: c.log.applied,
-		Reason: c.leaving, Saved: c.saved, Untimed: c.untimed}
+		Reason: c.leaving, Saved: c.saved, Untimed: c.untimed, Carried: c.carried.mostly}
 	m.Have = c.isLeader() && p.hasReady && p.fence == c.st.Fence
 	if w := c.waits; w.fence == c.st.Fence || w.phase == PhaseStart {
 		m.Phase, m.Unit, m.IDs = w.phase, w.unit, w.ids

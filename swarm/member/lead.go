@@ -18,6 +18,7 @@ type leadership struct {
 	left     map[uint64]bool // members for which it has proposed Leave
 	admits   map[uint64]bool // proposed admissions that still need an answer
 	confTick uint64          // when a configuration was proposed; 0: none is pending
+	carried  []uint64        // the mostly carried members, when the target placement was last checked
 
 	lies    map[uint64]string // false statements by member id; see noteLie
 	unfit   bool              // this member is at fault and wants to hand over the lead
@@ -223,6 +224,7 @@ func (c *Core) decide() bool {
 	switch kind {
 	case recordCommit:
 		p.setSlow(d.Slow)
+		p.followPaths()
 		p.regroup()
 		p.fill()
 	case recordRetry:

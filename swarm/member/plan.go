@@ -82,7 +82,7 @@ func (p *plan) holders() (peers []place.Peer, backups int) {
 	if p.dispute && backups == 1 && place.Fits(st.ranges, peers, 2, make([]int64, len(peers)), room) {
 		return peers, 2
 	}
-	return place.StandBy(st.ranges, peers, backups, p.slowRanks(), room), backups
+	return p.lighten(place.StandBy(st.ranges, peers, backups, p.slowRanks(), room), backups), backups
 }
 
 // wanted returns the target placement.

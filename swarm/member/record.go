@@ -30,12 +30,12 @@ func Short(peer string) string {
 	return "…" + peer[len(peer)-tail:]
 }
 
-// host returns the first host in m's addresses that isn't loopback, or "".
+// host returns the first host in m's addresses that is neither loopback nor a relay's, or "".
 func (m Member) host() string {
 	for _, a := range m.Addrs {
 		part := strings.Split(a, "/") // "/ip4/192.0.2.7/tcp/4001"
 		if len(part) > 2 && slices.Contains([]string{"ip4", "ip6", "dns", "dns4", "dns6"}, part[1]) &&
-			!strings.HasPrefix(part[2], "127.") && part[2] != "::1" {
+			!strings.HasPrefix(part[2], "127.") && part[2] != "::1" && part[len(part)-1] != "p2p-circuit" {
 			return part[2]
 		}
 	}

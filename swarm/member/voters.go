@@ -68,9 +68,9 @@ func votersFor(daemons int) int {
 	return 1
 }
 
-// wantedVoters chooses the voters. It prefers the leader, then current voters, then other live daemons, and lost voters
-// last. A leader that is stepping down needs a second voter to hand over to. The set doesn't shrink while other daemons
-// are about to become eligible, since fewer voters survive fewer deaths.
+// wantedVoters chooses the voters. It prefers the leader, then current voters, then other live daemons, then those that
+// are mostly carried, and lost voters last. A leader that is stepping down needs a second voter to hand over to. The
+// set doesn't shrink while other daemons are about to become eligible, since fewer voters survive fewer deaths.
 func (c *Core) wantedVoters() []uint64 {
 	fit, soon := c.fitVoters()
 	slices.SortStableFunc(fit, func(a, b uint64) int { return c.preference(a) - c.preference(b) })
@@ -107,7 +107,11 @@ func (c *Core) preference(id uint64) int {
 	case id == c.cfg.ID:
 		return 0
 	case c.lost(c.peers[id]):
+		return 5
+	case c.isCarried(id) && votes:
 		return 3
+	case c.isCarried(id):
+		return 4
 	case votes:
 		return 1
 	}

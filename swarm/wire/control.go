@@ -17,16 +17,16 @@ import (
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
 	ControlProtocol = "/shoal/1/control"
-	ControlVersion  = 4
+	ControlVersion  = 5
 
-	// RelayProtocol is the protocol id of streams that a third member carries between two that can't reach each other.
+	// Deprecated: Nothing speaks RelayProtocol. The transport carries connections instead.
 	RelayProtocol = "/shoal/1/relay"
 
 	MaxControl   = 8 << 20            // bytes of a control message
 	MaxHandshake = 64 << 10           // bytes of a message from a peer that isn't known to be a member
 	MaxPayload   = 4 << 20            // bytes of the payload of a Ready, Commit, Retry or Done
 	MaxRun       = 1 << 20            // bytes of a run's description
-	MaxAddrs     = 16                 // addresses of one peer
+	MaxAddrs     = 32                 // addresses of one peer
 	MaxHistory   = MaxControl - 1<<10 // bytes of the answer to ControlHistory
 	MaxIDs       = 256                // member ids in one message
 	MaxText      = 1 << 10            // bytes of any other text
@@ -59,11 +59,9 @@ const (
 	ControlAdopt ControlKind = 11
 	// ControlAnswer carries a result in Body. The answer to ControlSnapshot also has Saved.
 	ControlAnswer ControlKind = 12
-	// ControlRelay asks the receiver to carry this stream. Fields: From, To (the target), Protocol.
-	// Answers: Accept, Refused (with Have set if the target is dead).
+	// Deprecated: ControlRelay belongs to RelayProtocol.
 	ControlRelay ControlKind = 13
-	// ControlCarried announces a carried stream. Fields: From, To, Protocol, Peer (the origin).
-	// Answers: Accept, Refused.
+	// Deprecated: ControlCarried belongs to RelayProtocol.
 	ControlCarried ControlKind = 14
 	// ControlDaemons asks where the run's daemons are. Fields: Secret. Answers: Answer, Refused.
 	ControlDaemons ControlKind = 15
@@ -74,8 +72,8 @@ const (
 	ControlRaft ControlKind = 16 // Body: a raftpb.Message
 
 	// ControlBeat is a heartbeat. It describes the sender: Fence, Index (last applied), Phase, Unit, IDs (the members
-	// that it waits for), Reason (why it is leaving), Saved (its newest readable checkpoint) and Untimed. The leader
-	// sets Have to confirm the receiver's Ready.
+	// that it waits for), Reason (why it is leaving), Saved (its newest readable checkpoint), Untimed and Carried. The
+	// leader sets Have to confirm the receiver's Ready.
 	ControlBeat ControlKind = 17
 
 	ControlReady   ControlKind = 18 // Fence; Body: the payload
@@ -105,9 +103,10 @@ type Control struct {
 	Unit       int      `cbor:"16,keyasint,omitempty"`
 	IDs        []uint64 `cbor:"17,keyasint,omitempty"` // member ids
 	Generation uint64   `cbor:"18,keyasint,omitempty"` // the log's generation
-	Protocol   string   `cbor:"19,keyasint,omitempty"` // protocol id of a carried stream
+	Protocol   string   `cbor:"19,keyasint,omitempty"` // only in messages of RelayProtocol
 	Saved      string   `cbor:"20,keyasint,omitempty"` // name of a checkpoint
 	Untimed    uint64   `cbor:"21,keyasint,omitempty"` // progress on work outside the steps, such as the evaluation
+	Carried    bool     `cbor:"22,keyasint,omitempty"` // most of the sender's connections go through other peers
 }
 
 // Offer describes what a peer brings to a run. It is sent once, at admission.

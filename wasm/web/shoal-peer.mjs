@@ -39,7 +39,7 @@ function args() {
     if (positionals.length !== 1) fail(usage, 2);
     const cores = Number(values.cores ?? 0);
     if (!Number.isInteger(cores) || cores < 0) fail(`--cores: ${values.cores} is not allowed here, use 1 or more`, 2);
-    const link = positionals[0].replace(/^.*#(?=shoal:)/, ""); // also accept the page's address
+    const link = positionals[0].replace(/^.*#(?=shoal:)/, ""); // also accept a page's address with a link
     return { link, cores, memory: values.memory ? bytes(values.memory) : 0, json: values.json };
   } catch (error) {
     return fail(`${error.message}; ${usage}`, 2);

@@ -3,7 +3,7 @@
 import { sha256 } from './sha256.mjs';
 
 const prefix = 'shoal:';
-const versions = [1, 2]; // they differ only in how addresses are written
+const versions = [1, 2, 3]; // they differ only after the secret
 const longest = 8192; // characters
 const alphabet = 'abcdefghijklmnopqrstuvwxyz234567';
 
@@ -12,7 +12,7 @@ export class BadLink extends Error {}
 
 /**
  * Parses location.hash. Returns null if it is empty, or {text, run, secret}: the cleaned link, the run's id and the
- * invitation's secret. Throws BadLink.
+ * invitation's secret. For a code (peer/code.go), text and run are empty: the server supplies the link. Throws BadLink.
  */
 export function readLink(hash) {
   let text = hash.replace(/^#/, '').trim();
@@ -24,7 +24,7 @@ export function readLink(hash) {
   text = text.trim().toLowerCase();
   if (text === '') return null;
   if (text.length > longest) throw new BadLink('it is too long');
-  if (!text.startsWith(prefix)) throw new BadLink(`the part after # must start with “${prefix}”`);
+  if (!text.startsWith(prefix)) return { text: '', run: '', secret: code(text) };
   const bytes = base32(text.slice(prefix.length));
   const end = bytes ? bytes.length - 4 : 0;
   if (end < 1 || crc32c(bytes.subarray(0, end)) !== new DataView(bytes.buffer).getUint32(end)) {
@@ -39,6 +39,14 @@ export function readLink(hash) {
   } catch {
     throw new BadLink('its contents are malformed');
   }
+}
+
+/** Returns a code as the daemon writes it. Digits that resemble letters are read as those letters. */
+function code(typed) {
+  const letters = typed.replace(/[- ]/g, '').replace(/[018]/g, (digit) => ({ 0: 'o', 1: 'l', 8: 'b' })[digit]);
+  if (!/^[a-z2-7]{16}$/.test(letters))
+    throw new BadLink(`the part after # must have 16 letters and digits, or start with “${prefix}”`);
+  return letters.match(/.{4}/g).join('-');
 }
 
 /** Returns the hash that the page sends to the server instead of the secret. */

@@ -89,9 +89,10 @@ async function ask() {
     lost = false;
     curve(got.losses);
     if (!self || looksOn()) learn(got.status); // inside the run, the peer's status is newer
-    if (['asking', 'soon', 'unreachable', 'maybeover', 'wronglink'].includes(state)) become('idle');
-    if (['idle', 'paused', 'left', 'refused'].includes(state) && status.steps > 0 && status.step >= status.steps)
-      become('over');
+    if (['asking', 'soon', 'unreachable', 'maybeover', 'wronglink'].includes(state))
+      become(got.link === '' ? 'watching' : 'idle');
+    const ended = status.steps > 0 && status.step >= status.steps;
+    if (ended && ['idle', 'watching', 'paused', 'left', 'refused'].includes(state)) become('over');
   } catch (e) {
     const silent = e instanceof TypeError || e.name === 'TimeoutError';
     lost = silent && looksOn() && (lost || mayBeDone());
@@ -165,7 +166,7 @@ function join() {
       );
   };
   // An old link may name expired certificates, so prefer the daemon's fresh link.
-  w.postMessage({ type: 'join', link: (!lost && info?.link) || link.text, ...offer });
+  w.postMessage({ type: 'join', link: (!lost && info?.link) || link.text || info.link, ...offer });
   w.postMessage({ type: 'visible', visible: !document.hidden });
 }
 
@@ -444,7 +445,7 @@ function showPeers() {
 
 function showGiven() {
   const gave = inRun(state) || spent > 0;
-  $('needs').hidden = gave;
+  $('needs').hidden = gave || info?.link === '';
   $('given').hidden = !gave;
   if (!gave) return;
   const me = status?.members.find((m) => m.peer === self?.peer);
@@ -486,6 +487,7 @@ function isChanged() {
 }
 
 function showOffer() {
+  $('offer').hidden = info?.link === '';
   const { cores, memory } = wanted();
   const most = Number($('cores').max);
   text('cores-value', most > 1 ? `${cores} of ${most}` : String(cores));

@@ -23,6 +23,13 @@ export const states = {
     text: 'This device hasn’t joined yet. Nothing is computed or stored here until you join.',
     buttons: ['join'],
   },
+  // shown instead of idle if the invitation is a watcher's
+  watching: {
+    word: 'Watching',
+    tone: 'off',
+    text: 'This address is for watching only. Nothing is computed or stored on this device.',
+    buttons: [],
+  },
   nolink: {
     word: 'No invitation',
     tone: 'bad',
@@ -40,7 +47,7 @@ export const states = {
     word: 'Other run',
     tone: 'bad',
     buttons: ['ask'],
-    text: 'This invitation is for a different run than the one at this address. Ask for a new address.',
+    text: 'This invitation is mistyped, or for a different run than the one at this address. Ask for a new address.',
   },
   unreachable: {
     word: 'No answer',

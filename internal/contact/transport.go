@@ -1,4 +1,4 @@
-package session
+package contact
 
 import (
 	"context"
@@ -10,18 +10,14 @@ import (
 	"shoal/swarm"
 )
 
-// transport adapts a peer.Host to swarm.Transport. It translates two errors: the connection was refused, or the peer is
+// Transport adapts a peer.Host to swarm.Router. It translates two errors: the connection was refused, or the peer is
 // listening but is in no run.
-type transport struct{ *peer.Host }
+type Transport struct{ *peer.Host }
 
-func (s *session) transport() swarm.Transport {
-	if s.cfg.Hooks.WrapTransport != nil {
-		return s.cfg.Hooks.WrapTransport(transport{s.host})
-	}
-	return transport{s.host}
-}
+var _ swarm.Router = Transport{}
 
-func (t transport) Open(ctx context.Context, id string, addrs []string, protocol string) (net.Conn, error) {
+// Open implements swarm.Transport.
+func (t Transport) Open(ctx context.Context, id string, addrs []string, protocol string) (net.Conn, error) {
 	conn, err := t.Host.Open(ctx, id, addrs, protocol)
 	switch {
 	case errors.Is(err, peer.ErrRefused):
@@ -31,6 +27,9 @@ func (t transport) Open(ctx context.Context, id string, addrs []string, protocol
 	}
 	return conn, err
 }
+
+// Carrier implements swarm.Router.
+func (t Transport) Carrier(id string) string { return t.Path(id).Carrier }
 
 // noRun matches swarm.ErrNoRun, but keeps the message of the error that it wraps.
 type noRun struct{ error }

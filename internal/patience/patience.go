@@ -1,4 +1,5 @@
-package swarm
+// Package patience adapts timeouts to recent response times.
+package patience
 
 import (
 	"slices"
@@ -11,16 +12,15 @@ const (
 	maxPatience = 20 * time.Second // upper bound on a stretched timeout
 )
 
-// patience adapts timeouts to recent response times. Among idle machines, an answer that takes a second means that
-// something is broken. Among overloaded ones every answer takes that long, and giving up to try another path would only
-// add load.
-type patience struct {
+// Patience remembers how long answers took. Among idle machines, an answer that takes a second means that something is
+// broken. Among overloaded ones every answer takes that long, and giving up to try another path would only add load.
+type Patience struct {
 	mu   sync.Mutex
 	took []time.Duration // the latest response times, newest last
 }
 
-// answered records a response time.
-func (p *patience) answered(took time.Duration) {
+// Answered records a response time.
+func (p *Patience) Answered(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.took = append(p.took, took)
@@ -28,7 +28,7 @@ func (p *patience) answered(took time.Duration) {
 }
 
 // typical returns the median response time, or 0 before the first answer.
-func (p *patience) typical() time.Duration {
+func (p *Patience) typical() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.took) == 0 {
@@ -37,8 +37,8 @@ func (p *patience) typical() time.Duration {
 	return slices.Sorted(slices.Values(p.took))[(len(p.took)-1)/2]
 }
 
-// limit returns the given minimum timeout, or a longer one if recent answers were slow.
-func (p *patience) limit(least time.Duration) time.Duration {
+// Limit returns the given minimum timeout, or a longer one if recent answers were slow.
+func (p *Patience) Limit(least time.Duration) time.Duration {
 	const times = 4
 	return max(least, min(times*p.typical(), maxPatience))
 }

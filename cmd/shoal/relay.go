@@ -1,0 +1,128 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"shoal/internal/version"
+	"shoal/peer"
+	"shoal/report"
+	"shoal/swarm"
+)
+
+const (
+	relayPeers = 1024        // peers that a relay serves at once
+	relayTells = time.Minute // between two lines about its load
+)
+
+func (a *app) relayCommand() *cobra.Command {
+	cfg := peer.Config{Public: true, MaxPeers: relayPeers, Version: version.Version}
+	var carry bitRate
+	cmd := &cobra.Command{
+		Use:        "relay",
+		SuggestFor: []string{"rendezvous", "bootstrap"},
+		Short:      "Be a meeting point for peers behind home routers",
+		Long: "Be a meeting point. Run this on a host that everybody can reach, such as the\n" +
+			"smallest rented one. It needs no model and no data, and can't read either.\n" +
+			"Peers meet here and then connect directly. If their routers don't allow that,\n" +
+			"somebody has to carry their traffic: with --carry, this relay does.",
+		Example: "  shoal relay\n" +
+			"  shoal relay --listen :4001 --announce example.org:4001 --carry 20Mbit",
+		Args: takes(0, ""),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, addr := range cfg.Listen {
+				if err := peer.CheckListen(addr); err != nil {
+					return wrongInput{fmt.Errorf("--listen: %w", err)}
+				}
+			}
+			for _, addr := range cfg.Announce {
+				if err := peer.CheckAnnounce(addr); err != nil {
+					return wrongInput{fmt.Errorf("--announce: %w", err)}
+				}
+			}
+			cfg.Carry, cfg.Log = cmp.Or(float64(carry)/8, -1), a.log
+			if cfg.Identity == "" {
+				cfg.Identity = a.relayIdentity()
+			}
+			h, err := peer.New(cmd.Context(), cfg)
+			if err != nil {
+				return err
+			}
+			defer h.Close()
+			printRelay(a.stdout, h, carry)
+			tellLoad(cmd.Context(), a.stdout, h)
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&cfg.Listen, "listen", []string{":4001"}, "`address` to listen on; open this port for TCP and UDP")
+	f.StringSliceVar(&cfg.Announce, "announce", nil, "`address` at which others reach this host, host:port")
+	f.Var(&carry, "carry", "carry tensors at up to this speed in total, as in 20Mbit, for runs that have the token "+
+		"(default: only introduce peers)")
+	f.StringVar(&cfg.Identity, "identity", "",
+		"`file` with the relay's key, created if missing (default: shoal/relay.key in the user's configuration folder)")
+	return cmd
+}
+
+// relayIdentity returns the default key file. Links name a relay by its key, so it must survive a restart.
+func (a *app) relayIdentity() string {
+	dir, err := os.UserConfigDir()
+	if dir = filepath.Join(dir, "shoal"); err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		fmt.Fprintf(a.stderr, "shoal: links won't work after this relay restarts, unless you add --identity FILE: %v\n", err)
+		return ""
+	}
+	return filepath.Join(dir, "relay.key")
+}
+
+// printRelay says how to use the relay.
+func printRelay(w io.Writer, h *peer.Host, carry bitRate) {
+	addrs := slices.DeleteFunc(h.Addrs(), func(a string) bool { return strings.Count(a, "/") != 4 }) // plain TCP
+	address, reach := "HOST:PORT", peer.ReachOf(addrs)
+	if i := slices.IndexFunc(addrs, func(a string) bool { return peer.ReachOf([]string{a}) == reach }); i >= 0 {
+		part := strings.Split(addrs[i], "/") // "/ip4/192.0.2.7/tcp/4001"
+		address = net.JoinHostPort(part[2], part[4])
+	}
+	if carry > 0 {
+		address = h.Token() + "@" + address
+	}
+	fmt.Fprintf(w, "relay %s is ready; start a run with: shoal up RUN.yaml --relay %s\n", swarm.Short(h.Self()), address)
+	if reach < peer.Anywhere {
+		fmt.Fprintln(w, "this host doesn't know a public IPv4 address of its own: use the one that its provider shows, "+
+			"and give it to --announce to see it here")
+	}
+	if carry > 0 {
+		fmt.Fprintf(w, "it carries up to %s/s for runs that have the token before the @\n", carry.String())
+	} else {
+		fmt.Fprintln(w, "it only introduces peers; for routers that allow no direct connection, add --carry 20Mbit")
+	}
+}
+
+// tellLoad prints the relay's load whenever it has changed, and once more when ctx ends.
+func tellLoad(ctx context.Context, w io.Writer, h *peer.Host) {
+	tick := time.NewTicker(relayTells)
+	defer tick.Stop()
+	for told := h.Relaying(); ctx.Err() == nil; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+		if now := h.Relaying(); now != told || ctx.Err() != nil {
+			told = now
+			fmt.Fprintf(w, "%s  %s, %s between them, %s carried so far\n", time.Now().Format(time.DateTime),
+				counted(now.Peers, "peer"), counted(now.Circuits, "connection"), report.Bytes(now.Bytes))
+		}
+	}
+}

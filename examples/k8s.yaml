@@ -1,0 +1,42 @@
+# Trains one run on four pods. A pod that fails is restarted and joins again.
+#
+#   kubectl create secret generic shoal --from-literal=token=$(openssl rand -hex 16)
+#   kubectl create configmap shoal --from-file=run.yaml=examples/digits.yaml
+#   kubectl apply -f examples/k8s.yaml
+#
+# Replace the image with one that has the program, and the claim with a volume that all pods can write to.
+apiVersion: v1
+kind: Service
+metadata:
+  name: shoal
+spec:
+  clusterIP: None # gives each pod a name: shoal-0.shoal, shoal-1.shoal, ...
+  publishNotReadyAddresses: true
+  selector:
+    job-name: shoal
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: shoal
+spec:
+  completionMode: Indexed
+  completions: 4
+  parallelism: 4
+  template:
+    spec:
+      subdomain: shoal
+      restartPolicy: OnFailure
+      containers:
+        - name: peer
+          image: your-image-with-shoal
+          command: [shoal, run, /run-file/run.yaml, --token-file, /secret/token, --peers, "4",
+            --checkpoint, /out/checkpoints, --report, /out/report, --out, /out/model]
+          volumeMounts:
+            - {name: run-file, mountPath: /run-file}
+            - {name: secret, mountPath: /secret}
+            - {name: out, mountPath: /out}
+      volumes:
+        - {name: run-file, configMap: {name: shoal}}
+        - {name: secret, secret: {secretName: shoal}}
+        - {name: out, persistentVolumeClaim: {claimName: shoal}}

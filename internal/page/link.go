@@ -1,0 +1,49 @@
+//go:build !js
+
+package page
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const (
+	askTime   = 10 * time.Second
+	maxAnswer = 4 << 20 // bytes
+)
+
+// Link asks the server of the page at address for the link that belongs to a code.
+func Link(ctx context.Context, address *url.URL, code string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	at := address.ResolveReference(&url.URL{Path: "run.json"})
+	at.Fragment = ""
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
+	if err != nil {
+		return "", err
+	}
+	r.Header.Set("Authorization", Authorization(code))
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return "", fmt.Errorf("the page at %s doesn't answer: is the run over, or in another network? (%w)",
+			address.Host, errors.Unwrap(err))
+	}
+	defer answer.Body.Close()
+	var got struct{ Link string }
+	err = json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(&got)
+	switch {
+	case answer.StatusCode == http.StatusUnauthorized:
+		return "", fmt.Errorf("the page at %s doesn't know this code: it is mistyped, or for another run", address.Host)
+	case err != nil || answer.StatusCode != http.StatusOK:
+		return "", fmt.Errorf("the page at %s shows no run (%s)", address.Host, answer.Status)
+	case got.Link == "":
+		return "", errors.New("this address is for watching only: open it in a browser, or ask for a member's link")
+	}
+	return got.Link, nil
+}

@@ -1,0 +1,247 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"shoal/internal/durable"
+	"shoal/internal/modeldir"
+	"shoal/internal/setting"
+	"shoal/peer"
+	"shoal/report"
+	"shoal/runfile"
+	"shoal/swarm"
+	"shoal/swarm/wire"
+)
+
+const (
+	minToken    = 16 // characters
+	defaultWait = 10 * time.Minute
+	askAgain    = 250 * time.Millisecond
+
+	// firstLooks is how long the first peer waits for members of a run that is already going. They try its address at
+	// least every 4 s.
+	firstLooks = 5 * time.Second
+)
+
+// Cluster has the fields of shoal.Cluster, which documents them.
+type Cluster struct {
+	Token, Job, At string
+	First          bool
+	Wait           time.Duration
+}
+
+// Check validates c.
+func (c *Cluster) Check() error {
+	if len(c.Token) < minToken {
+		return fmt.Errorf("the token has %d characters, but needs at least %d: make one with `openssl rand -hex 16`",
+			len(c.Token), minToken)
+	}
+	if _, _, err := net.SplitHostPort(c.At); err != nil {
+		return fmt.Errorf("%.100q is not the first peer's address: give it as HOST:PORT", c.At)
+	}
+	return peer.CheckAnnounce(c.At)
+}
+
+// link returns the run's id and secret, which every peer derives for itself.
+func (c *Cluster) link() peer.Link {
+	key, _ := hkdf.Key(sha256.New, []byte(c.Token), []byte(c.Job), "shoal run", 32) // fails only for a longer key
+	return peer.Link{Run: hex.EncodeToString(key[:16]), Secret: hex.EncodeToString(key[16:])}
+}
+
+// findInCluster looks for the cluster's run. If it is there, the session becomes one that joins it.
+func (s *session) findInCluster(ctx context.Context) error {
+	c, cfg := s.cfg.Cluster, &s.cfg
+	s.link = c.link()
+	if hash, ok := s.finished(); ok {
+		return fmt.Errorf("%w: this token and job belong to a run that finished with state hash %.16s; %s",
+			ErrEnded, hash, setting.NewJob)
+	}
+	if _, port, _ := net.SplitHostPort(c.At); c.First && len(cfg.Listen) == 0 {
+		cfg.Listen = []string{":" + port}
+	}
+	if err := s.listen(ctx); err != nil {
+		return err
+	}
+	s.host.Use(s.link)
+	look := s.askFirst
+	if c.First {
+		look = s.awaitMembers
+	}
+	found, err := look(ctx)
+	if err != nil {
+		return err
+	}
+	if found == nil {
+		cfg.Resume = cfg.Checkpoint != "" // a job that was requeued continues
+		return nil
+	}
+	s.expected = cfg.RunFile
+	cfg.Link, cfg.RunFile, cfg.Resume = found.String(), nil, false
+	if cfg.From = cmp.Or(cfg.From, s.expected.Model.From); cfg.Files == "" {
+		cfg.Files = localFiles(s.expected)
+	}
+	return nil
+}
+
+// localFiles returns a run's data files as Config.Files, or "" if some are missing here and must be fetched.
+func localFiles(run *runfile.Run) string {
+	if !run.Data.Files() || run.Data.Path == "" {
+		return ""
+	}
+	for _, path := range run.Data.Paths() {
+		if _, err := os.Stat(path); err != nil {
+			return ""
+		}
+	}
+	return strings.Join(run.Data.Paths(), "\n")
+}
+
+// askFirst asks at the first peer's address until the run is there.
+func (s *session) askFirst(ctx context.Context) (*peer.Link, error) {
+	c := s.cfg.Cluster
+	wait := cmp.Or(c.Wait, defaultWait)
+	s.notice("waiting for the run at %s ...", c.At)
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for why := error(nil); ; {
+		l, err := s.host.FindCode(waiting, s.link.Code(), c.At)
+		if err == nil {
+			return &l, s.host.KeepMeeting(c.At) // so that the first peer finds the run again after a restart
+		}
+		if why == nil || waiting.Err() == nil { // an interrupted try says less than the one before
+			why = err
+		}
+		select {
+		case <-time.After(askAgain):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-waiting.Done():
+			return nil, fmt.Errorf("no run at %s after %v: %w: check that the first peer is running, "+
+				"and that all peers have the same token and job", c.At, wait, why)
+		}
+	}
+}
+
+// awaitMembers gives the members of a run that is already going the time to check in. It returns nil if none does.
+func (s *session) awaitMembers(ctx context.Context) (*peer.Link, error) {
+	if s.cfg.Peers == 1 {
+		return nil, nil
+	}
+	for end := time.After(firstLooks); ; {
+		if l, ok := s.host.Deposited(s.link.Code()); ok {
+			s.notice("the run is already going: joining it")
+			return &l, nil
+		}
+		select {
+		case <-time.After(askAgain):
+		case <-end:
+			return nil, nil
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// checkSameRun refuses to join a cluster's run that trains something other than this peer's run file.
+func (s *session) checkSameRun() error {
+	if s.expected == nil {
+		return nil
+	}
+	if differs := s.task.RunFileDiff(string(runfile.Marshal(*s.expected))); differs != "" {
+		return fmt.Errorf("the run of this token and job has another run file%s; %s",
+			strings.Replace(differs, "theirs", "this peer's", 1), setting.NewJob)
+	}
+	return nil
+}
+
+// firstView waits for the run to start. In a cluster nobody is watching, so the wait has a limit.
+func (s *session) firstView(ctx context.Context) (swarm.Entry, error) {
+	if c := s.cfg.Cluster; c != nil && !s.cfg.Joins() {
+		wait := cmp.Or(c.Wait, defaultWait)
+		var cancel func()
+		ctx, cancel = context.WithTimeoutCause(ctx, wait, fmt.Errorf("not all of the %d peers have come after %v: "+
+			"check that they can reach %s, and have the same token and job", s.cfg.Peers, wait, c.At))
+		defer cancel()
+	}
+	return s.node.View(ctx)
+}
+
+// recoverFromDeaths recovers a stuck run if all the members that are missing are known to have ended. Silent members
+// might be continuing on their own, so only a person may recover without them.
+func (s *session) recoverFromDeaths(node *swarm.Node) {
+	whileMember(node, func() {
+		if st := node.Status(); st.Stuck == "" || st.Leader != "" {
+			return
+		}
+		ctx, cancel := context.WithTimeout(node.Context(), watchEvery)
+		defer cancel()
+		for _, p := range node.Members() {
+			if p.Peer == s.host.Self() {
+				continue
+			}
+			conn, err := s.host.Open(ctx, p.Peer, p.Addrs, wire.ControlProtocol)
+			if err == nil {
+				conn.Close()
+			}
+			ended := errors.Is(err, peer.ErrRefused) || errors.Is(err, peer.ErrWrongPeer)
+			if !ended && (err != nil || p.Offer.Kind == "daemon" && p.Peer < s.host.Self()) { // the lowest id recovers
+				return
+			}
+		}
+		if err := node.Recover(node.Context()); err != nil {
+			s.cfg.Log.Warn("the run was not recovered", "err", err)
+		}
+	})
+}
+
+// finishedFile returns the file that says that the cluster's run has finished.
+func (s *session) finishedFile() (string, error) {
+	cache, err := os.UserCacheDir()
+	return filepath.Join(cache, "shoal", "finished", s.link.Run), err
+}
+
+// markFinished keeps a scheduler that restarts this peer from training the run a second time.
+func (s *session) markFinished(r *report.Report) {
+	if s.cfg.Cluster == nil {
+		return
+	}
+	file, err := s.finishedFile()
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(file), 0o700)
+	}
+	if err == nil {
+		err = durable.Write(file, []byte(r.StateHash), 0o600)
+	}
+	if err != nil {
+		s.notice("this machine can't remember that the run has finished, so a restart would train it again: %v", err)
+	}
+}
+
+// finished returns the state hash of the cluster's run if it has finished, on this machine or in Config.Out.
+func (s *session) finished() (hash string, ok bool) {
+	if file, err := s.finishedFile(); err == nil {
+		if text, err := os.ReadFile(file); err == nil {
+			return string(text), true
+		}
+	}
+	if s.cfg.Out == "" {
+		return "", false
+	}
+	m, err := modeldir.Open(s.cfg.Out)
+	if err != nil {
+		return "", false
+	}
+	defer m.Close()
+	return m.Config.StateHash, m.Config.RunID == s.link.Run
+}
