@@ -103,7 +103,7 @@ bench-wire bench-mesh bench-browser growth faults numerics:
 
 CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
-	check-python check-unit check-race check-processes check-tabs check-page
+	check-python check-javascript check-unit check-race check-processes check-tabs check-page
 LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes long-page long-reference
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
@@ -206,6 +206,10 @@ check-python:
 	$(call step,ruff and mypy,scripts/venv.sh build/venv scripts/requirements.txt && \
 		PATH="$$PWD/build/venv/bin:$$PATH" && cd scripts/reference && \
 		ruff check --quiet && ruff format --check --quiet && mypy .)
+
+check-javascript:
+	$(call step,eslint,scripts/pagetest/install.sh && scripts/pagetest/node_modules/.bin/eslint \
+		--config scripts/pagetest/eslint.config.mjs $$(git ls-files '*.mjs' '*.js'))
 
 # Variants that are left to make long: the WebAssembly kernels in another host or with other threading, and the bytes of
 # the strategies other than fsdp.
