@@ -186,7 +186,7 @@ func (d *display) Progress(p shoal.Progress) {
 }
 
 // phase starts a line for a phase without steps. On a terminal the line shows the elapsed time. A phase that recurs
-// between steps only borrows the live line.
+// between steps is shown on the live line and leaves no line behind.
 func (d *display) phase(text string, recurs bool) {
 	if !recurs {
 		d.endLive()

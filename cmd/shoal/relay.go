@@ -22,7 +22,7 @@ import (
 
 const (
 	relayPeers = 1024        // peers that a relay serves at once
-	relayTells = time.Minute // between two lines about its load
+	loadPeriod = time.Minute // between two reports of its load
 )
 
 func (a *app) relayCommand() *cobra.Command {
@@ -74,7 +74,7 @@ func (a *app) relayCommand() *cobra.Command {
 	return cmd
 }
 
-// relayIdentity returns the default key file. Links name a relay by its key, so it must survive a restart.
+// relayIdentity returns the default key file. Links name a relay by its key, so the key must survive restarts.
 func (a *app) relayIdentity() string {
 	dir, err := os.UserConfigDir()
 	if dir = filepath.Join(dir, "shoal"); err == nil {
@@ -100,8 +100,8 @@ func printRelay(w io.Writer, h *peer.Host, carry bitRate) {
 	}
 	fmt.Fprintf(w, "relay %s is ready; start a run with: shoal up RUN.yaml --relay %s\n", swarm.Short(h.Self()), address)
 	if reach < peer.Anywhere {
-		fmt.Fprintln(w, "this host doesn't know a public IPv4 address of its own: use the one that its provider shows, "+
-			"and give it to --announce to see it here")
+		fmt.Fprintln(w, "this host doesn't know its public IPv4 address: in the command above, use the address that "+
+			"your provider shows, or restart the relay with --announce ADDRESS:PORT")
 	}
 	if carry > 0 {
 		fmt.Fprintf(w, "it carries up to %s/s for runs that have the token before the @\n", carry.String())
@@ -112,7 +112,7 @@ func printRelay(w io.Writer, h *peer.Host, carry bitRate) {
 
 // tellLoad prints the relay's load whenever it has changed, and once more when ctx ends.
 func tellLoad(ctx context.Context, w io.Writer, h *peer.Host) {
-	tick := time.NewTicker(relayTells)
+	tick := time.NewTicker(loadPeriod)
 	defer tick.Stop()
 	for told := h.Relaying(); ctx.Err() == nil; {
 		select {

@@ -41,7 +41,7 @@ func (c Config) validate(hidden, classTokens int) error {
 		c.checkSize(int64(hidden), int64(classTokens)))
 }
 
-// checkSize keeps the products below model.MaxElements. The caps above keep them below 2^63.
+// checkSize checks the tensors' sizes against model.MaxElements. The ranges above rule out an overflow.
 func (c Config) checkSize(hidden, classTokens int64) error {
 	ch, img, pat := int64(c.Channels), int64(c.Image), int64(c.Patch)
 	dim, tok := int64(c.Dim), int64(c.tokens())+classTokens
