@@ -403,7 +403,6 @@ func TestPage(t *testing.T) {
 	up.line(t, "step ")
 	startProgram(t, "join", watch).refused(t, "for watching only")
 	startProgram(t, "join", url+"#aaaa-bbbb-cccc-dddd").refused(t, "doesn't know this code")
-	startProgram(t, "join", address, "--listen", "127.0.0.1:0").line(t, "step ")
 	get := func(path, authorization string) (int, []byte) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), "GET", url+path, nil)
@@ -447,6 +446,7 @@ func TestPage(t *testing.T) {
 		j.MemoryBytes < j.DownloadBytes {
 		t.Errorf("joining: %+v of %d parameters", j, about.Run.Parameters)
 	}
+	startProgram(t, "join", address, "--listen", "127.0.0.1:0").line(t, "step ")
 }
 
 // A tab stores no files, so it must not complain when the run is stopped and saved.
