@@ -98,7 +98,7 @@ onPage('a watcher sees the run and cannot join', { ...typed, answer: runJSON({ l
   await word(page, 'Watching');
   assert.match(await text(page, 'figures'), /^Step 120 of 450/);
   assert.deepEqual(await shown(page), []);
-  assert.ok(await page.isHidden('#offer'));
+  for (const id of ['#needs', '#offer', '#sharing']) assert.ok(await page.isHidden(id), id);
   assert.deepEqual(await told(page), []);
 });
 

@@ -87,6 +87,7 @@ async function ask() {
     info = got;
     answered = performance.now();
     lost = false;
+    document.body.classList.toggle('watcher', got.link === '');
     curve(got.losses);
     if (!self || looksOn()) learn(got.status); // inside the run, the peer's status is newer
     if (['asking', 'soon', 'unreachable', 'maybeover', 'wronglink'].includes(state))
@@ -445,7 +446,7 @@ function showPeers() {
 
 function showGiven() {
   const gave = inRun(state) || spent > 0;
-  $('needs').hidden = gave || info?.link === '';
+  $('needs').hidden = gave;
   $('given').hidden = !gave;
   if (!gave) return;
   const me = status?.members.find((m) => m.peer === self?.peer);
@@ -487,7 +488,6 @@ function isChanged() {
 }
 
 function showOffer() {
-  $('offer').hidden = info?.link === '';
   const { cores, memory } = wanted();
   const most = Number($('cores').max);
   text('cores-value', most > 1 ? `${cores} of ${most}` : String(cores));
