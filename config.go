@@ -110,6 +110,9 @@ type Config struct {
 	OnWait func(have, want int)
 	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
 	OnLost func(reason string)
+	// OnDeserted is called if Run's context is cancelled while all the other daemons are leaving too. The run is then
+	// paused instead of lost. It returns the folders for Live.Pause.
+	OnDeserted func() (dirs []string)
 	// Progress is called after each step, and for each other Phase. It is never called concurrently.
 	Progress func(Progress)
 	// OnHistory is called before this peer's first Progress with the steps that the run has already taken. It is called
@@ -137,6 +140,7 @@ type Cluster struct {
 	At    string        // host:port of the first peer
 	First bool          // this is the first peer: it listens on that port, and starts the run unless it is going already
 	Wait  time.Duration // how long to wait for the other peers; 0 means 10 minutes
+	Out   string        // where the run's model goes, if another peer writes it and this one can read it; may be empty
 }
 
 // session copies c into the internal configuration.
@@ -149,7 +153,8 @@ func (c *Config) session() *session.Config {
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
-		OnLost: c.OnLost, OnHistory: c.OnHistory, Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
+		OnLost: c.OnLost, OnDeserted: c.OnDeserted, OnHistory: c.OnHistory,
+		Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
 	}
 	if c.Progress != nil {
 		s.Progress = func(p session.Progress) { c.Progress(Progress(p)) }

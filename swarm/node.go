@@ -169,6 +169,7 @@ type Node struct {
 	close      sync.Once
 	finished   chan struct{} // closed by the loop: everybody knows that the run is over
 	left       chan struct{} // closed by the loop: see Left
+	stays      chan struct{} // closed by the loop: see LeaveOrStay
 
 	known          atomic.Pointer[roster]
 	doing          atomic.Pointer[phase]
@@ -186,7 +187,6 @@ type Node struct {
 	away     bool                         // this member has left
 	deserted bool                         // this member has left, and nobody stayed
 	err      error                        // StoppedError, or why the node can't go on
-	leaving  time.Time                    // when Leave was first called
 	conns    map[uint64]map[net.Conn]bool // streams to reset when a member is removed, by member id
 }
 
@@ -235,7 +235,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		links: map[uint64]*controlLink{}, joins: map[uint64]chan *wire.Control{},
 		inbox: make(chan *wire.Control, inboxSize), calls: make(chan func()),
 		handshakes: make(chan struct{}, maxHandshakes),
-		finished:   make(chan struct{}), left: make(chan struct{}), change: make(chan struct{}),
+		finished:   make(chan struct{}), left: make(chan struct{}),
+		stays: make(chan struct{}), change: make(chan struct{}),
 		conns: map[uint64]map[net.Conn]bool{},
 	}
 	n.doing.Store(&phase{unit: -1})
@@ -443,13 +444,13 @@ func (n *Node) Heard(peer string) { n.heard.LoadOrStore(peer, true) }
 
 // Leave asks the others to take over this member's ranges and continue without it. They show the reason to their users.
 // Leave returns at once; wait on Left for the result.
-func (n *Node) Leave(reason string) {
-	n.mu.Lock()
-	if n.leaving.IsZero() {
-		n.leaving = time.Now()
-	}
-	n.mu.Unlock()
-	n.call(func() { n.core.Leave(reason) })
+func (n *Node) Leave(reason string) { n.call(func() { n.core.Leave(reason) }) }
+
+// LeaveOrStay is like Leave. But if all the other daemons are leaving too, this member stays after all, so that the
+// caller can save the run. The returned channel is then closed.
+func (n *Node) LeaveOrStay(reason string) (stays <-chan struct{}) {
+	n.call(func() { n.core.LeaveOrStay(reason) })
+	return n.stays
 }
 
 // Left returns a channel that is closed once this member has left and nothing depends on it.

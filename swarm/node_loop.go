@@ -118,6 +118,9 @@ func (n *Node) flush() {
 	if n.core.Finished() {
 		closeOnce(n.finished)
 	}
+	if n.core.Stays() {
+		closeOnce(n.stays)
+	}
 	if n.core.Left() && closeOnce(n.left) {
 		n.update(func() { n.away, n.deserted = true, n.core.Deserted() })
 	}

@@ -21,10 +21,15 @@ import (
 	"shoal/internal/text"
 )
 
-const pausing = "stopping: saving a checkpoint first (press Ctrl-C again to quit without saving)"
+const (
+	pausing    = "stopping: saving a checkpoint first (press Ctrl-C again to quit without saving)"
+	allPausing = "the other peers are stopping too, so each saves its part of a checkpoint; " +
+		"to resume, all parts must be in one folder"
+)
 
 // pausable makes the last peer of a run save a checkpoint when it is interrupted. If other peers remain, they take over
-// instead. If there is nowhere to save, training continues. Pass the returned context to shoal.Run.
+// instead; if all stop at once, all save. If there is nowhere to save, training continues. Pass the returned context to
+// shoal.Run.
 func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (running context.Context, end func()) {
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	var live atomic.Pointer[shoal.Live]
@@ -43,6 +48,13 @@ func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (runn
 		progress(p)
 	}
 	var folders pauseFolders
+	cfg.OnDeserted = func() []string {
+		saving.Store(true)
+		extendDeadline(ctx)
+		notice(allPausing)
+		folders.find(dir, live.Load().Status().Name, live.Load().CheckPause)
+		return folders.list
+	}
 	decided := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(decided)
@@ -189,6 +201,9 @@ func (p paused) tell(w io.Writer) {
 	switch {
 	case p.Step == 0:
 		fmt.Fprintln(w, "stopped before the first step: there was nothing to save")
+		return
+	case p.Dir == "" && p.Err == nil:
+		fmt.Fprintf(w, "the other peers have saved step %d of %d\n", p.Step, p.Steps)
 		return
 	case p.Dir == "":
 		fmt.Fprintf(w, "step %d of %d could not be saved: %s\n", p.Step, p.Steps, text.Line(p.Err.Error()))

@@ -40,12 +40,13 @@ type Config struct {
 
 	OnSelf, OnLink, OnOwnLink, OnNotice, OnLost func(string)
 
-	OnWait    func(have, want int)
-	Progress  func(Progress)
-	OnHistory func(report.History)
-	Trace     func(fsdp.Event)
-	OnLive    func(*Live)
-	Log       *slog.Logger
+	OnDeserted func() (dirs []string)
+	OnWait     func(have, want int)
+	Progress   func(Progress)
+	OnHistory  func(report.History)
+	Trace      func(fsdp.Event)
+	OnLive     func(*Live)
+	Log        *slog.Logger
 
 	At    func(fsdp.Point)
 	Slow  float64

@@ -103,14 +103,16 @@ func (s *session) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result,
 	training, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	defer context.AfterFunc(s.node.Context(), func() { cancel(context.Cause(s.node.Context())) })()
-	leaving, failed := make(chan struct{}), make(chan struct{})
+	leaving, failed, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(leaving)
-		s.leave(context.Cause(ctx), failed)
+		if stays := s.leave(context.Cause(ctx), failed); stays {
+			s.pauseDeserted(returned)
+		}
 		cancel(context.Cause(ctx))
 	})
 	res, err := engine.Run(training)
-	if err != nil && !errors.Is(err, fsdp.ErrLeft) {
+	if close(returned); err != nil && !errors.Is(err, fsdp.ErrLeft) {
 		close(failed)
 	}
 	if !stop() {
@@ -120,17 +122,24 @@ func (s *session) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result,
 }
 
 // leave hands over this peer's shards. It returns when the peer is out of the run, on a timeout, or if the engine
-// fails.
-func (s *session) leave(why error, failed <-chan struct{}) {
+// fails. It returns true if the peer stays instead; see Config.OnDeserted.
+func (s *session) leave(why error, failed <-chan struct{}) (stays bool) {
 	others := len(s.view.Load().Members) > 1
 	if others {
 		s.notice("leaving: handing this peer's shards over to the others ...")
 	}
 	start := time.Now()
-	s.node.Leave(why.Error())
+	var staying <-chan struct{}
+	if s.cfg.OnDeserted != nil {
+		staying = s.node.LeaveOrStay(why.Error())
+	} else {
+		s.node.Leave(why.Error())
+	}
 	timer := time.NewTimer(leaveWait)
 	defer timer.Stop()
 	select {
+	case <-staying:
+		return true
 	case <-s.node.Left():
 		switch {
 		case s.node.Deserted() && others:
@@ -144,6 +153,7 @@ func (s *session) leave(why error, failed <-chan struct{}) {
 	case <-timer.C:
 		s.notice("left the run before the handover was complete: the others continue with the shards they hold")
 	}
+	return false
 }
 
 // onView records the start of a view. payload is the last outcome, or nil if there is none yet.

@@ -52,6 +52,21 @@ func (l *Live) CheckPause(dir string) error {
 	return modeldir.CheckPause(dir, s.task.Model, s.task.Run.Train)
 }
 
+// pauseDeserted pauses a run that all daemons wanted to leave. It returns when the engine has returned, or when the
+// pause can't complete because a member has gone.
+func (s *session) pauseDeserted(returned <-chan struct{}) {
+	s.live.Pause(s.cfg.OnDeserted()...)
+	look := time.NewTicker(watchEvery)
+	defer look.Stop()
+	for s.node.Status().Stuck == "" {
+		select {
+		case <-look.C:
+		case <-returned:
+			return
+		}
+	}
+}
+
 // paused returns the partial report and the PausedError of a paused run.
 func (s *session) paused(res *fsdp.Result) (*report.Report, error) {
 	e := &PausedError{Steps: s.task.Run.Train.Steps}

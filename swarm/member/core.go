@@ -128,6 +128,8 @@ type Core struct {
 	leaving  string // why this member is leaving, or ""
 	carried  carried
 	deserted bool // this member has left, and nobody stayed
+	mayStay  bool // see LeaveOrStay
+	stays    bool // see Stays
 	lead     leadership
 	pace     pace
 	stuck    stuck
@@ -152,6 +154,7 @@ type peer struct {
 	waits    waits  // from its heartbeats
 	untimed  uint64 // from its heartbeats; see SetUntimed
 	leaving  string // why it is leaving, or ""
+	stays    bool   // from its heartbeats; see Core.Stays
 	saved    string // from its heartbeats: the newest checkpoint that it can read
 	fence    uint64 // the attempt that its latest Ready belongs to
 	ready    []byte
@@ -281,8 +284,9 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 	if m.Untimed != p.untimed {
 		p.untimed, c.pace.untimed = m.Untimed, c.tick
 	}
-	if m.Reason != "" {
+	if p.stays = m.Stays; m.Reason != "" || m.Stays {
 		p.leaving = m.Reason
+		c.stayIfLast()
 	}
 	if m.Have && m.From == c.Leader() && m.Fence == c.own.fence {
 		c.own.known = true
@@ -397,51 +401,13 @@ func (c *Core) beatTo(id uint64) {
 		return
 	}
 	m := &Message{Kind: wire.ControlBeat, To: id, Fence: c.st.Fence, Index: c.log.applied,
-		Reason: c.leaving, Saved: c.saved, Untimed: c.untimed, Carried: c.carried.mostly}
+		Reason: c.leaving, Stays: c.stays, Saved: c.saved, Untimed: c.untimed, Carried: c.carried.mostly}
 	m.Have = c.isLeader() && p.hasReady && p.fence == c.st.Fence
 	if w := c.waits; w.fence == c.st.Fence || w.phase == PhaseStart {
 		m.Phase, m.Unit, m.IDs = w.phase, w.unit, w.ids
 	}
 	c.send(m)
 }
-
-// Leave announces that this member wants to leave, and why. It leaves with a Commit, once the others hold everything
-// that it holds. Left then returns true.
-func (c *Core) Leave(reason string) {
-	defer c.catchPanic()
-	if reason == "" {
-		reason = "no reason given"
-	}
-	if c.leaving != "" || c.over {
-		return
-	}
-	c.leaving = text(reason)
-	c.beat()
-	c.leaveIfAlone()
-	c.settle()
-}
-
-// leaveIfAlone lets a leaving member go at once if nobody stays to take over.
-func (c *Core) leaveIfAlone() {
-	if c.leaving == "" || c.over {
-		return
-	}
-	for _, m := range c.st.Members {
-		if p := c.peers[m.ID]; p != nil && p.leaving == "" && !p.dead {
-			return
-		}
-	}
-	c.deserted = true
-	c.depart()
-}
-
-// Deserted reports whether this member has left and nobody stayed.
-func (c *Core) Deserted() bool { return c.deserted }
-
-// Left reports whether this member has finished leaving, so that its process may exit.
-func (c *Core) Left() bool { return c.left }
-
-func (c *Core) depart() { c.over, c.left = true, true }
 
 // Take returns and clears the pending messages and events.
 func (c *Core) Take() Output {

@@ -267,6 +267,35 @@ func TestTheLastOneLeaves(t *testing.T) {
 	}
 }
 
+// Members that may stay do so only if all of them wanted to leave.
+func TestAllStay(t *testing.T) {
+	for _, n := range []int{2, 5} {
+		s := newCluster(t, n)
+		s.decided, s.train = never, false
+		s.grow(n)
+		for _, id := range s.ids {
+			if s.cores[id].Stays() {
+				t.Errorf("member %d stays before it was asked to leave", id)
+			}
+			s.cores[id].LeaveOrStay("x")
+			s.collect(id)
+		}
+		s.begin()
+		s.until(3, "all stay", func() bool {
+			return !slices.ContainsFunc(s.ids, func(id uint64) bool { return !s.cores[id].Stays() || s.cores[id].Left() })
+		})
+	}
+	s := newCluster(t, 3)
+	s.grow(3)
+	s.cores[2].LeaveOrStay("x")
+	s.collect(2)
+	s.begin()
+	s.until(200, "it has left", s.cores[2].Left)
+	if s.cores[2].Stays() {
+		t.Error("a member stays although the others continue")
+	}
+}
+
 // Browsers can't keep the log: without a daemon the run ends, and says why.
 func TestTheLastDaemonLeaves(t *testing.T) {
 	s := newCluster(t, 2)

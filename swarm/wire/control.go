@@ -72,8 +72,8 @@ const (
 	ControlRaft ControlKind = 16 // Body: a raftpb.Message
 
 	// ControlBeat is a heartbeat. It describes the sender: Fence, Index (last applied), Phase, Unit, IDs (the members
-	// that it waits for), Reason (why it is leaving), Saved (its newest readable checkpoint), Untimed and Carried. The
-	// leader sets Have to confirm the receiver's Ready.
+	// that it waits for), Reason (why it is leaving), Saved (its newest readable checkpoint), Untimed, Carried and Stays.
+	// The leader sets Have to confirm the receiver's Ready.
 	ControlBeat ControlKind = 17
 
 	ControlReady   ControlKind = 18 // Fence; Body: the payload
@@ -107,6 +107,7 @@ type Control struct {
 	Saved      string   `cbor:"20,keyasint,omitempty"` // name of a checkpoint
 	Untimed    uint64   `cbor:"21,keyasint,omitempty"` // progress on work outside the steps, such as the evaluation
 	Carried    bool     `cbor:"22,keyasint,omitempty"` // most of the sender's connections go through other peers
+	Stays      bool     `cbor:"23,keyasint,omitempty"` // the sender wanted to leave, but stays because all others do too
 }
 
 // Offer describes what a peer brings to a run. It is sent once, at admission.
