@@ -25,7 +25,8 @@ import (
 // libp2p's dial reports this too late. It fails only when all addresses have failed, and most machines have some that
 // never answer. So we probe the endpoint of the last connection in parallel. If we dialled that connection, we know the
 // port. If the peer dialled, we know only its IP address, and use the ports that it advertises. Either way, all its
-// ports at that address must refuse, because it may have restarted on a different one.
+// ports at that address must refuse, because it may have restarted on a different one. A port at which we are
+// connected to another peer counts as refusing, because the program has restarted with a new identity.
 
 const (
 	maxEndpoints   = maxPeersLimit         // peers whose last connection is remembered
@@ -123,7 +124,7 @@ func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error)
 	var probe sync.WaitGroup
 	probe.Go(func() {
 		begin := time.Now()
-		gone := refusedByAll(probing, ports)
+		gone := refusedByAll(probing, slices.DeleteFunc(slices.Clone(ports), h.answersAt))
 		verdict <- gone
 		if gone {
 			pause(direct, max(refusalGrace, handshakeTrips*time.Since(begin)))
@@ -138,6 +139,14 @@ func (h *Host) dialDirect(ctx context.Context, id peer.ID) (network.Conn, error)
 		return nil, refusedError(id, ports)
 	}
 	return conn, err
+}
+
+// answersAt reports whether this host has dialled a port and is connected there.
+func (h *Host) answersAt(port netip.AddrPort) bool {
+	return slices.ContainsFunc(h.host.Network().Conns(), func(c network.Conn) bool {
+		at, ok := tcpEndpoint(c.RemoteMultiaddr())
+		return ok && at == port && dialled(c) && !c.IsClosed()
+	})
 }
 
 // refusedByAll reports whether all the ports refuse connections.

@@ -171,6 +171,37 @@ func TestHomesWithoutCarrier(t *testing.T) {
 	}
 }
 
+// A member whose carrier stops carrying ends with the reason, instead of joining and being lost over and over.
+func TestCarrierIsGoneForGood(t *testing.T) {
+	parallel(t)
+	n, key := newInternet(t, public, portwise, symmetric), "--identity="+filepath.Join(t.TempDir(), "key")
+	relay, at := n.relay(0, key, "--carry", "100Mbit")
+	up := n.start(1, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--relay", at, "--slow=20", "--page", "none")
+	join := n.start(2, "join", up.line(t, "shoal:"), "--slow=20")
+	up.until(t, "there are backups", func(s *shoal.Status) bool { return s.Step > 0 && s.Redundancy > 0 })
+	carriedBy(t, relay)
+	up.says(t, "no relay or public member answers")
+	n.relay(0, key)
+	up.says(t, "can connect to this one again")
+	join.refused(t, "its relay doesn't carry for it")
+}
+
+// Flags that are easy to get wrong either work or are explained.
+func TestAddressFlags(t *testing.T) {
+	parallel(t)
+	n, run := newInternet(t, public, cone, portwise), writeRun(t, smallRun(6))
+	at := outerIP(1) + ":4001"
+	n.start(2, "join", "aaaa-bbbb-cccc-dddd@"+at).refused(t, "nothing answers at "+at+": check")
+	n.start(1, "up", run, "--relay", at, "--relay", at).refused(t, "a peer takes one relay")
+	up := n.start(1, "up", run, "--peers", "2", "--announce", at, "--page", "none") // without --listen
+	n.nft(1, `add rule inet home inbound iifname "shoal0" tcp dport 4001 dnat ip to `+homeIP)
+	_, short, _ := strings.Cut(up.says(t, "for short"), "shoal join ")
+	ends(t, undisturbed(t, 6), n.start(2, "join", short), up)
+
+	_, at = n.relay(0)
+	n.start(1, "up", run, "--peers", "2", "--relay", at, "--page", "none").says(t, "without a token the relay only")
+}
+
 // aroundPublic starts a run at the public site 0, and lets all other sites join it.
 func aroundPublic(t *testing.T, n *internet, run *shoal.RunFile, flags ...string) []*program {
 	t.Helper()

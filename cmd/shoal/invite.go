@@ -19,6 +19,9 @@ import (
 // linkWarning is printed with every link. It follows the link, because scripts read that from the first line.
 const linkWarning = "before you share the link: anyone who joins can read the data and the model"
 
+const withoutToken = "without a token the relay only introduces peers, so homes with strict routers can't join; " +
+	"`shoal relay --carry 20Mbit` prints a token"
+
 // maxPageAddresses limits how many of the page's addresses are printed.
 const maxPageAddresses = 4
 
@@ -64,6 +67,9 @@ func (in *invitation) started(link string) {
 	lines = append(lines, in.pages(l, waits && in.d.width() > 0)...)
 	if advice := contact.Advice(l.Addrs); waits && advice != "" && reach > peer.ThisMachine {
 		lines = append(lines, withFlags(advice))
+	}
+	if in.cfg.Relay != "" && l.Token == "" {
+		lines = append(lines, withoutToken)
 	}
 	in.d.Link(link, append(lines, linkWarning, in.self)...)
 	if waits && len(in.cfg.Listen)+len(in.cfg.Announce) == 0 && reach == peer.ThisMachine {

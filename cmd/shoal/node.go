@@ -19,7 +19,8 @@ type nodeFlags struct {
 	cores            int
 	kernel, device   string
 	listen, announce []string
-	identity, relay  string
+	identity         string
+	relay            oneRelay
 	carry            carryLimit
 	noPortMapping    bool
 	report, out      string
@@ -59,14 +60,16 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringVar(&n.kernel, "kernel", "", kernelUsage)
 	f.StringVar(&n.device, "device", "", deviceUsage)
 	f.StringSliceVar(&n.listen, "listen", nil,
-		"`address` to listen on, host:port or multiaddr (default: all interfaces, any port)")
+		"`address` to listen on, host:port or multiaddr (default: all interfaces; the announced port, or any)")
 	f.StringSliceVar(&n.announce, "announce", nil, "additional `address` at which others can dial this peer, host:port")
-	f.StringVar(&n.relay, "relay", "",
-		"`address` of a meeting point, as shoal relay prints it; others can then join from outside this network")
 	f.Var(&n.carry, "carry", "most traffic to carry for members that can't reach each other, as in 20Mbit, or none "+
 		"(default: what they need, but others take over once it exceeds this peer's own)")
-	f.BoolVar(&n.noPortMapping, "no-port-mapping", os.Getenv(noPortMapping) != "",
-		"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
+	if cmd.Name() != "run" { // the peers of a cluster reach each other directly
+		f.Var(&n.relay, "relay",
+			"`address` of a meeting point, as shoal relay prints it; others can then join from outside this network")
+		f.BoolVar(&n.noPortMapping, "no-port-mapping", os.Getenv(noPortMapping) != "",
+			"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
+	}
 	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
@@ -90,7 +93,7 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 	return shoal.Config{
 		Memory: int64(n.memory), Cores: n.cores, Kernel: n.kernel, Device: n.device,
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
-		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: n.relay, Carry: float64(n.carry.bitRate),
+		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: string(n.relay), Carry: float64(n.carry.bitRate),
 		Log: a.log,
 	}, nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -126,3 +127,17 @@ func tellLoad(ctx context.Context, w io.Writer, h *peer.Host) {
 		}
 	}
 }
+
+// oneRelay is the value of --relay. A second one would silently replace the first, so it is refused.
+type oneRelay string
+
+func (r *oneRelay) Set(text string) error {
+	if *r != "" {
+		return errors.New("a peer takes one relay; other members may name others")
+	}
+	*r = oneRelay(text)
+	return nil
+}
+
+func (r *oneRelay) String() string { return string(*r) }
+func (r *oneRelay) Type() string   { return "string" }

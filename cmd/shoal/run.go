@@ -59,7 +59,7 @@ func (a *app) runCommand() *cobra.Command {
 				return err
 			}
 			if !cfg.Cluster.First { // one peer is enough to log the run and to keep the model
-				n.track, cfg.Out = trackFlags{}, ""
+				n.track, cfg.Cluster.Out, cfg.Out = trackFlags{}, cfg.Out, ""
 			}
 			n.resumeCommand = func(dir string) string { return resumeLine(cmd, cmd, args, dir) }
 			return a.node(cmd.Context(), &n, cfg)
@@ -71,7 +71,6 @@ func (a *app) runCommand() *cobra.Command {
 	overrideFrom(o)
 	f := cmd.Flags()
 	f.Lookup("out").Usage += ", or none (default: a new folder named after the run)"
-	f.Lookup("no-port-mapping").Hidden = true
 	f.StringVar(&c.tokenFile, "token-file", "",
 		"`file` with a secret of at least 16 characters that all peers share (default: the variable "+tokenVariable+")")
 	f.StringVar(&c.Job, "job", "", "`name` that tells apart the runs of one token (default: the scheduler's job id)")
@@ -98,6 +97,9 @@ func (c *clusterFlags) apply(cfg *shoal.Config) error {
 	p.At, p.Peers, p.Job = cmp.Or(c.At, p.At), cmp.Or(c.Peers, p.Peers), cmp.Or(c.Job, p.Job)
 	if err := checkPlace(p); err != nil {
 		return err
+	}
+	if c.Rank >= p.Peers {
+		return wrongInput{fmt.Errorf("--rank: %d peers have the ranks 0 to %d", p.Peers, p.Peers-1)}
 	}
 	if c.wait <= 0 {
 		return wrongInput{errors.New("--wait: give a time, as in 90s or 10m")}

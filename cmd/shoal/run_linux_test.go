@@ -102,6 +102,51 @@ func TestRunResumes(t *testing.T) {
 	ends(t, hash, all...)
 }
 
+// A scheduler stops all peers at the same moment. They save a checkpoint, and the next start continues from it.
+func TestRunIsRequeued(t *testing.T) {
+	parallel(t)
+	run, hash, slow := paced(t, 3, 4*time.Second)
+	j := newJob(t, 3, run, slow, "--checkpoint", t.TempDir())
+	all := []*program{j.rank(0), j.rank(1), j.rank(2)}
+	all[0].safe(t, 1)
+	for _, p := range all {
+		p.cmd.Process.Signal(syscall.SIGTERM)
+	}
+	for _, p := range all {
+		p.end(t, patient)
+	}
+	all = []*program{j.rank(0), j.rank(1), j.rank(2)}
+	if said := all[0].says(t, "checkpoint"); !strings.Contains(said, "resuming from") {
+		t.Fatal(said)
+	}
+	ends(t, hash, all...)
+}
+
+// Rank 0 is the only voter of two peers. Its new process takes the old one's port at once, and joins.
+func TestRunRestartsOnlyVoter(t *testing.T) {
+	parallel(t)
+	j := newJob(t, 2, smallRun(1_000_000), "--slow=20")
+	first, second := j.rank(0), j.rank(1)
+	second.until(t, "there are backups", func(s *shoal.Status) bool { return s.Step > 0 && s.Redundancy > 0 })
+	first.cmd.Process.Kill()
+	first.end(t, patient)
+	first = j.rank(0)
+	first.says(t, "the run is already going")
+	first.line(t, "step ")
+}
+
+// A new job neither passes off another job's result as its own, nor replaces its model without a word.
+func TestRunAfterAnotherJob(t *testing.T) {
+	parallel(t)
+	run, dir := smallRun(4), t.TempDir()
+	run.Checkpoint.Every = 2
+	j := newJob(t, 2, run, "--peers", "1", "--out", dir+"/model", "--checkpoint", dir+"/a")
+	ends(t, undisturbed(t, 4), j.rank(0))
+	j.rank(1).refused(t, "finished with state hash") // it has never run, but it sees the model
+	j.rank(0, "--job", "b").refused(t, "the last step of another job")
+	j.rank(0, "--job", "b", "--checkpoint", dir+"/b").says(t, "will be replaced")
+}
+
 func TestRunRefuses(t *testing.T) {
 	parallel(t)
 	j := newJob(t, 2, smallRun(6))
@@ -109,6 +154,9 @@ func TestRunRefuses(t *testing.T) {
 	other := saveAs(t, t.TempDir(), "token", string(inPowerShell("another token, long enough\n")))
 	j.rank(1, "--token-file", other, "--wait", "2s").refused(t, "the same token and job")
 	j.rank(1, "--token-file", saveAs(t, t.TempDir(), "token", "short")).refused(t, "has 5 characters")
+	j.rank(1, "--at", "10.77.0.1:9", "--wait", "1s").refused(t, "nothing answers there: the run is over, or")
+	j.rank(1, "--rank", "2").refused(t, "the ranks 0 to 1")
+	j.rank(1, "--relay", "10.77.0.1:4001").refused(t, "--relay")
 	j.args[1] = writeRun(t, smallRun(7))
 	j.rank(1).refused(t, "another run file (this peer's has train.steps: 7)")
 	j.start(1, j.args...).refused(t, "add --at HOST:PORT --peers N --rank N")

@@ -40,8 +40,8 @@ const openUp = "To let others in, run `shoal relay` on a host that everybody can
 	"and " + setting.UseRelay
 
 // ErrNoPath means that the run was found, but nobody carries this peer's traffic.
-var ErrNoPath = errors.New("the routers allow no direct connection to the run, and its relay only introduces peers: " +
-	"restart the relay as `shoal relay --carry 20Mbit` and the run with the address that it prints, " +
+var ErrNoPath = errors.New("the routers allow no direct connection to the run, and its relay doesn't carry for it: " +
+	"start the run with the whole TOKEN@HOST:PORT that `shoal relay --carry 20Mbit` prints, " +
 	"or let a machine with a public address join first")
 
 // Describe asks the peer in a link for the run's description. It also makes sure that tensors can reach that peer. t is

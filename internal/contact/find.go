@@ -67,6 +67,9 @@ func Find(ctx context.Context, h *peer.Host, name string, via []string, notice f
 		l, err := h.FindCode(ctx, code, addr)
 		if errors.Is(err, peer.ErrRunNotFound) {
 			err = fmt.Errorf("%w: the run is over, or the code is mistyped", err)
+		} else if errors.Is(err, peer.ErrUnreachable) {
+			err = &fault{err, "nothing answers at " + addr + ": check the address, that the relay or member there is " +
+				"still running, and that its port is open or forwarded"}
 		}
 		return l, err
 	case len(via) > 0:

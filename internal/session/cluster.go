@@ -39,6 +39,7 @@ type Cluster struct {
 	Token, Job, At string
 	First          bool
 	Wait           time.Duration
+	Out            string
 }
 
 // Check validates c.
@@ -67,8 +68,11 @@ func (s *session) findInCluster(ctx context.Context) error {
 		return fmt.Errorf("%w: this token and job belong to a run that finished with state hash %.16s; %s",
 			ErrEnded, hash, setting.NewJob)
 	}
-	if _, port, _ := net.SplitHostPort(c.At); c.First && len(cfg.Listen) == 0 {
+	_, port, _ := net.SplitHostPort(c.At)
+	if c.First && len(cfg.Listen) == 0 {
 		cfg.Listen = []string{":" + port}
+	} else if c.First && !strings.Contains(strings.Join(cfg.Listen, " "), port) {
+		s.notice("the others will look for this peer at %s, but it doesn't listen on that port", c.At)
 	}
 	if err := s.listen(ctx); err != nil {
 		return err
@@ -127,10 +131,16 @@ func (s *session) askFirst(ctx context.Context) (*peer.Link, error) {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		case <-waiting.Done():
-			return nil, fmt.Errorf("no run at %s after %v: %w: check that the first peer is running, "+
-				"and that all peers have the same token and job", c.At, wait, why)
+			return nil, fmt.Errorf("no run at %s after %v: %s", c.At, wait, whyNoRun(why))
 		}
 	}
+}
+
+func whyNoRun(err error) string {
+	if errors.Is(err, peer.ErrRunNotFound) {
+		return "a peer answers there, but not for this run: check that all peers have the same token and job"
+	}
+	return "nothing answers there: the run is over, or the first peer hasn't started or can't be reached"
 }
 
 // awaitMembers gives the members of a run that is already going the time to check in. It returns nil if none does.
@@ -162,6 +172,21 @@ func (s *session) checkSameRun() error {
 		return fmt.Errorf("the run of this token and job has another run file%s; %s",
 			strings.Replace(differs, "theirs", "this peer's", 1), setting.NewJob)
 	}
+	return nil
+}
+
+// checkSameJob looks at the checkpoint that a cluster's run resumes from. A job may continue another one, as after a
+// time limit. But if that one had finished, this job would train nothing and call it a success.
+func (s *session) checkSameJob() error {
+	c := s.checkpoint
+	if s.cfg.Cluster == nil || c == nil || c.Manifest.ID == s.runID {
+		return nil
+	}
+	if c.Step == s.task.Run.Train.Steps {
+		return setting.Invalid("checkpoint",
+			fmt.Errorf("%s has the last step of another job: give another folder for a new run", s.cfg.Checkpoint))
+	}
+	s.notice("another job saved that checkpoint; to start from scratch, give another folder")
 	return nil
 }
 
@@ -235,10 +260,11 @@ func (s *session) finished() (hash string, ok bool) {
 			return string(text), true
 		}
 	}
-	if s.cfg.Out == "" {
+	dir := cmp.Or(s.cfg.Out, s.cfg.Cluster.Out)
+	if dir == "" {
 		return "", false
 	}
-	m, err := modeldir.Open(s.cfg.Out)
+	m, err := modeldir.Open(dir)
 	if err != nil {
 		return "", false
 	}

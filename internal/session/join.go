@@ -10,7 +10,6 @@ import (
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/contact"
-	"shoal/internal/modeldir"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/version"
@@ -63,10 +62,8 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 		return start, err
 	}
 	s.runID = s.link.Run
-	if s.cfg.Out != "" {
-		if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
-			return start, err
-		}
+	if err := s.checkOut(); err != nil {
+		return start, err
 	}
 	if err := s.joinCheckpoints(); err != nil {
 		return start, err
@@ -145,6 +142,9 @@ func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
 	contacts []swarm.Contact) (node *swarm.Node, err error) {
 	for range enterTries {
 		if cfg.Contact, err = firstToAnswer(ctx, cfg, contacts); err == nil {
+			if err := s.checkPath(ctx, *cfg.Contact); err != nil {
+				return nil, err
+			}
 			node, err = swarm.Start(ctx, cfg)
 		}
 		var refused *swarm.RefusedError

@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -22,8 +24,20 @@ func (s *session) listen(ctx context.Context) (err error) {
 	if s.host != nil {
 		return nil
 	}
-	s.host, err = peer.New(ctx, peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
-		MapPorts: s.cfg.MapPorts, Carry: s.cfg.Carry / 8, Version: version.Version, Log: s.cfg.Log})
+	cfg := peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
+		MapPorts: s.cfg.MapPorts, Carry: s.cfg.Carry / 8, Version: version.Version, Log: s.cfg.Log}
+	if len(cfg.Listen) == 0 && len(cfg.Announce) > 0 { // nobody can have forwarded a random port
+		if _, port, err := net.SplitHostPort(cfg.Announce[0]); err == nil {
+			announced := cfg
+			announced.Listen = []string{":" + port}
+			if s.host, err = peer.New(ctx, announced); err != nil {
+				s.notice("this peer doesn't listen on the port that it announces: %v", err)
+			}
+		}
+	}
+	if s.host == nil {
+		s.host, err = peer.New(ctx, cfg)
+	}
 	if err != nil {
 		return err
 	}
@@ -62,12 +76,27 @@ func (s *session) meet(ctx context.Context) error {
 	return nil
 }
 
+// checkPath keeps a peer from rejoining if tensors can't reach it any more. It would be lost again at once, over and
+// over. For a first join, open has checked that.
+func (s *session) checkPath(ctx context.Context, to swarm.Contact) error {
+	if s.chunks.node.Load() == nil || !s.host.Path(to.Peer).Limited {
+		return nil
+	}
+	l := s.link
+	l.Peer, l.Addrs = to.Peer, to.Addrs
+	if _, err := contact.Describe(ctx, s.host, s.transport(), l, s.say); errors.Is(err, contact.ErrNoPath) {
+		return err
+	}
+	return nil // joining reports any other error
+}
+
 // watchNetwork looks after the network while the current membership lasts. Call wait after closing the node.
 func (s *session) watchNetwork() (wait func()) {
 	node := s.node
 	var watching sync.WaitGroup
 	if kind == "daemon" {
 		watching.Go(func() { s.tellCarried(node) })
+		watching.Go(func() { s.tellCutOff(node) })
 	}
 	if s.cfg.Cluster != nil {
 		watching.Go(func() { s.recoverFromDeaths(node) })
@@ -95,6 +124,24 @@ func whileMember(node *swarm.Node, f func()) {
 			return
 		}
 	}
+}
+
+// tellCutOff tells the user when this peer loses its last meeting point, and when it has one again.
+func (s *session) tellCutOff(node *swarm.Node) {
+	reachable := func() bool { return peer.ReachOf(s.host.Addrs()) == peer.Anywhere }
+	was, told := reachable(), false
+	whileMember(node, func() {
+		switch is := reachable(); {
+		case was && !is:
+			was, told = false, true
+			s.notice("no relay or public member answers: until one is back, peers in other networks can't connect to this one")
+		case is && told:
+			was, told = true, false
+			s.notice("peers in other networks can connect to this one again")
+		case is:
+			was = true
+		}
+	})
 }
 
 // tellCarried tells the user when connections to daemons stay carried. For browsers that is normal.

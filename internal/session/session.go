@@ -168,10 +168,11 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if err := s.openCheckpoints(ctx); err != nil {
 		return err
 	}
-	if cfg.Out != "" {
-		if err := modeldir.Check(cfg.Out, s.task); err != nil {
-			return err
-		}
+	if err := s.checkSameJob(); err != nil {
+		return err
+	}
+	if err := s.checkOut(); err != nil {
+		return err
 	}
 	if err := s.openDevice(); err != nil {
 		return err
@@ -184,6 +185,21 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		}
 	}
 	return s.loadBase(ctx)
+}
+
+// checkOut checks before training that Config.Out can take the model.
+func (s *session) checkOut() error {
+	if s.cfg.Out == "" {
+		return nil
+	}
+	if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
+		return err
+	}
+	if m, err := modeldir.Open(s.cfg.Out); err == nil {
+		m.Close()
+		s.notice("the model that is in %s will be replaced when this run ends", s.cfg.Out)
+	}
+	return nil
 }
 
 // close releases everything that the session has opened.
