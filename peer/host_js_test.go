@@ -477,9 +477,7 @@ func TestTabDialledBack(t *testing.T) {
 	if !h.Connected(other(t).Peer) {
 		t.Error("not connected to the other daemon")
 	}
-	if len(h.Addrs()) != 2 {
-		t.Errorf("addresses: %v", h.Addrs())
-	}
+	settle(t, "addresses", 2, func() int { return len(h.Addrs()) }) // the reservation follows the connection
 	settle(t, "circuits", 0, func() int { // the circuit that carried the request closes
 		if strings.HasPrefix(h.do(t, l, "relaying"), "{Circuits:0 ") {
 			return 0
