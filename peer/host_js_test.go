@@ -477,7 +477,7 @@ func TestTabDialledBack(t *testing.T) {
 	if !h.Connected(other(t).Peer) {
 		t.Error("not connected to the other daemon")
 	}
-	settle(t, "addresses", 2, func() int { return len(h.Addrs()) }) // the reservation follows the connection
+	settle(t, "missing addresses", 0, func() int { return 2 - len(h.Addrs()) }) // reserving takes a moment
 	settle(t, "circuits", 0, func() int { // the circuit that carried the request closes
 		if strings.HasPrefix(h.do(t, l, "relaying"), "{Circuits:0 ") {
 			return 0
