@@ -191,17 +191,27 @@ func TestTwoCtrlC(t *testing.T) {
 	ends(t, hash, stay...)
 }
 
-// If all peers leave at once, none waits for another to take over.
+// If all peers leave at once, none waits for another to take over. They save a checkpoint instead.
 func TestCtrlCOfAll(t *testing.T) {
 	skipShort(t)
 	all, _, _ := processesUp(t, 3, smallRun(1_000_000), 0)
+	all[0].after(t, 1)
 	for _, p := range all {
 		p.cmd.Process.Signal(os.Interrupt)
 	}
+	savers := 0
 	for i, p := range all {
-		if code := p.end(t, 3*time.Second); code != exitInterrupted || p.stderr.String() != "shoal: interrupted\n" {
-			t.Errorf("peer %d: exit code %d, stderr %q", i, code, p.stderr)
+		code, stderr := p.end(t, 3*time.Second), "shoal: interrupted\n" // it may be quick enough to hand over
+		said := p.said()
+		if slices.ContainsFunc(said, func(line string) bool { return strings.HasPrefix(line, "saved ") }) {
+			savers, stderr = savers+1, ""
 		}
+		if code != exitInterrupted || p.stderr.String() != stderr {
+			t.Errorf("peer %d: exit code %d, stdout %q, stderr %q", i, code, said, p.stderr)
+		}
+	}
+	if savers == 0 {
+		t.Error("nobody has saved a checkpoint")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"shoal/fsdp"
@@ -103,18 +104,19 @@ func (s *session) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result,
 	training, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	defer context.AfterFunc(s.node.Context(), func() { cancel(context.Cause(s.node.Context())) })()
-	leaving, failed, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	leaving, halted, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(leaving)
-		if stays := s.leave(context.Cause(ctx), failed); stays {
+		if stays := s.leave(context.Cause(ctx), halted); stays {
 			s.pauseDeserted(returned)
 		}
 		cancel(context.Cause(ctx))
 	})
 	res, err := engine.Run(training)
-	if close(returned); err != nil && !errors.Is(err, fsdp.ErrLeft) {
-		close(failed)
+	if err == nil && res.Paused || err != nil && !errors.Is(err, fsdp.ErrLeft) {
+		close(halted)
 	}
+	close(returned)
 	if !stop() {
 		<-leaving
 	}
@@ -122,8 +124,8 @@ func (s *session) train(ctx context.Context, engine *fsdp.Engine) (*fsdp.Result,
 }
 
 // leave hands over this peer's shards. It returns when the peer is out of the run, on a timeout, or if the engine
-// fails. It returns true if the peer stays instead; see Config.OnDeserted.
-func (s *session) leave(why error, failed <-chan struct{}) (stays bool) {
+// fails or pauses. It returns true if the peer stays instead; see Config.OnDeserted.
+func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
 	others := len(s.view.Load().Members) > 1
 	if others {
 		s.notice("leaving: handing this peer's shards over to the others ...")
@@ -131,6 +133,8 @@ func (s *session) leave(why error, failed <-chan struct{}) (stays bool) {
 	start := time.Now()
 	var staying <-chan struct{}
 	if s.cfg.OnDeserted != nil {
+		dirs := sync.OnceValue(s.cfg.OnDeserted)
+		s.desertedDirs.Store(&dirs)
 		staying = s.node.LeaveOrStay(why.Error())
 	} else {
 		s.node.Leave(why.Error())
@@ -149,7 +153,7 @@ func (s *session) leave(why error, failed <-chan struct{}) (stays bool) {
 			s.tellHeir()
 		}
 	case <-s.node.Context().Done():
-	case <-failed:
+	case <-halted:
 	case <-timer.C:
 		s.notice("left the run before the handover was complete: the others continue with the shards they hold")
 	}

@@ -55,7 +55,7 @@ func (l *Live) CheckPause(dir string) error {
 // pauseDeserted pauses a run that all daemons wanted to leave. It returns when the engine has returned, or when the
 // pause can't complete because a member has gone.
 func (s *session) pauseDeserted(returned <-chan struct{}) {
-	s.live.Pause(s.cfg.OnDeserted()...)
+	s.live.Pause((*s.desertedDirs.Load())()...)
 	look := time.NewTicker(watchEvery)
 	defer look.Stop()
 	for s.node.Status().Stuck == "" {

@@ -55,6 +55,9 @@ type saver struct {
 // Save implements fsdp.Saver. During a pause, it uses the folders given to Live.Pause, if there are any.
 func (k *saver) Save(p *fsdp.Part) (files []fsdp.SavedFile, err error) {
 	dirs := k.session.pauseDirs.Load()
+	if find := k.session.desertedDirs.Load(); dirs == nil && k.Dir == "" && find != nil {
+		dirs = new((*find)()) // another member's pause has arrived before this peer asked for one
+	}
 	if dirs == nil || len(*dirs) == 0 {
 		if k.Dir == "" {
 			return nil, errors.New("it has no folder for checkpoints")

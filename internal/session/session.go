@@ -49,6 +49,8 @@ type session struct {
 	tellPausing func()                   // reports the Pausing phase to Config.Progress
 	toldPausing time.Time
 
+	desertedDirs atomic.Pointer[func() []string] // calls Config.OnDeserted once; set when this peer starts to leave
+
 	// The current membership. A peer that was removed by mistake rejoins as a new member.
 	node *swarm.Node
 	view atomic.Pointer[swarm.View]
