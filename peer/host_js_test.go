@@ -477,8 +477,8 @@ func TestTabDialledBack(t *testing.T) {
 	if !h.Connected(other(t).Peer) {
 		t.Error("not connected to the other daemon")
 	}
-	settle(t, "missing addresses", 0, func() int { return 2 - len(h.Addrs()) }) // reserving takes a moment
-	settle(t, "circuits", 0, func() int {                                       // the circuit that carried the request closes
+	settle(t, "missing addresses", 0, func() int { return 2 - len(h.Addrs()) })
+	settle(t, "circuits", 0, func() int { // the circuit that carried the request closes
 		if strings.HasPrefix(h.do(t, l, "relaying"), "{Circuits:0 ") {
 			return 0
 		}
