@@ -56,6 +56,7 @@ func build(l *lan, sites []site) *internet {
 		l.t.Skip("routers need the program nft (package nftables)")
 	}
 	n := &internet{lan: l, routers: append([]string{}, l.machines...)}
+	n.needRouters()
 	for i, s := range sites {
 		router := n.routers[i]
 		l.ip("-n", router, "-4", "addr", "flush", "dev", "shoal0")
@@ -105,11 +106,26 @@ func routerRules(s site) string {
 	return rules + masquerade + "\n"
 }
 
+// needRouters skips the test if this system can't translate addresses. Any later failure is the test's own.
+func (n *internet) needRouters() {
+	n.t.Helper()
+	const probe = `add table inet probe
+add chain inet probe out { type nat hook postrouting priority 100; }
+add rule inet probe out ct state new masquerade
+delete table inet probe`
+	if out, err := n.tryNFT(0, probe); err != nil {
+		n.t.Skipf("this system can't create a router: %v: %s", err, out)
+	}
+	if err := n.trySysctl(0, "ipv4/ip_forward", "0"); err != nil {
+		n.t.Skipf("this system can't create a router: %v", err)
+	}
+}
+
 // nft changes the rules of site i's router.
 func (n *internet) nft(i int, rules string) {
 	n.t.Helper()
 	if out, err := n.tryNFT(i, rules); err != nil {
-		n.t.Skipf("this system can't create the router: %v: %s", err, out)
+		n.t.Fatalf("nft: %v: %s", err, out)
 	}
 }
 
@@ -122,10 +138,13 @@ func (n *internet) tryNFT(i int, rules string) ([]byte, error) {
 // sysctl sets a file under /proc/sys/net on site i's router.
 func (n *internet) sysctl(i int, name, value string) {
 	n.t.Helper()
-	write := func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0) }
-	if err := inNamespace(n.routers[i], write); err != nil {
-		n.t.Skipf("this system can't create the router: %v", err)
+	if err := n.trySysctl(i, name, value); err != nil {
+		n.t.Fatal(err)
 	}
+}
+
+func (n *internet) trySysctl(i int, name, value string) error {
+	return inNamespace(n.routers[i], func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0) })
 }
 
 // addIPv6 gives site i a public IPv6 network. A home's router doesn't translate it, but still guards it.
