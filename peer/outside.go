@@ -20,13 +20,11 @@ const knockTimeout = 2200 * time.Millisecond // Windows takes 2 s to report a re
 func Knock(ctx context.Context, addrs []string) (list []Knocked) {
 	for _, text := range addrs {
 		a, err := parseAddr(text)
-		_, relayed := relayOf(a)
-		if relayed {
+		if _, relayed := relayOf(a); relayed {
 			a = a[:len(a)-2]
 		}
 		if err == nil && kindOf(a) == kindTCP {
-			list = append(list, Knocked{Addr: net.JoinHostPort(a[0].Value(), a[1].Value()), Reach: reachOf(a),
-				MeetingPoint: relayed})
+			list = append(list, Knocked{Addr: net.JoinHostPort(a[0].Value(), a[1].Value()), Reach: reachOf(a)})
 		}
 	}
 	var all sync.WaitGroup

@@ -48,10 +48,9 @@ func reachOf(a ma.Multiaddr) Reach {
 
 // Knocked is the result of Knock for one address.
 type Knocked struct {
-	Addr         string // host:port
-	Reach        Reach
-	MeetingPoint bool // the address is a meeting point's, not the peer's own
-	Result       KnockResult
+	Addr   string // host:port
+	Reach  Reach
+	Result KnockResult
 }
 
 // KnockResult says what a TCP address did when it was dialled.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync"
 	"time"
 
@@ -100,13 +99,13 @@ func (h *Host) observe(ctx context.Context, c network.Conn) (outer netip.AddrPor
 	defer s.pending.Delete(question.TransactionID)
 	for range stunTries {
 		// The daemon may not know the IP address under which it was reached, so only its ports are of use.
-		ports := map[uint16]bool{}
+		ports := map[int]bool{}
 		for _, a := range append(h.host.Peerstore().Addrs(c.RemotePeer()), c.RemoteMultiaddr()) {
 			if kindOf(a) != kindQUIC {
 				continue
 			}
-			if port, err := strconv.ParseUint(a[1].Value(), 10, 16); err == nil && !ports[uint16(port)] {
-				ports[uint16(port)] = true
+			if _, port := portOf(a); !ports[port] {
+				ports[port] = true
 				socket.WriteTo(question.Raw, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, uint16(port))))
 			}
 		}
