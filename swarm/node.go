@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"shoal/internal/patience"
+	"shoal/internal/sysinfo"
 	"shoal/internal/place"
 	"shoal/swarm/codec"
 	"shoal/swarm/member"
@@ -331,7 +332,11 @@ func (n *Node) Next(ctx context.Context) (Entry, error) {
 	if !viewed {
 		return Entry{}, errNoView
 	}
-	return n.take(ctx)
+	e, err := n.take(ctx)
+	if now := n.known.Load(); now.leader.ID == n.id && len(now.members) > 1 {
+		sysinfo.Yield() // the others are waiting for this entry, which is still on its way out
+	}
+	return e, err
 }
 
 // take waits for this member's next entry and makes it the caller's current one.

@@ -34,3 +34,10 @@ func SpareProcs(n int) (undo func()) {
 	n = raise(n)
 	return func() { raise(-n) }
 }
+
+// Yield lets goroutines that are about to send a message run before the caller goes on to compute. If every core is
+// taken, Linux would otherwise make their thread wait for the end of the caller's time slice, which is over 1 ms.
+func Yield() {
+	runtime.Gosched()
+	yieldThread()
+}
