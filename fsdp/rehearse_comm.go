@@ -193,6 +193,9 @@ func (r *rehearsal) Next(ctx context.Context) (Entry, error) {
 	if err := r.company.reach(ctx, r.Rank, readies)(); err != nil {
 		return Entry{}, err
 	}
+	if err := r.commit(); err != nil {
+		return Entry{}, err
+	}
 	r.clock.cost = time.Duration(own.Cost) * time.Microsecond
 	others := ready{Step: own.Step, Samples: int64(len(r.order(r.step))) - own.Samples, Finite: true, Max: own.Max,
 		Squares: make([]u128, len(own.Squares)), Counts: slices.Repeat([]int{-1}, len(own.Counts))}
@@ -212,6 +215,16 @@ func (r *rehearsal) Next(ctx context.Context) (Entry, error) {
 	}
 	r.last, r.clock.decided = next, time.Now()
 	return next, nil
+}
+
+// commit stands in for the log's messages. On a busy machine, each of them waits for a core.
+func (r *rehearsal) commit() error {
+	for range min(r.Size-1, 2) { // Ready and the entry; with several voters, also their acknowledgements
+		if err := r.carry(Given{Width: 1, Data: r.report, To: []int{(r.Rank + 1) % r.Size}})(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // settle chooses the size of the measured steps.

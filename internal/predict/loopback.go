@@ -16,17 +16,17 @@ import (
 	"shoal/peer"
 )
 
-// loopback sends a rehearsing peer's data over encrypted streams to a second host in this process, so that a plan
+// loopback sends a rehearsing peer's data over encrypted streams to other hosts in this process, so that a plan
 // includes the CPU cost of networking. The process sends and receives as much as the peer would in a run.
 //
-// Each simulated receiver gets one stream for parameters and one for gradients. Beyond loopbackLanes receivers the
-// streams are shared, because a connection allows only a few dozen.
+// Each simulated receiver gets a connection, with one stream for parameters and one for gradients. Beyond loopbackLanes
+// receivers the connections are shared, to keep the plan quick.
 type loopback struct {
-	near, far *peer.Host
-	lanes     map[laneKey]*lane
-	life      context.Context
-	end       context.CancelFunc
-	busy      sync.WaitGroup
+	hosts []*peer.Host
+	lanes map[laneKey]*lane
+	life  context.Context
+	end   context.CancelFunc
+	busy  sync.WaitGroup
 }
 
 type laneKey struct {
@@ -52,20 +52,21 @@ func newLoopback(ctx context.Context, rank, size int) (_ *loopback, err error) {
 			err = fmt.Errorf("connect this process to itself: %w", err)
 		}
 	}()
-	cfg := peer.Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Version: version.Version}
-	if l.near, err = peer.New(l.life, cfg); err != nil {
+	near, err := l.newHost()
+	if err != nil {
 		return nil, err
 	}
-	if l.far, err = peer.New(l.life, cfg); err != nil {
-		return nil, err
-	}
-	l.far.Handle(laneProtocol, receive)
 	for i := range min(size, loopbackLanes) {
+		if i == rank && size <= loopbackLanes {
+			continue
+		}
+		far, err := l.newHost()
+		if err != nil {
+			return nil, err
+		}
+		far.Handle(laneProtocol, receive)
 		for _, parameters := range []bool{true, false} {
-			if i == rank && size <= loopbackLanes {
-				continue
-			}
-			conn, err := l.near.Open(l.life, l.far.Self(), l.far.Addrs(), laneProtocol)
+			conn, err := near.Open(l.life, far.Self(), far.Addrs(), laneProtocol)
 			if err != nil {
 				return nil, err
 			}
@@ -78,6 +79,14 @@ func newLoopback(ctx context.Context, rank, size int) (_ *loopback, err error) {
 	return l, nil
 }
 
+func (l *loopback) newHost() (*peer.Host, error) {
+	h, err := peer.New(l.life, peer.Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}, Version: version.Version})
+	if err == nil {
+		l.hosts = append(l.hosts, h)
+	}
+	return h, err
+}
+
 // Close closes all streams. carry must not be called afterwards.
 func (l *loopback) Close() {
 	l.end()
@@ -85,10 +94,8 @@ func (l *loopback) Close() {
 		x.conn.Close()
 	}
 	l.busy.Wait()
-	for _, h := range []*peer.Host{l.near, l.far} {
-		if h != nil {
-			h.Close()
-		}
+	for _, h := range l.hosts {
+		h.Close()
 	}
 }
 
