@@ -161,18 +161,21 @@ func exponentOf(x float32) int16 {
 }
 
 // u128 is an unsigned 128-bit integer.
-type u128 struct{ Hi, Lo uint64 }
+type u128 struct {
+	_      struct{} `cbor:",toarray"` // a Ready has one for each tensor, and everybody waits while the leader reads it
+	Hi, Lo uint64
+}
 
 func (a u128) add(b u128) u128 {
 	lo, carry := bits.Add64(a.Lo, b.Lo, 0)
 	hi, _ := bits.Add64(a.Hi, b.Hi, carry)
-	return u128{hi, lo}
+	return u128{Hi: hi, Lo: lo}
 }
 
 // u128Of decodes the four words that SumSquares writes, lowest first.
 func u128Of(words [4]int32) u128 {
 	two := func(lo, hi int32) uint64 { return uint64(uint32(hi))<<32 | uint64(uint32(lo)) }
-	return u128{two(words[2], words[3]), two(words[0], words[1])}
+	return u128{Hi: two(words[2], words[3]), Lo: two(words[0], words[1])}
 }
 
 // addInto adds little-endian int32 data to acc.

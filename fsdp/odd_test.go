@@ -283,7 +283,7 @@ func TestGradientNorm(t *testing.T) {
 	if n := gradientNorm([]u128{{}, {}}, []int16{expZero, 3}, f, count); n.Sign() != 0 {
 		t.Errorf("norm of nothing is %v", n)
 	}
-	tiny, _ := gradientNorm([]u128{{0, 4}}, []int16{-140}, 24, 1).Float64()
+	tiny, _ := gradientNorm([]u128{{Lo: 4}}, []int16{-140}, 24, 1).Float64()
 	if want := math.Ldexp(2, -164); tiny != want {
 		t.Errorf("norm %v, want %v", tiny, want)
 	}
