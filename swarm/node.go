@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"shoal/internal/patience"
-	"shoal/internal/sysinfo"
 	"shoal/internal/place"
+	"shoal/internal/sysinfo"
 	"shoal/swarm/codec"
 	"shoal/swarm/member"
 	"shoal/swarm/wire"
