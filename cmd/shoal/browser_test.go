@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -403,34 +402,16 @@ func TestPage(t *testing.T) {
 	up.line(t, "step ")
 	startProgram(t, "join", watch).refused(t, "for watching only")
 	startProgram(t, "join", url+"#aaaa-bbbb-cccc-dddd").refused(t, "doesn't know this code")
-	get := func(path, authorization string) (int, []byte) {
-		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), "GET", url+path, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Header.Set("Authorization", authorization)
-		answer, err := http.DefaultClient.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return answer.StatusCode, text
-	}
-	if code, text := get("", ""); code != http.StatusOK || !strings.HasPrefix(string(text), "<!doctype html>") {
+	if code, text := askPage(t, url, ""); code != http.StatusOK || !strings.HasPrefix(text, "<!doctype html>") {
 		t.Errorf("the page: %d, %.100s", code, text)
 	}
-	if code, text := get("run.json", page.Authorization("another secret")); code != http.StatusUnauthorized ||
-		strings.Contains(string(text), l.Run) {
+	code, text := askPage(t, url+"run.json", page.Authorization("another secret"))
+	if code != http.StatusUnauthorized || strings.Contains(text, l.Run) {
 		t.Errorf("run.json with a wrong secret: %d, %.100s", code, text)
 	}
 	var about shoal.About
-	code, text := get("run.json", page.Authorization(l.Secret))
-	if err := json.Unmarshal(text, &about); err != nil || code != http.StatusOK {
+	code, text = askPage(t, url+"run.json", page.Authorization(l.Secret))
+	if err := json.Unmarshal([]byte(text), &about); err != nil || code != http.StatusOK {
 		t.Fatalf("run.json: %d, %v, %.100s", code, err, text)
 	}
 	if r := about.Run; r.ID != l.Run || r.Steps != 1_000_000 || r.Parameters == 0 || r.Data != "digits" ||

@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -41,13 +43,13 @@ func upOnIslands(t *testing.T, volunteers string) (member peer.Link, pageURL, in
 	return member, pageURL, invitation
 }
 
-func askPage(t *testing.T, pageURL, secret string) (code int, body string) {
+func askPage(t *testing.T, url, authorization string) (code int, body string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), "GET", pageURL+"run.json", nil)
+	r, err := http.NewRequestWithContext(t.Context(), "GET", url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Authorization", page.Authorization(secret))
+	r.Header.Set("Authorization", authorization)
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +73,7 @@ func TestPageGivesVolunteersOnlyTheirLink(t *testing.T) {
 	}
 	for _, asker := range []peer.Link{member, volunteer, watcher} {
 		for _, secret := range []string{asker.Secret, asker.Code()} {
-			code, body := askPage(t, pageURL, secret)
+			code, body := askPage(t, pageURL+"run.json", page.Authorization(secret))
 			var about shoal.About
 			if err := json.Unmarshal([]byte(body), &about); err != nil || code != http.StatusOK {
 				t.Fatalf("a %v gets %d, %s (%v)", asker.Role, code, body, err)
@@ -96,7 +98,8 @@ func TestNoInvitationWithoutVolunteers(t *testing.T) {
 	if strings.Contains(invitation, "volunteer") {
 		t.Errorf("the run takes no volunteers, but says\n%s", invitation)
 	}
-	if code, body := askPage(t, pageURL, member.For(peer.Volunteer).Code()); code != http.StatusUnauthorized {
+	guest := page.Authorization(member.For(peer.Volunteer).Code())
+	if code, body := askPage(t, pageURL+"run.json", guest); code != http.StatusUnauthorized {
 		t.Errorf("a volunteer gets %d, %s", code, body)
 	}
 }

@@ -96,10 +96,7 @@ func DataOf(dir string) *data.Identity { return OwnerOf(dir).Data }
 
 // FirstID returns the id of the first start of the run that dir belongs to, or "" if it isn't known.
 func FirstID(dir string) string {
-	var owner Run
-	if text, err := readSmall(filepath.Join(dir, runFile)); err != nil || json.Unmarshal(text, &owner) != nil {
-		return ""
-	}
+	owner := OwnerOf(dir)
 	return cmp.Or(owner.FirstID, owner.ID)
 }
 

@@ -89,10 +89,13 @@ export function whoIsOut(islands) {
 
 /** Explains a round, and how the run checks its volunteers. */
 export function rules({ inner, volunteers }) {
+  const named = {
+    none: '',
+    twice: 'Volunteers’ islands are computed twice.',
+    unchecked: 'Volunteers’ results are not checked.',
+  };
   const checks =
-    { none: '', twice: 'Volunteers’ islands are computed twice.', unchecked: 'Volunteers’ results are not checked.' }[
-      volunteers
-    ] ?? `${Number((100 * volunteers).toPrecision(3))}% of volunteers’ islands are computed twice.`;
+    named[volunteers] ?? `${Number((100 * volunteers).toPrecision(3))}% of volunteers’ islands are computed twice.`;
   return `An island is ${plural(inner, 'step')} on a slice of the data.\n${checks}`.trim();
 }
 
