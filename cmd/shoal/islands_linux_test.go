@@ -104,6 +104,15 @@ func TestIslandsOnLinksBytes(t *testing.T) {
 	}
 }
 
+// The other tests compare the plans for their own runs.
+func TestIslandsOnLinksAlone(t *testing.T) {
+	for _, islands := range []int{4, 8} {
+		run := withIslands(shakespeare(t), islands, 30, 120)
+		run.Data.Eval, run.Train.Microbatch = 0, 4
+		checkPlan(t, run, upAlone(t, run, "--cores", "1"), nil)
+	}
+}
+
 // team is a daemon on machine 0 of a network, and the devices that join it from machine 1.
 type team struct {
 	lan        *lan
@@ -235,5 +244,26 @@ func TestIslandsOnLinksMemory(t *testing.T) {
 	t.Logf("peak memory: %.0f MiB with 2 islands, %.0f with 8, %.0f with 8 and four times the batch", two, eight, larger)
 	if eight > 1.05*two {
 		t.Error("want at most 5% more with 8 islands")
+	}
+}
+
+// A daemon whose line would make the run slower than one peer becomes a worker, unless it is to keep the model.
+func TestSlowLineOnlyComputes(t *testing.T) {
+	skipShort(t)
+	run := islandRun(1_000_000)
+	run.Model.Dim, run.Model.Depth, run.Model.Heads, run.Train.Inner = 128, 4, 4, 2
+	for _, flag := range variants("", "--out="+filepath.Join(t.TempDir(), "model")) {
+		l := newLAN(t, 2)
+		l.limit("2mbit", 1)
+		up := l.start(0, "up", writeRun(t, run), "--peers", "2", "--cores", "1", "--page", "none", "--out", "none")
+		slow := l.start(1, strings.Fields("join --cores 1 "+up.line(t, "shoal:")+" "+flag)...)
+		if flag != "" {
+			slow.says(t, "it stays a site")
+			continue
+		}
+		slow.says(t, "from now on it only computes")
+		up.says(t, "its line is too slow")
+		slow.says(t, "computing islands for peer")
+		slow.line(t, "step ")
 	}
 }

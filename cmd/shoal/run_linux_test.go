@@ -147,6 +147,14 @@ func TestRunAfterAnotherJob(t *testing.T) {
 	j.rank(0, "--job", "b", "--checkpoint", dir+"/b").says(t, "will be replaced")
 }
 
+// Islands need no particular peer, so the job trains without one that never comes.
+func TestRunOnIslandsStopsWaiting(t *testing.T) {
+	parallel(t)
+	first := newJob(t, 2, islandRun(20), "--wait", "1s").rank(0)
+	first.says(t, "only 1 of 2 peers have come")
+	ends(t, upAlone(t, islandRun(20)).StateHash, first)
+}
+
 func TestRunRefuses(t *testing.T) {
 	parallel(t)
 	j := newJob(t, 2, smallRun(6))

@@ -99,6 +99,8 @@ func (b *board) helps(d *seat, e *entry, at []*seat, ends time.Duration) bool {
 		return false // two friends who held both copies could lie without any risk
 	case b.checking(d, e) > 0 && !b.hasChecker(d):
 		return false
+	case b.hasBetterChecker(d, e, at, ends):
+		return false
 	case b.duration(d) == unknown || e.contested:
 		return len(at) < 2
 	}
@@ -109,6 +111,21 @@ func (b *board) helps(d *seat, e *entry, at []*seat, ends time.Duration) bool {
 func (b *board) hasChecker(d *seat) bool {
 	for _, other := range b.devices {
 		if other != d && other.Role != AsSite && !b.onTrial(other) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasBetterChecker reports whether d is of the same kind as the volunteer that it would check, while a worker of
+// another kind is idle. Devices of one kind may share a fault.
+func (b *board) hasBetterChecker(d *seat, e *entry, at []*seat, ends time.Duration) bool {
+	if d.trusted() || len(e.claims) != 1 || e.claims[0].By.Kind != d.Kind {
+		return false
+	}
+	for _, other := range b.devices {
+		idle := other.task.Serial == 0 && other.Start == b.start
+		if idle && other.Kind != d.Kind && !other.trusted() && b.mayCompute(other, e) && b.helps(other, e, at, ends) {
 			return true
 		}
 	}
@@ -130,11 +147,9 @@ func (b *board) duration(d *seat) time.Duration {
 	if d.Pace <= 0 || d.idle >= staleAfter {
 		return unknown
 	}
-	return min(d.Pace, unknown/maxInner) * time.Duration(b.steps)
+	steps := time.Duration(b.steps)
+	return min(d.Pace, (unknown-1)/steps) * steps
 }
-
-// maxInner is above any run's number of inner steps.
-const maxInner = 1 << 14
 
 // checking estimates how long the check of d's result would take. It ignores the draw: if a volunteer got only islands
 // that aren't drawn, it would never be checked.

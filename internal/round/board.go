@@ -29,6 +29,10 @@ type board struct {
 	logged    []Device          // from the last Commit
 	convicted map[string]Device // devices that are out, but not yet in the log
 	proven    map[string]bool   // volunteers that have passed their trial; false after a doubtful result
+
+	watched    Hash     // the start at which the lines were last judged
+	slow       SlowLine // what was found then
+	slowRounds int      // how often in a row
 }
 
 // seat is what the board knows about a device.
@@ -121,6 +125,9 @@ func (b *board) plan(sites []string, now time.Time) plan {
 		}
 	}
 	b.observe(sites, now)
+	if b.watchLines(sites); b.slowRounds >= lineRounds && b.slow.Peer != "" {
+		p.Slow = new(b.slow)
+	}
 	for _, e := range b.entries {
 		b.judge(e, now)
 		e.holder = holders[e.hash]

@@ -141,3 +141,20 @@ func TestShareThatIsChecked(t *testing.T) {
 		t.Errorf("%d of 3200 islands are checked", drawn)
 	}
 }
+
+func TestCheckerIsOfAnotherKind(t *testing.T) {
+	for _, c := range []struct{ second, want string }{{"daemon", "v3"}, {"browser", "v2"}} {
+		b := newTable(1, 1)
+		for peer, kind := range map[string]string{"v1": "browser", "v2": "browser", "v3": c.second} {
+			id := identity{peer, kind, AsVolunteer}
+			b.report.Devices = append(b.report.Devices, presence{id, activity{Start: b.start, Pace: stepTime}})
+			if b.proven[peer] = true; peer == "v1" {
+				b.report.Claims = []claim{{Hash: right, By: id}}
+			}
+		}
+		b.step()
+		if _, ok := b.last.Tasks[c.want]; !ok || len(b.last.Tasks) != 1 {
+			t.Errorf("with a %s: the tasks are %v, want one for %s", c.second, b.last.Tasks, c.want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/island"
@@ -22,6 +23,8 @@ type progress struct {
 	update  [][]byte // made from chosen; nil for a piece that isn't here yet
 	next    *island.Start
 	ending  *ending
+	done    time.Time
+	waited  map[string]time.Duration // see report
 }
 
 // keep stores a result, unless a whole one with its hash is here already.
@@ -55,6 +58,7 @@ func (p *progress) follow(choices []choice, pieces int) {
 	}
 	if len(chosen) == len(choices) && !slices.Equal(chosen, p.chosen) {
 		p.chosen, p.credits, p.update, p.next, p.ending = chosen, creditsFor(choices), make([][]byte, pieces), nil, nil
+		p.done, p.waited = time.Now(), map[string]time.Duration{}
 	}
 }
 
@@ -180,6 +184,7 @@ func (s *Site) fetchPieces(c *stream, start *island.Start, q *piecesRequest) (er
 		})
 	}
 	for _, i := range q.Pieces {
+		began := time.Now()
 		piece, err := c.read(run.UpdateSize(i))
 		switch {
 		case err != nil:
@@ -193,6 +198,9 @@ func (s *Site) fetchPieces(c *stream, start *island.Start, q *piecesRequest) (er
 		}
 		s.cfg.Node.Untimed()
 		s.update(func() {
+			if s.round.chosen != nil {
+				s.round.waited[c.other] += min(time.Since(began), time.Since(s.round.done))
+			}
 			if res != nil {
 				res.Pieces[i] = piece
 			} else if slices.Equal(s.round.chosen, q.Chosen) {

@@ -250,7 +250,7 @@ func TestWhoComesBackFetchesOnlyTheUpdates(t *testing.T) {
 	simulate(t, setup{seed: 1, islands: 2, rounds: 8}, func(m *sim) {
 		m.add(AsSite)
 		p := m.add(AsWorker, slower(1000)).peer
-		asker := &Peer{Rules: p.Rules, Transport: link{m.net.Host("asker")}, RunID: p.RunID, Secret: p.Secret,
+		asker := &Peer{Rules: p.Rules, Transport: link{m.net.Host("asker"), m.actors[0]}, RunID: p.RunID, Secret: p.Secret,
 			Offer: p.Offer, Heard: p.Heard}
 		m.untilRound(7)
 		for behind := 1; behind <= keptUpdates+1; behind++ {

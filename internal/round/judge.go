@@ -241,6 +241,7 @@ func merge(records, news []Device) []Device {
 		}
 		r := &records[i]
 		r.Islands, r.Disputes, r.Out = r.Islands+d.Islands, r.Disputes+d.Disputes, cmp.Or(r.Out, d.Out)
+		r.Role = d.Role // a site may have become a worker
 	}
 	for len(records) > maxDevices {
 		least := slices.MinFunc(records, func(a, b Device) int { return a.Islands - b.Islands })

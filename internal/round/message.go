@@ -113,6 +113,9 @@ type report struct {
 	Claims  []claim
 	Holds   []Hash // the results that it has whole
 	Call    uint64 // the fence of an attempt that it wants to end at once
+
+	// Waited is, by site, how long pieces from there were still travelling once the last round's islands were done.
+	Waited map[string]time.Duration
 }
 
 type presence struct {
@@ -130,6 +133,7 @@ type plan struct {
 	Out     []Device   // devices that are out, but not yet in the log
 	Stop    string     // why the run can't go on
 	Call    uint64     // see report
+	Slow    *SlowLine  `cbor:",omitempty"`
 }
 
 // choice is the result that counts for an island.

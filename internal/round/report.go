@@ -76,7 +76,7 @@ func (s *Site) post() {
 }
 
 func (s *Site) report() report {
-	r := report{Start: s.start.Hash, Claims: s.round.claims, Call: s.call,
+	r := report{Start: s.start.Hash, Claims: s.round.claims, Call: s.call, Waited: s.waited,
 		Devices: []presence{{s.self, s.device.activity}}}
 	for _, peer := range slices.Sorted(maps.Keys(s.guests)) {
 		r.Devices = append(r.Devices, s.guests[peer].presence)
@@ -98,6 +98,9 @@ func (s *Site) follow(p plan) {
 	if len(p.Present) != len(s.plan.Present) || p.Waiting != s.plan.Waiting {
 		s.cfg.OnDevices(len(p.Present), p.Waiting)
 	}
+	if p.Slow != nil && p.Slow.Peer == s.self.Peer && s.hasRoundsLeft() {
+		s.cfg.OnSlowLine(*p.Slow)
+	}
 	s.plan = p
 	for peer, g := range s.guests {
 		if t, ok := p.Tasks[peer]; ok {
@@ -108,6 +111,9 @@ func (s *Site) follow(p plan) {
 		s.round.follow(p.Islands, s.Rules.Pieces())
 	}
 }
+
+// hasRoundsLeft reports whether another round follows this one.
+func (s *Site) hasRoundsLeft() bool { return s.Rules.End(s.start.Position.Step) < s.Rules.Hyper.Steps }
 
 // orderFor returns a device's part of the plan.
 func (s *Site) orderFor(peer string) order {
@@ -148,7 +154,7 @@ func (s *Site) ownOrder() order {
 
 // tick calls for a Commit whenever something needs the log before the round ends.
 func (s *Site) tick(ctx context.Context) error {
-	for wait(ctx, tickEvery) {
+	for began := time.Now(); wait(ctx, tickEvery); {
 		log := s.cfg.Node.Status()
 		s.update(func() {
 			if s.view == nil {
@@ -158,6 +164,9 @@ func (s *Site) tick(ctx context.Context) error {
 			joining := s.newcomers || len(log.Members) > len(s.view.Members)
 			if news || joining || s.leaving || s.cfg.Pause.Err() != nil {
 				s.call = s.fence
+			}
+			if s.cfg.WantFor > 0 && time.Since(began) > s.cfg.WantFor {
+				s.board.want = 0
 			}
 			s.board.sturdy = 0
 			if log.Promise >= (member.VotersFor(len(log.Members))-1)/2 && !joining {

@@ -63,6 +63,8 @@ var edits = []edit{
 	{"48 it can't choose them", "TestVolunteerHasNoOtherRights", "host.go", "(g.Who.trusted() || t == g.given) && ", ""},
 	{"48 friends don't hold both copies", "TestFriendsNeverHoldBothCopies", "assign.go",
 		"volunteers > 0 &&", "volunteers < 0 &&"},
+	{"48 the checker is of another kind", "TestCheckerIsOfAnotherKind", "assign.go",
+		"other.Kind != d.Kind &&", "false &&"},
 	{"49 one device convicts nobody", "TestVerdicts", "verdict.go",
 		"c.Hash != e.hash && len(witnesses) >= 2", "c.Hash != e.hash && len(witnesses) >= 1"},
 	{"49 members who differ need a third", "TestMembersDisagree", "verdict.go",
@@ -71,6 +73,9 @@ var edits = []edit{
 		"disputePatience*fastest+stallGrace", "fastest+never"},
 	{"50 a new identity takes a trial", "TestNewIdentityRepeatsASettledIsland", "verdict.go",
 		"&& !b.proven[d.Peer] }", "&& false }"},
+	{"51 a slow line is found", "TestSlowLineIsFound", "line.go", "return max(down, up)", "return down"},
+	{"51 only if it costs more than it saves", "TestSlowLineIsFound", "line.go", "without-with+with/4+lineMargin", "0"},
+	{"51 and not by accident", "TestOneSlowRoundIsForgiven", "board.go", "b.slowRounds >= lineRounds && ", ""},
 }
 
 // apply returns the edited file.

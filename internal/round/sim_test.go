@@ -69,6 +69,7 @@ type actor struct {
 	host *memnet.Host
 	peer *Peer
 	stop context.CancelFunc
+	line chan struct{} // held while it sends a piece
 
 	pause    context.Context
 	pauseNow context.CancelFunc
@@ -78,11 +79,13 @@ type actor struct {
 	tamper func(step int, res *island.Result) *island.Result
 	via    *actor        // the site that a worker prefers
 	dawdle time.Duration // between a newcomer's fetch and its request to join
+	upload time.Duration // that its line takes to send a whole result
 
 	// Guarded by the sim's lock.
 	slow         float64
 	frozen, dead bool
 	lied         bool
+	slowLine     SlowLine
 	step         int // of the island that it began last
 	computed     int // islands
 	node         *swarm.Node
@@ -155,14 +158,14 @@ func (m *sim) finish(except ...*actor) {
 
 // add starts a device. The first must be a site, and starts the run.
 func (m *sim) add(role Role, prepare ...func(*actor)) *actor {
-	a := &actor{sim: m, role: role, slow: 1}
+	a := &actor{sim: m, role: role, slow: 1, line: make(chan struct{}, 1)}
 	m.update(func() {
 		a.name = fmt.Sprintf("%.4s%d", role, len(m.actors))
 		m.actors = append(m.actors, a)
 	})
 	a.host = m.net.Host(a.name)
 	a.pause, a.pauseNow = context.WithCancel(context.Background())
-	a.peer = &Peer{Rules: m.rules, Transport: link{a.host}, RunID: "run", Secret: "member", Seeded: m.seed%2 == 0,
+	a.peer = &Peer{Rules: m.rules, Transport: link{a.host, a}, RunID: "run", Secret: "member", Seeded: m.seed%2 == 0,
 		Offer: swarm.Offer{Kind: "daemon", Weight: 1, Fingerprint: "kernels", ModelHash: "model"},
 		Heard: func(string) {}, Log: slog.New(slog.DiscardHandler)}
 	if role == AsVolunteer {
@@ -296,6 +299,12 @@ func (a *actor) member(ctx context.Context, cfg swarm.Config, start *island.Star
 	c := SiteConfig{Computer: a.computer(ctx), Node: node, Start: start, Checked: m.checked, Pause: a.pause,
 		OnEntry: m.checkEntry, OnDevices: func(int, bool) {}, OnEvaluate: func(context.Context) {},
 		Finish: func(*island.Start, bool) ([]byte, error) { return nil, nil }, Status: func() []byte { return nil }}
+	c.OnSlowLine = func(l SlowLine) {
+		m.all.start(func(context.Context) error { // the site's lock is held
+			m.update(func() { a.slowLine = l })
+			return nil
+		})
+	}
 	if m.volunteers {
 		c.GuestSecret = "guest"
 	}
@@ -342,7 +351,10 @@ func (a *actor) freeze(d time.Duration) {
 }
 
 // link adapts a memnet host, and delays every write a little.
-type link struct{ *memnet.Host }
+type link struct {
+	*memnet.Host
+	of *actor
+}
 
 func (l link) Open(ctx context.Context, peer string, addrs []string, protocol string) (net.Conn, error) {
 	c, err := l.Host.Open(ctx, peer, addrs, protocol)
@@ -352,7 +364,7 @@ func (l link) Open(ctx context.Context, peer string, addrs []string, protocol st
 	if err != nil || protocol != Protocol {
 		return c, err
 	}
-	return delayed{c}, nil
+	return delayed{c, l.of}, nil
 }
 
 func (l link) Handle(protocol string, f func(string, net.Conn)) {
@@ -360,14 +372,33 @@ func (l link) Handle(protocol string, f func(string, net.Conn)) {
 		l.Host.Handle(protocol, f)
 		return
 	}
-	l.Host.Handle(protocol, func(peer string, c net.Conn) { f(peer, delayed{c}) })
+	l.Host.Handle(protocol, func(peer string, c net.Conn) { f(peer, delayed{c, l.of}) })
 }
 
-type delayed struct{ net.Conn }
+type delayed struct {
+	net.Conn
+	from *actor
+}
 
 func (d delayed) Write(b []byte) (int, error) {
+	if takes := d.onTheLine(len(b) - 4); takes > 0 {
+		d.from.line <- struct{}{}
+		<-time.After(takes)
+		<-d.from.line
+	}
 	<-time.After(rand.N(latency))
 	return d.Conn.Write(b)
+}
+
+// onTheLine returns how long a frame takes. Only pieces count, because a real model's dwarf all other messages.
+func (d delayed) onTheLine(bytes int) time.Duration {
+	rules := d.from.sim.rules
+	for i := range rules.Pieces() {
+		if whole, _ := rules.Sizes(); bytes == rules.ResultSize(i) || bytes == rules.UpdateSize(i) {
+			return d.from.upload * time.Duration(bytes) / time.Duration(whole)
+		}
+	}
+	return 0
 }
 
 // once returns a hook that calls f the first time that a device reaches a phase in or after the given step.

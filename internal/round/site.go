@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/island"
@@ -18,9 +19,10 @@ type SiteConfig struct {
 	Node  *swarm.Node
 	Start *island.Start // a newcomer's may be from an earlier round
 
-	GuestSecret string  // the secret of the volunteers' link; empty if the run takes none
-	Checked     float64 // the share of their islands that is computed again
-	Want        int     // devices that must be there before the first island begins
+	GuestSecret string        // the secret of the volunteers' link; empty if the run takes none
+	Checked     float64       // the share of their islands that is computed again
+	Want        int           // devices that must be there before the first island begins
+	WantFor     time.Duration // how long to wait for them; 0 means without a limit
 
 	Pause context.Context // cancelling it pauses the run
 
@@ -29,6 +31,8 @@ type SiteConfig struct {
 	// OnDevices is called from any goroutine when the number of devices changes, or the run stops waiting for more. It
 	// must not call the Site.
 	OnDevices func(have int, waiting bool)
+	// OnSlowLine is called like OnDevices, and again and again, while the run would be faster with this site as a worker.
+	OnSlowLine func(SlowLine)
 	// OnEvaluate is called before this site evaluates. ctx ends with the attempt.
 	OnEvaluate func(ctx context.Context)
 	// Finish is called in the last attempt, and again if that is repeated. It returns this site's row of the report.
@@ -57,7 +61,8 @@ type Site struct {
 	recent    []pastStart // the last starts, oldest first
 	fetched   bool        // somebody has fetched a start, so it is worth keeping them
 	round     progress
-	first     task // see firstTask
+	first     task                     // see firstTask
+	waited    map[string]time.Duration // in the last round; see report
 
 	board  *board
 	posted plan // by this site's own board
@@ -171,7 +176,7 @@ func (s *Site) adopt(next *island.Start) {
 	if follows {
 		s.recent = append(slices.Clone(s.recent[max(0, len(s.recent)+1-keptUpdates):]), pastOf(next, s.start.Hash))
 	}
-	s.start, s.round = next, progress{}
+	s.start, s.waited, s.round = next, s.round.waited, progress{}
 	s.follow(s.plan) // it may have come first
 }
 

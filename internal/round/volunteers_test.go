@@ -104,7 +104,7 @@ func TestOutUntilReadmitted(t *testing.T) {
 		wrong := m.add(AsVolunteer, slower(0.25), lyingFrom(inner, "a flipped bit"))
 		m.errorOf(wrong)
 		m.untilRound(3)
-		wrong.peer.Transport = link{m.net.Host(wrong.name)}
+		wrong.peer.Transport = link{m.net.Host(wrong.name), wrong}
 		fetch := func() error {
 			_, err := wrong.peer.Fetch(m.t.Context(), swarm.Contact{Peer: sites[1].name}, nil, func(int64, int64) {})
 			return err
@@ -160,7 +160,7 @@ func TestVolunteerHasNoOtherRights(t *testing.T) {
 	simulate(t, setup{islands: 8, rounds: 2, volunteers: true, checked: 1}, func(m *sim) {
 		site := m.add(AsSite)
 		m.wait(2*islandTime + stepTime)
-		p := &Peer{Rules: m.rules, Transport: link{m.net.Host("stranger")}, RunID: "run", Secret: "guest",
+		p := &Peer{Rules: m.rules, Transport: link{m.net.Host("stranger"), m.actors[0]}, RunID: "run", Secret: "guest",
 			Offer: site.peer.Offer, Heard: site.peer.Heard}
 		to := swarm.Contact{Peer: site.name}
 		refused := func(what string, err error) {

@@ -1,6 +1,7 @@
 package round
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ const (
 // WorkerConfig configures Peer.Work. All its functions must be set, and they may be called from several goroutines.
 type WorkerConfig struct {
 	Computer
+	Start *island.Start // from its time as a site; may be nil
 	// Sites returns the sites to attach to, in order of preference.
 	Sites func() []swarm.Contact
 
@@ -140,6 +142,7 @@ func (w *worker) attached(ctx context.Context) (site swarm.Contact, err error) {
 
 // refresh fetches the current start. It tries until it has one.
 func (w *worker) refresh(ctx context.Context, have *island.Start) (*island.Start, error) {
+	have, w.cfg.Start = cmp.Or(have, w.cfg.Start), nil
 	for {
 		site, err := w.attached(ctx)
 		if err != nil {

@@ -97,10 +97,15 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 		return nil, context.Cause(ctx)
 	}
 	if s.computesOnly() {
+		s.startLive()
 		return s.work(ctx)
 	}
 	for {
 		rep, err := s.participate(ctx, start)
+		if errors.Is(err, errSlowLine) {
+			s.forgetLog()
+			return s.work(ctx)
+		}
 		var stopped *swarm.StoppedError
 		if !errors.As(err, &stopped) || !stopped.Gone || ctx.Err() != nil {
 			return rep, err

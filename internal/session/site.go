@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,9 +44,15 @@ func (s *session) beSite(ctx context.Context, first swarm.Entry) (rep *report.Re
 	if err := k.loadHistory(ctx, first); err != nil {
 		return nil, err
 	}
+	ctx, leave := context.WithCancelCause(ctx)
+	defer leave(nil)
 	cfg := k.config()
+	cfg.OnSlowLine = s.onSlowLine(leave)
 	if k.at = cfg.Engine.At; first.Payload == nil {
 		cfg.Want = s.cfg.Peers
+	}
+	if c := s.cfg.Cluster; c != nil { // nobody is watching, and islands can do without a peer
+		cfg.WantFor = cmp.Or(c.Wait, defaultWait)
 	}
 	own := s.roundPeer().NewSite(cfg)
 	s.rounds.site.Store(own)
@@ -123,7 +130,11 @@ func (k *site) onDevices(have int, waiting bool) {
 	if k.began.Load() != nil {
 		return
 	}
-	if s.cfg.OnWait != nil && !s.cfg.Joins() && (have < s.cfg.Peers || !waiting) { // the log may need a moment longer
+	switch missing := have < s.cfg.Peers; {
+	case s.cfg.Joins():
+	case missing && !waiting:
+		s.notice("only %d of %d peers have come: starting without the others, who may still join", have, s.cfg.Peers)
+	case s.cfg.OnWait != nil && missing == waiting: // with all of them there, the log may need a moment longer
 		s.cfg.OnWait(have, s.cfg.Peers)
 	}
 	if !waiting {

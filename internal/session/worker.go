@@ -19,7 +19,6 @@ import (
 // work computes islands for the run's sites until the run ends. A worker is no member of the log, so it has nothing to
 // hand over when ctx is cancelled.
 func (s *session) work(ctx context.Context) (*report.Report, error) {
-	s.startLive()
 	if f := s.task.Fetched; f != nil {
 		f.Persist(s.onDataMissing)
 	}
@@ -45,7 +44,9 @@ func (s *session) workerConfig(ctx context.Context) round.WorkerConfig {
 	var site atomic.Pointer[swarm.Contact]
 	var view uint64
 	rests := s.newRestWatch()
-	return round.WorkerConfig{Computer: s.computer(), OnFetch: s.fetchProgress(),
+	start := r.start
+	r.start = nil // or its memory would never be freed
+	return round.WorkerConfig{Computer: s.computer(), Start: start, OnFetch: s.fetchProgress(),
 		Sites: func() []swarm.Contact {
 			isFirst := func(c swarm.Contact) bool { return c.Peer == first.Peer }
 			others := slices.DeleteFunc(slices.Clone(s.chunks.members()), isFirst)
