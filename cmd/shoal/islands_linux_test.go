@@ -56,10 +56,10 @@ func checkPlan(t *testing.T, run *shoal.RunFile, r *shoal.Report, front []string
 	}
 	_, received := r.Measured()
 	step := laterSteps(r)
-	late, more := step/plan.StepSeconds-1, received/float64(max(1, plan.StepTraffic))-1
+	late, more := step/plan.StepSeconds-1, max(1, received)/float64(max(1, plan.StepTraffic))-1
 	t.Logf("plan: %.3f s a step, measured %+.0f%%; %d bytes a step, measured %+.1f%%",
 		plan.StepSeconds, 100*late, plan.StepTraffic, 100*more)
-	if math.Abs(late) > 0.25 || plan.StepTraffic > 0 && math.Abs(more) > 0.05 {
+	if math.Abs(late) > 0.25 || math.Abs(more) > 0.05 {
 		t.Error("want the time within 25% of the plan, and the bytes within 5%")
 	}
 }
