@@ -162,7 +162,7 @@ func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
 		switch {
 		case s.node.Deserted() && others:
 			s.notice("left the run, and so have all other peers: the run is over")
-		case others:
+		case others && !errors.Is(why, errSlowLine): // that peer stays, as a worker
 			s.notice("left the run after %.1f s; the others continue", time.Since(start).Seconds())
 			s.tellHeir()
 		}
