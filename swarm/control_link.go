@@ -195,8 +195,12 @@ func (l *controlLink) attach(conn net.Conn) {
 // awaitClose waits up to l.linger for the other side to close the stream.
 func (l *controlLink) awaitClose(broken chan struct{}) {
 	l.mu.Lock()
-	timer := time.NewTimer(l.linger)
+	linger := l.linger
 	l.mu.Unlock()
+	if linger == 0 { // in tests with virtual time, timers that are due at once can crash Go's race detector
+		return
+	}
+	timer := time.NewTimer(linger)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
