@@ -58,7 +58,7 @@ func dist(t *testing.T) string {
 	return b.dir
 }
 
-// holdingRun returns a small run in which tabs hold shards and compute, however slow they are.
+// holdingRun returns a small run in which all peers hold shards, however slow they are.
 func holdingRun(steps int) *shoal.RunFile {
 	r := smallRun(steps)
 	r.Mesh.Standby = "never"

@@ -169,7 +169,7 @@ func (p *program) says(t *testing.T, text string) string {
 
 func (p *program) find(t *testing.T, what string, fits func(line string) bool) string {
 	t.Helper()
-	timeout := time.After(patient)
+	timeout, last := time.After(patient), ""
 	for {
 		select {
 		case line, ok := <-p.stdout:
@@ -177,11 +177,11 @@ func (p *program) find(t *testing.T, what string, fits func(line string) bool) s
 				<-p.exited
 				t.Fatalf("it ended without a line that %s; stderr: %s", what, p.stderr)
 			}
-			if fits(line) {
+			if last = line; fits(line) {
 				return line
 			}
 		case <-timeout:
-			t.Fatalf("no line that %s; stderr: %s", what, p.stderr)
+			t.Fatalf("no line that %s; the last was %q; stderr: %s", what, last, p.stderr)
 		}
 	}
 }
