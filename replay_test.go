@@ -67,6 +67,7 @@ func TestReplayOfHonestRuns(t *testing.T) {
 type flipping struct {
 	fsdp.TimedComm
 	now *atomic.Bool
+	bit int
 }
 
 func (c flipping) Give(ctx context.Context, kind fsdp.Kind, tag uint32, parts [][]byte, count int) func() error {
@@ -74,13 +75,20 @@ func (c flipping) Give(ctx context.Context, kind fsdp.Kind, tag uint32, parts []
 	if kind == fsdp.Gradient && i >= 0 && c.now.CompareAndSwap(true, false) {
 		parts = slices.Clone(parts)
 		parts[i] = slices.Clone(parts[i])
-		parts[i][1] ^= 16
+		parts[i][c.bit/8] ^= 1 << (c.bit % 8)
 	}
 	return c.TimedComm.Give(ctx, kind, tag, parts, count)
 }
 
 func TestReplayFindsAFlippedBit(t *testing.T) {
 	skipIfShort(t)
+	t.Run("large", func(t *testing.T) { findFlippedBit(t, 22, 440) })
+	// A small error may be rounded away in the parameters, and lie in the optimizer's state for a while.
+	t.Run("small", func(t *testing.T) { findFlippedBit(t, 12, 500) })
+}
+
+// findFlippedBit flips a bit in step 437 of 1,000. The replay must see a difference by the given step.
+func findFlippedBit(t *testing.T, bit, by int) {
 	const flipped = 437
 	run, dir := tasktest.Small(), t.TempDir()
 	run.Model.Depth, run.Train.Steps, run.Mesh.Standby = 1, 1000, "never"
@@ -88,14 +96,16 @@ func TestReplayFindsAFlippedBit(t *testing.T) {
 	var now atomic.Bool
 	cfgs[0].Progress = func(p shoal.Progress) { now.CompareAndSwap(false, p.Step == flipped-1) }
 	for i := range cfgs {
-		shoal.HooksOf(&cfgs[i]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return flipping{c, &now} }
+		shoal.HooksOf(&cfgs[i]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return flipping{c, &now, bit} }
 	}
 	runTogether(t, cfgs...)
 	wrong, all := replayed(t, shoal.Config{Checkpoint: dir}, 0, 0)
-	if all != 10 || len(wrong) != 1 || wrong[0].From != 400 || wrong[0].First != 431 || wrong[0].Last < flipped {
+	if all != 10 || len(wrong) != 1 || wrong[0].From != 400 || wrong[0].Last < flipped || wrong[0].Last > by {
 		t.Fatalf("%d stretches, of which %+v are wrong", all, wrong)
 	}
-	t.Logf("%+v", wrong[0])
+	if t.Logf("%+v", wrong[0]); by == 440 && wrong[0].First != 431 {
+		t.Error("want the first difference in steps 431 to 440")
+	}
 	if wrong, all := replayed(t, shoal.Config{Checkpoint: dir}, 500, 700); len(wrong) > 0 || all != 2 {
 		t.Errorf("from step 500 to 700: %d stretches, of which %+v are wrong", all, wrong)
 	}
