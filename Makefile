@@ -125,7 +125,7 @@ check-vet check-quick check-generated check-static check-platforms check-race: e
 
 GOTEST := go test -vet=off -shuffle=on -timeout 30m
 # $(call packages,patterns) lists the packages of this module that match none of the patterns.
-packages = $$(go list ./... | grep -v -w $(1:%=-e %))
+packages = $$(go list ./... | grep -v $(1:%=-e '/%$$'))
 
 # The race detector needs a C compiler, and the fake GPU driver needs C++. clang builds the kernels for browsers and
 # GPUs, and QEMU runs those for arm64. Tests of networks need root, ip and nft. Any Go from 1.21 on downloads the
@@ -159,7 +159,8 @@ check-vet:
 
 # These tests read the whole tree, which Go's test cache doesn't track.
 check-imports:
-	$(call step,import rules and references,$(GOTEST) -count=1 -short ./internal/deptest ./internal/repotest)
+	$(call step,import rules and references,$(GOTEST) -count=1 -short ./internal/testing/deptest \
+		./internal/testing/repotest)
 
 check-quick:
 	$(call step,quick tests,go test -vet=off -short $(call packages,deptest repotest))
@@ -228,8 +229,9 @@ check-unit: wasm
 RACE := $(GOTEST) -race -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' \
 	-gcflags='shoal/kernel/cpu/internal/workers='
 # The packages in which goroutines meet.
-CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoint dataserve \
-	durable localapi memnet metrics round modeldir predict safetensors session source tab task wirebench)
+CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoint dataserve durable round \
+	modeldir predict safetensors session source task testing/memnet wirebench) \
+	$(addprefix ./cmd/shoal/internal/,localapi metrics tab)
 check-race:
 	$(call step,quick tests with the race detector,$(RACE) -short $(CONCURRENT) ./kernel/cpu/internal/workers)
 

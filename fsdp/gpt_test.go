@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/golden"
+	"shoal/internal/testing/golden"
 	"shoal/kernel"
 	"shoal/kernel/ref"
 	"shoal/model"

@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"shoal/internal/generate"
-	"shoal/internal/golden"
 	"shoal/internal/pretrained"
-	"shoal/internal/reftest"
 	"shoal/internal/safetensors"
 	"shoal/internal/task"
+	"shoal/internal/testing/golden"
+	"shoal/internal/testing/reftest"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/model"

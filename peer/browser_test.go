@@ -19,7 +19,7 @@ import (
 
 	ma "github.com/multiformats/go-multiaddr"
 
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 )
 
 // TestBrowser starts daemons and runs the tests in *_js_test.go against them: in Chromium, on a secure and an insecure

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/memnet"
+	"shoal/internal/testing/memnet"
 	"shoal/swarm/codec"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/memnet"
 	"shoal/internal/place"
+	"shoal/internal/testing/memnet"
 )
 
 // refusing adapts a memnet host for a Node by translating its ErrRefused.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/internal/memnet"
+	"shoal/internal/testing/memnet"
 	"shoal/swarm/member"
 	"shoal/swarm/wire"
 )

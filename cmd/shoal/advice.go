@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"shoal"
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 	"shoal/internal/setting"
 )
 

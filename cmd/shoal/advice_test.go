@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 	"shoal/internal/setting"
 )
 

@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/browsertest"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/buildwasm"
-	"shoal/internal/page"
+	"shoal/internal/testing/browsertest"
 	"shoal/peer"
 	"shoal/testnet"
 	"shoal/wasm/web"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 )
 
 // A classroom behind one router: 23 daemons and 8 browser peers join from one address and fill the run.

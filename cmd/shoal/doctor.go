@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/doctor"
+	"shoal/cmd/shoal/internal/doctor"
 	"shoal/internal/text"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/reftest"
 	"shoal/internal/task"
+	"shoal/internal/testing/reftest"
 	"shoal/model"
 )
 

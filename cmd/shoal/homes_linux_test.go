@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 	"shoal/peer"
 	"shoal/swarm"
 	"shoal/testnet"

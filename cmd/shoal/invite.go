@@ -11,8 +11,8 @@ import (
 	"rsc.io/qr"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/contact"
-	"shoal/internal/page"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/swarm"

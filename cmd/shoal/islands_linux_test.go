@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/testnet"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 	"shoal/report"
 	"shoal/runfile"
 	"shoal/testnet"

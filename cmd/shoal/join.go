@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/page"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/peer"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 	"shoal/testnet"
 )
 

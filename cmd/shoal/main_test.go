@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/page"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/runfile"
 )
 

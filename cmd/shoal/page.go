@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"shoal"
-	"shoal/internal/page"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/peer"
 )
 

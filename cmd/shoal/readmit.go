@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 	"shoal/swarm"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 	"shoal/internal/text"
 	"shoal/status"
 )

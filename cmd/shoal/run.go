@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/cluster"
+	"shoal/cmd/shoal/internal/cluster"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/metrics"
 	"shoal/fsdp"
-	"shoal/internal/localapi"
-	"shoal/internal/metrics"
 	"shoal/internal/version"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 )
 
 // answerTime is how long a local process may take to report its status.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/localapi"
 	"shoal/status"
 )
 

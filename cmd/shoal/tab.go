@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"shoal/internal/tab"
+	"shoal/cmd/shoal/internal/tab"
 )
 
 // tabCommand returns the hidden command that testnet uses to run a peer in a browser tab.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 	"shoal/runfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/track"
+	"shoal/cmd/shoal/internal/track"
 )
 
 // trackFlags holds the experiment tracker flags that all training commands share.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 )
 
 func TestTrackerFlags(t *testing.T) {

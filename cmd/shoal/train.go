@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/recipe"
 	"shoal/internal/durable"
-	"shoal/internal/recipe"
 	"shoal/internal/setting"
 	"shoal/internal/text"
 	"shoal/report"

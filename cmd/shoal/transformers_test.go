@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 	"shoal/runfile"
 )
 

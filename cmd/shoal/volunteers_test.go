@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"shoal"
-	"shoal/internal/page"
+	"shoal/cmd/shoal/internal/page"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/wasm/web"

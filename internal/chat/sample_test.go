@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 )
 
 // show decodes samples, with brackets around what is learned, and ^ and $ for the start and end of a turn.

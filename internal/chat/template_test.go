@@ -12,7 +12,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 )
 
 func must[T any](v T, err error) T {

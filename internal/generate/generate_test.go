@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/golden"
+	"shoal/internal/testing/golden"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/ref"

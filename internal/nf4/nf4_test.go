@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/reftest"
 	"shoal/internal/safetensors"
+	"shoal/internal/testing/reftest"
 	"shoal/kernel"
 	"shoal/kernel/ref"
 )

@@ -16,8 +16,8 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/island"
 	"shoal/internal/island/islandtest"
-	"shoal/internal/memnet"
 	"shoal/internal/place"
+	"shoal/internal/testing/memnet"
 	"shoal/swarm"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing/fstest"
 	"unicode"
 
-	"shoal/internal/reftest"
+	"shoal/internal/testing/reftest"
 )
 
 const tiny = "../../testdata/hf/tokenizer"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/browsertest"
+	"shoal/internal/testing/browsertest"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/wasm"

@@ -3,7 +3,7 @@ package gpt_test
 import (
 	"testing"
 
-	"shoal/internal/golden"
+	"shoal/internal/testing/golden"
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/model/gpt"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/golden"
+	"shoal/internal/testing/golden"
 	"shoal/model"
 	"shoal/model/llama"
 	"shoal/model/modeltest"

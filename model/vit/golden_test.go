@@ -3,7 +3,7 @@ package vit_test
 import (
 	"testing"
 
-	"shoal/internal/golden"
+	"shoal/internal/testing/golden"
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/model/vit"

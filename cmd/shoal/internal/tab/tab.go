@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/chromium"
-	"shoal/internal/page"
 )
 
 //go:embed tab.html tab.mjs

@@ -21,7 +21,7 @@ var (
 
 func readTree(t *testing.T) tree {
 	t.Helper()
-	root, files := os.DirFS("../.."), tree{}
+	root, files := os.DirFS("../../.."), tree{}
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -54,4 +54,4 @@ func readTree(t *testing.T) tree {
 func isUsersRunFile(name string) bool { return path.Dir(name) == "." && path.Ext(name) == ".yaml" }
 
 // hasExamples reports whether a file is one of these tests, which hold bad examples on purpose.
-func hasExamples(name string) bool { return path.Dir(name) == "internal/repotest" }
+func hasExamples(name string) bool { return path.Dir(name) == "internal/testing/repotest" }

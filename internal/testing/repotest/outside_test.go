@@ -14,7 +14,7 @@ func TestOutsideProgram(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds two programs")
 	}
-	checkout, err := filepath.Abs("../..")
+	checkout, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,19 +41,13 @@ var rules = []rule{
 		why:   "pretrained only reads files, and every tab links it",
 	},
 	{
-		from:   []string{"shoal/..."},
-		except: []string{"shoal/cmd/..."},
-		never:  []string{"shoal/internal/track"},
-		why:    "only the command logs to trackers, which keeps them out of the browser peer",
-	},
-	{
 		from:  []string{"shoal/internal/setting"},
 		never: []string{"shoal/..."},
 		why:   "any package must be able to import setting",
 	},
 	{
 		from:  []string{"shoal/..."},
-		never: []string{"shoal/internal/task/tasktest", "shoal/internal/island/islandtest", "shoal/internal/memnet"},
+		never: []string{"shoal/internal/task/tasktest", "shoal/internal/island/islandtest", "shoal/internal/testing/..."},
 		code:  true,
 		why:   "these are only for tests",
 	},
@@ -170,9 +164,8 @@ var rules = []rule{
 
 // notForBrowser are the packages that need not build for js/wasm. All others must.
 var notForBrowser = []string{
-	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/deptest",
-	"shoal/internal/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...", "shoal/internal/page",
-	"shoal/internal/tab", "shoal/internal/doctor",
+	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/testing/deptest",
+	"shoal/internal/testing/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...",
 }
 
 func matches(path string, patterns []string) bool {

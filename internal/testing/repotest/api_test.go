@@ -32,7 +32,7 @@ func TestAPIOfRelease1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	api := exportedAPI(t, "../..")
+	api := exportedAPI(t, "../../..")
 	for line := range strings.Lines(string(promised)) {
 		if !slices.Contains(api, line) {
 			t.Errorf("removed or changed: %s", line)

@@ -141,7 +141,7 @@ func TestConventions(t *testing.T) {
 			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
 	}
-	doc, err := os.ReadFile(filepath.Join("..", "..", "docs", "status.md"))
+	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 const (
 	protocolPage = "docs/protocol.md"
-	protocolSelf = "internal/repotest/protocol_test.go" // contains bad citations on purpose
+	protocolSelf = "internal/testing/repotest/protocol_test.go" // contains bad citations on purpose
 )
 
 var (
@@ -120,7 +120,7 @@ func protocolItems(t *testing.T, page, heading string) (items []string) {
 // protocolFiles returns the contents of all tracked files, by path from the repository's root.
 func protocolFiles(t *testing.T) map[string]string {
 	t.Helper()
-	const root = "../.."
+	const root = "../../.."
 	list, err := exec.Command("git", "-C", root, "ls-files", "-z").Output()
 	if err != nil || len(list) == 0 {
 		t.Skipf("not a git checkout: %v", err)
