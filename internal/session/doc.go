@@ -13,20 +13,20 @@
 //	find.go        finding a run, and making it discoverable
 //	join.go        starting or joining the run's log
 //	membership.go  training, rolling back and leaving
-//	engine.go      creating the engine
+//	sharded_engine.go      creating the engine
 //	progress.go    recording and announcing steps and evaluations
 //	report.go      the final report
 //
 // A run on islands (internal/round) takes the place of the engine:
 //
-//	rounds.go      what sites and workers have in common
-//	site.go        a member's part
-//	worker.go      the part of a peer that only computes, and never joins the log
+//	islands.go      what sites and workers have in common
+//	islands_site.go        a member's part
+//	islands_worker.go      the part of a peer that only computes, and never joins the log
 //
 // Adapters between the packages:
 //
-//	comm.go        swarm.Node as an fsdp.Comm
-//	judge.go       fsdp.Decider as the judge that the log's leader calls
+//	sharded_comm.go        swarm.Node as an fsdp.Comm
+//	sharded_judge.go       fsdp.Decider as the judge that the log's leader calls
 //
 // Files and data:
 //
