@@ -11,13 +11,42 @@ import (
 	"shoal/internal/setting"
 )
 
-// checkCheckpoint requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because
-// the peers that back up its shards save them. Neither does a peer that joins a run on islands: every site that has a
-// folder saves a whole checkpoint.
-func (s *session) checkCheckpoint() error {
+// checkpoints is this peer's folder of checkpoints, Config.Checkpoint.
+type checkpoints struct {
+	s       *session
+	lock    *checkpoint.Lock       // nil if there is no folder
+	resume  *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
+	missing error                  // why this peer lacks that checkpoint; it then joins after the start
+}
+
+// open claims the folder, and opens the checkpoint that this peer resumes from.
+func (k *checkpoints) open(ctx context.Context) error {
+	s := k.s
+	if err := k.check(); err != nil {
+		return err
+	}
+	if s.cfg.Checkpoint == "" {
+		if s.task.Resume != nil && s.mode.splitsCheckpoints() {
+			k.missing = errNoFolder
+		}
+		return nil
+	}
+	if err := k.claim(s.cfg.Checkpoint); err != nil {
+		return err
+	}
+	if s.cfg.Joins() {
+		return k.follow()
+	}
+	return k.lead(ctx)
+}
+
+// check requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because the peers
+// that back up its shards save them. Neither does a peer that joins, if each checkpoint is whole.
+func (k *checkpoints) check() error {
+	s := k.s
 	every, point := s.task.Run.Checkpoint.Every, s.task.Resume
 	switch {
-	case s.cfg.Checkpoint == "" && (kind != "daemon" || s.cfg.Joins() && s.rounds != nil):
+	case s.cfg.Checkpoint == "" && (kind != "daemon" || s.cfg.Joins() && !s.mode.splitsCheckpoints()):
 		return nil
 	case s.cfg.Checkpoint != "" && every == 0 && !s.cfg.Resume && point == nil:
 		s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every is 0 in the run file")
@@ -31,19 +60,10 @@ func (s *session) checkCheckpoint() error {
 	return nil
 }
 
-// openCheckpoints claims Config.Checkpoint for the peer that starts the run. With Config.Resume, it also chooses the
-// checkpoint to resume from. The other peers learn that choice from the run's description.
-func (s *session) openCheckpoints(ctx context.Context) error {
-	if err := s.checkCheckpoint(); err != nil {
-		return err
-	}
-	dir := s.cfg.Checkpoint
-	if dir == "" {
-		return nil
-	}
-	if err := s.claimCheckpoints(s.cfg.Checkpoint); err != nil {
-		return err
-	}
+// lead looks at the folder of the peer that starts the run. With Config.Resume, it chooses the checkpoint to resume
+// from. The other peers learn that choice from the run's description.
+func (k *checkpoints) lead(ctx context.Context) error {
+	s, dir := k.s, k.s.cfg.Checkpoint
 	swept, err := checkpoint.Sweep(dir)
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
@@ -67,25 +87,14 @@ func (s *session) openCheckpoints(ctx context.Context) error {
 			"%s has checkpoints of this run up to step %d: %s, or give another folder",
 			dir, entries[len(entries)-1].Step, setting.Resume))
 	}
-	return s.chooseCheckpoint(ctx, entries)
+	return k.choose(ctx, entries)
 }
 
 var errNoFolder = errors.New("this peer has no folder for checkpoints")
 
-// joinCheckpoints is the counterpart of openCheckpoints for a peer that joins.
-func (s *session) joinCheckpoints() error {
-	if err := s.checkCheckpoint(); err != nil {
-		return err
-	}
-	if s.cfg.Checkpoint == "" {
-		if s.task.Resume != nil && s.rounds == nil {
-			s.missing = errNoFolder
-		}
-		return nil
-	}
-	if err := s.claimCheckpoints(s.cfg.Checkpoint); err != nil {
-		return err
-	}
+// follow is the counterpart of lead for a peer that joins.
+func (k *checkpoints) follow() error {
+	s := k.s
 	entries, err := checkpoint.List(s.cfg.Checkpoint)
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
@@ -105,17 +114,18 @@ func (s *session) joinCheckpoints() error {
 			}
 		}
 	}
-	if point != nil && s.rounds == nil {
-		s.findCheckpoint(entries, point)
+	if point != nil && s.mode.splitsCheckpoints() {
+		k.find(entries, point)
 	}
 	return nil
 }
 
-// claimCheckpoints reserves dir for this run. No other run can use it while a process of this run is alive.
-func (s *session) claimCheckpoints(dir string) error {
+// claim reserves dir for this run. No other run can use it while a process of this run is alive.
+func (k *checkpoints) claim(dir string) error {
+	s := k.s
 	_, err := durable.MakeFolder(dir)
 	if err == nil {
-		s.lock, err = checkpoint.TryLock(dir, s.runID)
+		k.lock, err = checkpoint.TryLock(dir, s.runID)
 	}
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
@@ -139,9 +149,9 @@ func (s *session) claimCheckpoints(dir string) error {
 	return nil
 }
 
-func (s *session) closeCheckpoint() {
-	if s.checkpoint != nil {
-		s.checkpoint.Close()
+func (k *checkpoints) close() {
+	if k.resume != nil {
+		k.resume.Close()
 	}
-	s.lock.Close()
+	k.lock.Close()
 }

@@ -130,14 +130,6 @@ func (s *session) serveChunks(link peer.Link) {
 // hasFiles reports whether all of the run's files are on this machine.
 func (s *session) hasFiles() bool { return s.task.Chunks != nil && s.task.Fetched == nil }
 
-// fetchAhead prefetches the chunks that this peer will need from the given step on.
-func (s *session) fetchAhead(step int) {
-	if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
-		v := s.view.Load()
-		f.Follow(s.task.UpcomingChunks(step, max(0, v.Rank), make([]int64, len(v.Members))))
-	}
-}
-
 // fetchWhile stops all fetching when ctx ends, so that nothing waits for the chunks of a finished run. Calling stop
 // cancels this arrangement.
 func (s *session) fetchWhile(ctx context.Context) (stop func() bool) {

@@ -60,11 +60,21 @@ func (c *Cluster) link() peer.Link {
 	return peer.Link{Run: hex.EncodeToString(key[:16]), Secret: hex.EncodeToString(key[16:])}
 }
 
-// findInCluster looks for the cluster's run. If it is there, the session becomes one that joins it.
-func (s *session) findInCluster(ctx context.Context) error {
+// wait returns how long peers wait for each other.
+func (c *Cluster) wait() time.Duration { return cmp.Or(c.Wait, defaultWait) }
+
+// job is a session's part in a cluster's run. Outside a cluster it is nil, and its checks and limits don't apply.
+type job struct {
+	s        *session
+	expected *runfile.Run // the run file of a peer that joins
+}
+
+// find looks for the cluster's run. If it is there, the session becomes one that joins it.
+func (j *job) find(ctx context.Context) error {
+	s := j.s
 	c, cfg := s.cfg.Cluster, &s.cfg
 	s.link = c.link()
-	if hash, ok := s.finished(); ok {
+	if hash, ok := j.finished(); ok {
 		return fmt.Errorf("%w: this token and job belong to a run that finished with state hash %.16s; %s",
 			ErrEnded, hash, setting.NewJob)
 	}
@@ -78,9 +88,9 @@ func (s *session) findInCluster(ctx context.Context) error {
 		return err
 	}
 	s.host.Use(s.link)
-	look := s.askFirst
+	look := j.askFirst
 	if c.First {
-		look = s.awaitMembers
+		look = j.awaitMembers
 	}
 	found, err := look(ctx)
 	if err != nil {
@@ -90,10 +100,10 @@ func (s *session) findInCluster(ctx context.Context) error {
 		cfg.Resume = cfg.Checkpoint != "" // a job that was requeued continues
 		return nil
 	}
-	s.expected = cfg.RunFile
+	j.expected = cfg.RunFile
 	cfg.Link, cfg.RunFile, cfg.Resume = found.String(), nil, false
-	if cfg.From = cmp.Or(cfg.From, s.expected.Model.From); cfg.Files == "" {
-		cfg.Files = localFiles(s.expected)
+	if cfg.From = cmp.Or(cfg.From, j.expected.Model.From); cfg.Files == "" {
+		cfg.Files = localFiles(j.expected)
 	}
 	return nil
 }
@@ -112,9 +122,10 @@ func localFiles(run *runfile.Run) string {
 }
 
 // askFirst asks at the first peer's address until the run is there.
-func (s *session) askFirst(ctx context.Context) (*peer.Link, error) {
+func (j *job) askFirst(ctx context.Context) (*peer.Link, error) {
+	s := j.s
 	c := s.cfg.Cluster
-	wait := cmp.Or(c.Wait, defaultWait)
+	wait := c.wait()
 	s.notice("waiting for the run at %s ...", c.At)
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -144,7 +155,8 @@ func whyNoRun(err error) string {
 }
 
 // awaitMembers gives the members of a run that is already going the time to check in. It returns nil if none does.
-func (s *session) awaitMembers(ctx context.Context) (*peer.Link, error) {
+func (j *job) awaitMembers(ctx context.Context) (*peer.Link, error) {
+	s := j.s
 	if s.cfg.Peers == 1 {
 		return nil, nil
 	}
@@ -164,11 +176,11 @@ func (s *session) awaitMembers(ctx context.Context) (*peer.Link, error) {
 }
 
 // checkSameRun refuses to join a cluster's run that trains something other than this peer's run file.
-func (s *session) checkSameRun() error {
-	if s.expected == nil {
+func (j *job) checkSameRun() error {
+	if j == nil || j.expected == nil {
 		return nil
 	}
-	if differs := s.task.RunFileDiff(string(runfile.Marshal(*s.expected))); differs != "" {
+	if differs := j.s.task.RunFileDiff(string(runfile.Marshal(*j.expected))); differs != "" {
 		return fmt.Errorf("the run of this token and job has another run file%s; %s",
 			strings.Replace(differs, "theirs", "this peer's", 1), setting.NewJob)
 	}
@@ -177,9 +189,12 @@ func (s *session) checkSameRun() error {
 
 // checkSameJob looks at the checkpoint that a cluster's run resumes from. A job may continue another one, as after a
 // time limit. But if that one had finished, this job would train nothing and call it a success.
-func (s *session) checkSameJob() error {
-	c := s.checkpoint
-	if s.cfg.Cluster == nil || c == nil || c.Manifest.ID == s.runID {
+func (j *job) checkSameJob() error {
+	if j == nil || j.s.cfg.Joins() {
+		return nil
+	}
+	s, c := j.s, j.s.checkpoints.resume
+	if c == nil || c.Manifest.ID == s.runID {
 		return nil
 	}
 	if c.Step == s.task.Run.Train.Steps {
@@ -191,20 +206,22 @@ func (s *session) checkSameJob() error {
 }
 
 // firstView waits for the run to start. In a cluster nobody is watching, so the wait has a limit.
-func (s *session) firstView(ctx context.Context) (swarm.Entry, error) {
-	if c := s.cfg.Cluster; c != nil && !s.cfg.Joins() {
-		wait := cmp.Or(c.Wait, defaultWait)
+func (j *job) firstView(ctx context.Context, node *swarm.Node) (swarm.Entry, error) {
+	if j != nil && !j.s.cfg.Joins() {
+		c := j.s.cfg.Cluster
+		wait := c.wait()
 		var cancel func()
 		ctx, cancel = context.WithTimeoutCause(ctx, wait, fmt.Errorf("not all of the %d peers have come after %v: "+
-			"check that they can reach %s, and have the same token and job", s.cfg.Peers, wait, c.At))
+			"check that they can reach %s, and have the same token and job", j.s.cfg.Peers, wait, c.At))
 		defer cancel()
 	}
-	return s.node.View(ctx)
+	return node.View(ctx)
 }
 
 // recoverFromDeaths recovers a stuck run if all the members that are missing are known to have ended. Silent members
 // might be continuing on their own, so only a person may recover without them.
-func (s *session) recoverFromDeaths(node *swarm.Node) {
+func (j *job) recoverFromDeaths(node *swarm.Node) {
+	s := j.s
 	whileMember(node, func() {
 		if st := node.Status(); st.Stuck == "" || st.Leader != "" {
 			return
@@ -231,17 +248,17 @@ func (s *session) recoverFromDeaths(node *swarm.Node) {
 }
 
 // finishedFile returns the file that says that the cluster's run has finished.
-func (s *session) finishedFile() (string, error) {
+func (j *job) finishedFile() (string, error) {
 	cache, err := os.UserCacheDir()
-	return filepath.Join(cache, "shoal", "finished", s.link.Run), err
+	return filepath.Join(cache, "shoal", "finished", j.s.link.Run), err
 }
 
 // markFinished keeps a scheduler that restarts this peer from training the run a second time.
-func (s *session) markFinished(r *report.Report) {
-	if s.cfg.Cluster == nil {
+func (j *job) markFinished(r *report.Report) {
+	if j == nil {
 		return
 	}
-	file, err := s.finishedFile()
+	file, err := j.finishedFile()
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(file), 0o700)
 	}
@@ -249,13 +266,14 @@ func (s *session) markFinished(r *report.Report) {
 		err = durable.Write(file, []byte(r.StateHash), 0o600)
 	}
 	if err != nil {
-		s.notice("this machine can't remember that the run has finished, so a restart would train it again: %v", err)
+		j.s.notice("this machine can't remember that the run has finished, so a restart would train it again: %v", err)
 	}
 }
 
 // finished returns the state hash of the cluster's run if it has finished, on this machine or in Config.Out.
-func (s *session) finished() (hash string, ok bool) {
-	if file, err := s.finishedFile(); err == nil {
+func (j *job) finished() (hash string, ok bool) {
+	s := j.s
+	if file, err := j.finishedFile(); err == nil {
 		if text, err := os.ReadFile(file); err == nil {
 			return string(text), true
 		}

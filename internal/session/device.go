@@ -13,7 +13,8 @@ import (
 	"shoal/swarm/member"
 )
 
-// openDevice opens this peer's device. Every membership needs a new one, because a cancelled device can't be reused.
+// openDevice opens this peer's device, in place of the one before. Every membership needs a new one, because a
+// cancelled device can't be reused.
 func (s *session) openDevice() error {
 	var use device.Config
 	if s.task != nil {
@@ -27,6 +28,7 @@ func (s *session) openDevice() error {
 	if err != nil {
 		return err
 	}
+	s.opened.Close()
 	s.opened, s.device = d, d.Device
 	if s.cfg.Slow > 1 {
 		s.device = slow.Device(d.Device, s.cfg.Slow)
@@ -39,26 +41,23 @@ func (s *session) openDevice() error {
 	return nil
 }
 
-// adaptDevice reopens a joining peer's device if the run needs other settings or more GPU memory.
-func (s *session) adaptDevice() error {
-	use := s.task.DeviceConfig(member.MaxMembers)
-	fits := s.opened.Card == 0 || s.opened.Card >= use.Need
-	if use.Need = 0; use != (device.Config{}) || !fits {
-		used := s.opened
+// fitDevice gives this peer a device for its task. One that was opened before the task was known stays, unless the run
+// needs other settings or more GPU memory.
+func (s *session) fitDevice() error {
+	if s.opened == nil || !suits(s.opened, s.task.DeviceConfig(member.MaxMembers)) {
 		if err := s.openDevice(); err != nil {
 			return err
 		}
-		used.Close()
 	}
-	s.tellDevice()
+	if s.opened.Choice != "" {
+		s.say(s.opened.Choice)
+	}
 	return nil
 }
 
-// tellDevice tells the user which device was chosen, if there was a choice.
-func (s *session) tellDevice() {
-	if s.opened.Choice != "" {
-		s.notice("%s", s.opened.Choice)
-	}
+// suits reports whether a device that was opened with the default settings will do for use.
+func suits(d *device.Device, use device.Config) bool {
+	return use == device.Config{Need: use.Need} && (d.Card == 0 || d.Card >= use.Need)
 }
 
 // checkMemory returns an error if this peer's part of the model doesn't fit in the memory that it offers.

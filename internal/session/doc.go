@@ -6,27 +6,29 @@
 // The life of a session, in reading order:
 //
 //	config.go      the settings; platform.go has the defaults that differ in a browser
-//	session.go     Run: prepare, connect, then one membership after another
+//	session.go     Run: set up, then one membership after another
+//	setup.go       from the settings to a peer that is ready, whether it starts the run or joins it
 //	device.go      opening the device and checking its memory
 //	network.go     the host, its meeting point, and notices about paths
 //	cluster.go     finding or starting the run of a cluster
 //	find.go        finding a run, and making it discoverable
 //	join.go        starting or joining the run's log
-//	membership.go  training, rolling back and leaving
-//	sharded_engine.go      creating the engine
-//	progress.go    recording and announcing steps and evaluations
+//	membership.go  one membership: its views, and leaving
+//	progress.go    announcing steps and evaluations
 //	report.go      the final report
 //
-// A run on islands (internal/round) takes the place of the engine:
+// How the peers share the work is the session's mode. Only a mode's own files know which one a run uses:
 //
-//	islands.go      what sites and workers have in common
-//	islands_site.go        a member's part
-//	islands_worker.go      the part of a peer that only computes, and never joins the log
-//
-// Adapters between the packages:
-//
-//	sharded_comm.go        swarm.Node as an fsdp.Comm
-//	sharded_judge.go       fsdp.Decider as the judge that the log's leader calls
+//	mode.go            what a mode must do, and the choice of one
+//	sharded.go         all members take each step together; rolling back
+//	sharded_engine.go  creating the engine, and following it
+//	sharded_comm.go    swarm.Node as an fsdp.Comm
+//	sharded_judge.go   fsdp.Decider as the judge that the log's leader calls
+//	sharded_report.go  its part of the report
+//	islands.go         peers train separately: what sites and workers have in common
+//	islands_site.go    a member's part
+//	islands_worker.go  the part of a peer that only computes, and never joins the log
+//	islands_line.go    a site with a slow line becomes a worker
 //
 // Files and data:
 //

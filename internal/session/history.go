@@ -55,18 +55,18 @@ const (
 )
 
 // addStep adds a step. losses and hashes cover all steps so far, and are shared with the engine.
-func (h *history) addStep(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
+func (h *history) addStep(step int, samples int64, losses []float64, hashes []fsdp.StepHash) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if o.Step != len(h.Losses) || len(losses) != o.Step+1 {
+	if step != len(h.Losses) || len(losses) != step+1 {
 		return
 	}
 	h.Losses, h.StepHashes = losses, hashes
-	h.Samples += o.Samples
+	h.Samples += samples
 }
 
-// addRound adds the steps of a round, and the state hash at its end. samples is the run's total.
-func (h *history) addRound(losses []float64, end fsdp.StepHash, samples int64) {
+// addSteps adds steps that were committed together, and the state hash after them. samples is the run's total.
+func (h *history) addSteps(losses []float64, end fsdp.StepHash, samples int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Losses, h.StepHashes, h.Samples = append(h.Losses, losses...), append(h.StepHashes, end), samples
@@ -227,24 +227,47 @@ const (
 	historyPause = 200 * time.Millisecond
 )
 
-// fetchHistory fetches and stores the history up to this peer's first step and view. last is the outcome of the
-// preceding step, which the answering member may not have applied yet.
-func (s *session) fetchHistory(ctx context.Context, first position, last *fsdp.Outcome) error {
+// A standing is where a run stands when it admits a peer, as the log's last outcome says.
+type standing struct {
+	steps   int
+	samples int64
+
+	// What that outcome itself added, which the member that is asked for the history may not have applied yet.
+	loss       *float64         // of the last step; may be nil
+	evaluation *fsdp.Evaluation // may be nil
+}
+
+// joinHistory fetches the history up to this peer's first view.
+func (s *session) joinHistory(ctx context.Context, v *swarm.View, at standing) error {
+	if err := s.history.fetch(ctx, s.node, v.Number, at); err != nil {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		s.cfg.Log.Warn("the report will lack what happened before this peer joined", "err", err)
+		s.history.setUnknown(at.steps)
+	}
+	s.history.addView(v, at.steps)
+	s.history.addEvaluation(at.evaluation)
+	return nil
+}
+
+// fetch replaces the history with that of the other members, up to a view.
+func (h *history) fetch(ctx context.Context, node *swarm.Node, view uint64, at standing) error {
 	var err error
 	for range historyTries {
 		var p past
-		tell := func(ask []byte) ([]byte, error) { return s.node.History(ctx, ask) }
-		p, err = collect(tell, first)
-		if err == nil && len(p.Losses) == first.Steps-1 && last.Kind == fsdp.EntryCommit && last.Step == first.Steps-1 {
-			p.Losses = append(p.Losses, last.Loss)
+		tell := func(ask []byte) ([]byte, error) { return node.History(ctx, ask) }
+		p, err = collect(tell, position{at.steps, view})
+		if err == nil && len(p.Losses) == at.steps-1 && at.loss != nil {
+			p.Losses = append(p.Losses, *at.loss)
 		}
-		if err == nil && len(p.Losses) == first.Steps {
-			p.Samples = last.Total
-			s.history.set(p)
+		if err == nil && len(p.Losses) == at.steps {
+			p.Samples = at.samples
+			h.set(p)
 			return nil
 		}
 		if err == nil {
-			err = fmt.Errorf("got %d of %d steps", len(p.Losses), first.Steps)
+			err = fmt.Errorf("got %d of %d steps", len(p.Losses), at.steps)
 		}
 		timer := time.NewTimer(historyPause)
 		select {

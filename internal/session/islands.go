@@ -12,21 +12,23 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/dataserve"
 	"shoal/internal/island"
+	"shoal/internal/place"
 	"shoal/internal/round"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/peer"
 	"shoal/report"
-	"shoal/runfile"
 	"shoal/status"
 	"shoal/swarm"
+	"shoal/swarm/member"
 )
 
-// rounds is a peer's part in a run on islands, as a site (site.go) or as a worker (worker.go).
-type rounds struct {
+// islands is the mode in which peers train separately, in rounds (internal/round). A peer is a site (islands_site.go)
+// or a worker (islands_worker.go).
+type islands struct {
+	s     *session
 	rules *island.Run
-	trust runfile.Trust
 	start *island.Start // between two memberships
 
 	peer    atomic.Pointer[round.Peer]
@@ -36,57 +38,91 @@ type rounds struct {
 }
 
 // computesOnly reports whether this peer is a worker.
-func (s *session) computesOnly() bool {
-	return s.rounds != nil && s.cfg.Joins() && (s.cfg.ComputeOnly || kind != "daemon" || s.link.Role != peer.Member)
+func (r *islands) computesOnly() bool {
+	s := r.s
+	return s.cfg.Joins() && (s.cfg.ComputeOnly || kind != "daemon" || s.link.Role != peer.Member)
 }
 
-// prepareRounds checks that this peer can play its part, if the run trains on islands.
-func (s *session) prepareRounds() error {
-	rules := s.task.Islands()
-	if rules == nil {
-		if s.cfg.ComputeOnly {
-			return setting.Invalid("compute-only", errors.New("this run has no islands, so every peer holds a part of it"))
-		}
-		return nil
-	}
-	s.rounds = &rounds{rules: rules, trust: s.task.Run.Trust}
+func (r *islands) check() error {
+	s := r.s
 	switch {
 	case s.cfg.ComputeOnly && !s.cfg.Joins():
 		return setting.Invalid("compute-only", errors.New("the peer that starts a run must keep its parameters"))
-	case s.computesOnly() && s.cfg.Out != "":
+	case r.computesOnly() && s.cfg.Out != "":
 		return setting.Invalid("out", errors.New("a peer that only computes doesn't receive the trained model"))
-	case s.computesOnly() && s.cfg.Checkpoint != "":
+	case r.computesOnly() && s.cfg.Checkpoint != "":
 		return setting.Invalid("checkpoint", errors.New("a peer that only computes saves no checkpoints"))
 	}
 	engine := s.task.EngineConfig()
-	if _, need := task.IslandMemory(rules, engine, !s.computesOnly()); need > s.memory && s.opened.Card == 0 {
+	if _, need := task.IslandMemory(r.rules, engine, !r.computesOnly()); need > s.memory && s.opened.Card == 0 {
 		return fmt.Errorf("memory: an island needs the whole model, about %s plus activations, but this peer offers %s: "+
 			"offer more memory", report.Bytes(need), report.Bytes(s.memory))
 	}
 	return s.checkMemory(&engine)
 }
 
-// guestSecret returns the secret of the volunteers' link, or "" if the run takes no volunteers.
-func (s *session) guestSecret() string {
-	if _, admitted := s.task.Run.Trust.Checked(); !admitted {
+// splitsCheckpoints is false because every site that has a folder saves a whole checkpoint.
+func (r *islands) splitsCheckpoints() bool { return false }
+
+func (r *islands) run(ctx context.Context, start entry) (*report.Report, error) {
+	if r.computesOnly() {
+		r.s.startLive()
+		return r.work(ctx)
+	}
+	rep, err := r.s.beMember(ctx, start)
+	if errors.Is(err, errSlowLine) {
+		r.forgetLog()
+		return r.work(ctx)
+	}
+	return rep, err
+}
+
+func (r *islands) prepareEntry(ctx context.Context, start entry, log *swarm.Config) error {
+	// The log tracks one thing, the start of a round, and every site holds it. So a loss needs no checkpoint.
+	log.Ranges, log.Backups, log.Room = []place.Range{{Size: 1}}, place.All, func(int64, int64) bool { return true }
+	// The board waits for Config.Peers, because workers count too, and they aren't in the log.
+	log.Peers, log.Judge = 1, round.Judge{Rules: r.rules, HeldOut: r.s.task.Eval != nil}.Decide
+	return r.getStart(ctx, start.Contacts)
+}
+
+func (r *islands) leave() { r.site.Load().Leave() }
+
+func (r *islands) readmit(ctx context.Context, peer string) error {
+	return r.site.Load().Readmit(ctx, peer)
+}
+
+func (r *islands) peers() int { return max(1, int(r.devices.Load())) }
+
+// explain gives no number of peers, because workers aren't in the view.
+func (r *islands) explain(v *swarm.View) string {
+	if v.Reason == member.Rebalance { // sites hold everything
 		return ""
 	}
-	return s.link.For(peer.Volunteer).Secret
+	return v.Reason
+}
+
+func (r *islands) traffic() []status.Traffic {
+	own := status.Traffic{Class: "islands"}
+	if p := r.peer.Load(); p != nil {
+		own.Sent, own.Received = p.Traffic()
+	}
+	return []status.Traffic{own}
 }
 
 // roundPeer returns this peer's access to the rounds.
-func (s *session) roundPeer() *round.Peer {
-	r := s.rounds
+func (r *islands) roundPeer() *round.Peer {
+	s := r.s
 	r.peer.CompareAndSwap(nil, &round.Peer{Rules: r.rules, Transport: s.transport(), RunID: s.link.Run,
 		Secret: s.link.Secret, Offer: s.offer(), Seeded: s.task.Seeded(), Heard: s.heard, Log: s.cfg.Log})
 	return r.peer.Load()
 }
 
 // computer returns this peer's device as the rounds use it.
-func (s *session) computer() round.Computer {
+func (r *islands) computer() round.Computer {
+	s := r.s
 	c := round.Computer{Engine: s.task.EngineConfig(), OnResult: s.live.computed, Tamper: s.cfg.Hooks.Tamper}
-	starts := 2 * s.rounds.rules.StartSize() // this round's and the next
-	if s.opened.Card > 0 {                   // they aren't on the GPU
+	starts := 2 * r.rules.StartSize() // this round's and the next
+	if s.opened.Card > 0 {            // they aren't on the GPU
 		starts = 0
 	}
 	s.task.UseDevice(&c.Engine, s.opened, s.device, s.memory-starts)
@@ -101,7 +137,7 @@ func (s *session) computer() round.Computer {
 	c.OnIsland = func(ctx context.Context, step, number int) {
 		s.task.BeginAttempt(ctx)
 		if f, ok := s.task.Chunks.(*dataserve.Fetcher); ok {
-			f.Follow(s.task.UpcomingChunks(step, number, make([]int64, s.rounds.rules.Islands)))
+			f.Follow(s.task.UpcomingChunks(step, number, make([]int64, r.rules.Islands)))
 		}
 	}
 	return c
@@ -111,16 +147,16 @@ func (s *session) computer() round.Computer {
 const fetchTries = 20
 
 // getStart gives a site the start of a round before it enters the log, so that no round waits for the transfer.
-func (s *session) getStart(ctx context.Context, contacts []swarm.Contact) (err error) {
-	r := s.rounds
+func (r *islands) getStart(ctx context.Context, contacts []swarm.Contact) (err error) {
+	s := r.s
 	switch {
-	case r == nil || r.start != nil:
+	case r.start != nil:
 		return nil
 	case len(contacts) > 0:
 		again := time.NewTicker(time.Second / 2)
 		defer again.Stop()
 		for try := 1; ; try++ {
-			r.start, err = s.roundPeer().Fetch(ctx, contacts[try%len(contacts)], nil, s.fetchProgress())
+			r.start, err = r.roundPeer().Fetch(ctx, contacts[try%len(contacts)], nil, r.fetchProgress())
 			_, refused := errors.AsType[*swarm.RefusedError](err)
 			if err == nil || refused || try == fetchTries {
 				return err
@@ -131,21 +167,22 @@ func (s *session) getStart(ctx context.Context, contacts []swarm.Contact) (err e
 				return context.Cause(ctx)
 			}
 		}
-	case s.checkpoint == nil:
+	case s.checkpoints.resume == nil:
 		r.start, err = s.task.FirstStart(ctx, r.rules)
 		return err
 	}
-	past, err := s.checkpoint.Resume()
+	past, err := s.checkpoints.resume.Resume()
 	if err != nil {
 		return err
 	}
 	s.history.resume(past)
-	r.start, err = s.checkpoint.Start(r.rules)
+	r.start, err = s.checkpoints.resume.Start(r.rules)
 	return err
 }
 
 // fetchProgress returns a callback that shows the progress of fetching the parameters, if that takes a while.
-func (s *session) fetchProgress() func(done, total int64) {
+func (r *islands) fetchProgress() func(done, total int64) {
+	s := r.s
 	told, before := time.Now(), int64(0)
 	return func(done, total int64) {
 		if done < before || before == total { // another transfer has begun
@@ -158,12 +195,22 @@ func (s *session) fetchProgress() func(done, total int64) {
 	}
 }
 
-// traffic returns the bytes on the rounds' streams. r may be nil.
-func (r *rounds) traffic() (sent, received int64) {
-	if r == nil || r.peer.Load() == nil {
-		return 0, 0
+// tellRound is called with the losses of a round that ends with the given step and total of samples. Its steps are told
+// all at once, with their times spread over the round, so that rates stay steady.
+func (r *islands) tellRound(p *progress, end int, losses []float64, samples int64) {
+	began, took := p.now.Elapsed, time.Since(p.start)-p.now.Elapsed
+	rules, n := r.rules, len(losses)
+	p.s.live.committed(end, samples, samples-p.now.Samples, losses[n-1])
+	p.now.Samples = samples // a worker may have slept through earlier rounds
+	for step := end - n; step < end; step++ {
+		p.now.Samples -= rules.Samples(step)
 	}
-	return r.peer.Load().Traffic()
+	for i, loss := range losses {
+		step := end - n + i
+		p.now.Step, p.now.Loss, p.now.LR = step+1, loss, p.hyper.LearningRate(step)
+		p.now.Samples += rules.Samples(step)
+		p.tellAt(Training, began+took/time.Duration(n)*time.Duration(i+1))
+	}
 }
 
 func reportDevice(d round.Device) report.Device {
@@ -172,7 +219,7 @@ func reportDevice(d round.Device) report.Device {
 }
 
 // describe adds the current round to a status.
-func (r *rounds) describe(s *status.Status) {
+func (r *islands) describe(s *status.Status) {
 	if told := r.told.Load(); told != nil {
 		own := *s
 		*s = *told
@@ -181,8 +228,9 @@ func (r *rounds) describe(s *status.Status) {
 		s.Streams, s.Connections, s.Relaying = own.Streams, own.Connections, own.Relaying
 		return
 	}
-	s.Islands = &status.Islands{Islands: r.rules.Islands, Inner: r.rules.Inner, Volunteers: r.trust.Volunteers,
-		Devices: []status.Device{}}
+	s.Strategy = islandsStrategy
+	s.Islands = &status.Islands{Islands: r.rules.Islands, Inner: r.rules.Inner,
+		Volunteers: r.s.task.Run.Trust.Volunteers, Devices: []status.Device{}}
 	site := r.site.Load()
 	if site == nil {
 		return

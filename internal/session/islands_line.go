@@ -2,19 +2,19 @@ package session
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
 	"shoal/internal/round"
 )
 
-// errSlowLine is why a site leaves the log and goes on as a worker. The other peers see it as the reason.
-var errSlowLine = errors.New("its line is too slow for a site, so it will only compute")
+// errSlowLine is why a site leaves the log and goes on as a worker.
+const errSlowLine = newPart("its line is too slow for a site, so it will only compute")
 
 // onSlowLine returns the callback for a site whose line holds up the rounds. A site that its user wants to keep the run
 // stays, and only says so.
-func (s *session) onSlowLine(leave context.CancelCauseFunc) func(round.SlowLine) {
+func (r *islands) onSlowLine(leave context.CancelCauseFunc) func(round.SlowLine) {
+	s := r.s
 	var once sync.Once
 	return func(l round.SlowLine) {
 		once.Do(func() {
@@ -31,9 +31,10 @@ func (s *session) onSlowLine(leave context.CancelCauseFunc) func(round.SlowLine)
 }
 
 // forgetLog turns a site that has left the log into a worker.
-func (s *session) forgetLog() {
+func (r *islands) forgetLog() {
+	s := r.s
 	s.chunks.daemons.Store(new(s.contacts()))
 	s.chunks.node.Store(nil)
 	s.live.entered(nil)
-	s.rounds.site.Store(nil)
+	r.site.Store(nil)
 }

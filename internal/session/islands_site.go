@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,25 +20,27 @@ import (
 
 // site follows one membership in a run on islands, and collects what the report needs.
 type site struct {
-	s        *session
-	rules    *island.Run
+	*islands
 	progress *progress
 	at       func(fsdp.Point) // may be nil
-	res      fsdp.Result
 	last     round.Outcome
 	out      map[string]bool // devices that the user has been told are out
 
 	began     atomic.Pointer[time.Time] // when the run stopped waiting for peers
 	evaluates time.Time                 // when the current evaluation began
 
+	missed                  int64         // samples that the run had before this membership
+	first, wall, evaluating time.Duration // as in a report
+
 	saver  *saver
 	saving sync.WaitGroup
 	saved  error // how saving the pause's checkpoint went
 }
 
-// beSite takes part in a run on islands, from the given view until the run ends or this peer is out of it.
-func (s *session) beSite(ctx context.Context, first swarm.Entry) (rep *report.Report, err error) {
-	k := &site{s: s, rules: s.rounds.rules, saver: s.newSaver(), out: map[string]bool{}}
+// train is a site's part.
+func (r *islands) train(ctx context.Context, first swarm.Entry) (rep *report.Report, err error) {
+	s := r.s
+	k := &site{islands: r, saver: s.newSaver(), out: map[string]bool{}}
 	defer k.saving.Wait()
 	if err := k.loadHistory(ctx, first); err != nil {
 		return nil, err
@@ -47,39 +48,35 @@ func (s *session) beSite(ctx context.Context, first swarm.Entry) (rep *report.Re
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	cfg := k.config()
-	cfg.OnSlowLine = s.onSlowLine(leave)
+	cfg.OnSlowLine = r.onSlowLine(leave)
 	if k.at = cfg.Engine.At; first.Payload == nil {
 		cfg.Want = s.cfg.Peers
 	}
 	if c := s.cfg.Cluster; c != nil { // nobody is watching, and islands can do without a peer
-		cfg.WantFor = cmp.Or(c.Wait, defaultWait)
+		cfg.WantFor = c.wait()
 	}
-	own := s.roundPeer().NewSite(cfg)
-	s.rounds.site.Store(own)
-	s.rounds.start = nil
+	own := r.roundPeer().NewSite(cfg)
+	r.site.Store(own)
+	r.start = nil
 	var end *round.End
 	defer func() {
 		own.Close(end)
-		s.rounds.start = own.Start()
+		r.start = own.Start()
 	}()
-	res, err := s.train(ctx, func(ctx context.Context) (*fsdp.Result, error) {
-		o, err := own.Run(ctx, first)
-		if errors.Is(err, swarm.ErrLeft) {
-			return nil, fsdp.ErrLeft
-		} else if err != nil {
-			return nil, err
-		}
-		return k.result(o), nil
+	var last *round.Outcome
+	err = s.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
+		last, err = own.Run(ctx, first)
+		return err == nil && last.Pausing, err
 	})
 	if err != nil {
 		return nil, s.cause(ctx, task.ExplainMemory(err))
 	}
-	rep = k.report(res)
-	end = &round.End{Paused: res.Paused}
+	rep = k.report(last)
+	end = &round.End{Paused: last.Pausing}
 	if end.Report, err = json.Marshal(rep); err != nil {
 		return nil, err
 	}
-	if res.Paused {
+	if last.Pausing {
 		return k.paused(rep)
 	}
 	return rep, s.finish(rep)
@@ -93,12 +90,12 @@ func (k *site) loadHistory(ctx context.Context, first swarm.Entry) error {
 		if err != nil {
 			return err
 		}
-		k.last, k.res.Missed = *o, o.Samples
-		last := &fsdp.Outcome{Kind: fsdp.EntryRetry, Step: o.Step, Total: o.Samples}
+		k.last, k.missed = *o, o.Samples
+		at := standing{steps: o.Step, samples: o.Samples}
 		if k.rules.Hyper.EvalEvery > 0 {
-			last.Evaluation = o.Evaluation
+			at.evaluation = o.Evaluation
 		}
-		if err := s.joinHistory(ctx, first.View, last); err != nil {
+		if err := s.joinHistory(ctx, first.View, at); err != nil {
 			return err
 		}
 	}
@@ -109,7 +106,7 @@ func (k *site) loadHistory(ctx context.Context, first swarm.Entry) error {
 func (k *site) config() round.SiteConfig {
 	s := k.s
 	checked, _ := s.task.Run.Trust.Checked()
-	return round.SiteConfig{Computer: s.computer(), Node: s.node, Start: s.rounds.start, GuestSecret: s.guestSecret(),
+	return round.SiteConfig{Computer: k.computer(), Node: s.node, Start: k.start, GuestSecret: s.guestSecret(),
 		Checked: checked, Pause: s.pause, OnEntry: k.onEntry, OnDevices: k.onDevices, Finish: k.finish,
 		OnEvaluate: func(ctx context.Context) {
 			s.task.BeginAttempt(ctx)
@@ -126,7 +123,7 @@ func (k *site) config() round.SiteConfig {
 
 func (k *site) onDevices(have int, waiting bool) {
 	s := k.s
-	s.rounds.devices.Store(int64(have))
+	k.devices.Store(int64(have))
 	if k.began.Load() != nil {
 		return
 	}
@@ -154,7 +151,7 @@ func (k *site) onEntry(e swarm.Entry, o *round.Outcome, start *island.Start) {
 	}
 	if v := o.Evaluation; v != nil && !k.evaluates.IsZero() && v.Step == o.Step {
 		if k.rules.Hyper.EvalEvery > 0 {
-			k.res.Evaluating += time.Since(k.evaluates)
+			k.evaluating += time.Since(k.evaluates)
 			k.progress.evaluated(v)
 		}
 		k.evaluates = time.Time{}
@@ -172,16 +169,16 @@ func (k *site) onEntry(e swarm.Entry, o *round.Outcome, start *island.Start) {
 
 // onRound records a round that has been committed.
 func (k *site) onRound(o *round.Outcome, start *island.Start) {
-	s, res, p := k.s, &k.res, k.progress
+	s, p := k.s, k.progress
 	k.began.CompareAndSwap(nil, &p.start)
 	began := *k.began.Load()
-	if res.Wall == 0 {
-		res.First, p.now.Elapsed = time.Since(began), max(p.now.Elapsed, began.Sub(p.start))
-		res.Evaluating = 0 // the evaluation before the first step overlaps with the wait for peers
+	if k.wall == 0 {
+		k.first, p.now.Elapsed = time.Since(began), max(p.now.Elapsed, began.Sub(p.start))
+		k.evaluating = 0 // the evaluation before the first step overlaps with the wait for peers
 	}
-	res.Wall = time.Since(began) - res.Evaluating
-	s.history.addRound(o.Losses, fsdp.StepHash{Step: o.Step, Hash: o.StateHash}, o.Samples)
-	p.round(o.Step, o.Losses, o.Samples)
+	k.wall = time.Since(began) - k.evaluating
+	s.history.addSteps(o.Losses, fsdp.StepHash{Step: o.Step, Hash: o.StateHash}, o.Samples)
+	k.tellRound(p, o.Step, o.Losses, o.Samples)
 	every := s.task.Run.Checkpoint.Every
 	last := every > 0 && o.Step == k.rules.Hyper.Steps // so that `shoal check` can reach the trained model
 	if start == nil || k.saver.Dir == "" || !last && !k.rules.Due(every, o.Step) {
@@ -220,26 +217,23 @@ func (k *site) finish(start *island.Start, paused bool) (row []byte, err error) 
 		})
 	}
 	_, update := k.rules.Sizes()
-	k.res.Owned, k.res.ParameterBytes, k.res.OptimizerBytes = len(start.Params), 4*int64(len(start.Params)), update
-	k.res.Samples = s.live.Computed()
-	return s.reportRow(&k.res), err
+	params := int64(len(start.Params))
+	return s.encodeRow(report.Peer{ParametersOwned: params, ParameterBytes: 4 * params, OptimizerBytes: update,
+		Samples: s.live.Computed(), FirstMS: report.InMillis(k.first), Timeline: []report.Span{}}), err
 }
 
-// result completes the result with the log's last outcome.
-func (k *site) result(o *round.Outcome) *fsdp.Result {
-	res, past := &k.res, k.history()
-	res.Losses, res.StepHashes, res.Evaluations = past.Losses, past.StepHashes, past.Evaluations
-	res.StateHash, res.MemberRows, res.RunSamples, res.Paused = o.StateHash.String(), o.Rows, o.Samples, o.Pausing
+// report builds the run's report from the log's last outcome.
+func (k *site) report(o *round.Outcome) *report.Report {
+	past := k.s.history.copy()
+	end := ending{losses: past.Losses, stepHashes: past.StepHashes, evaluations: past.Evaluations,
+		stateHash: o.StateHash.String(), rows: o.Rows, samples: o.Samples - k.missed, wall: k.wall,
+		evaluating: k.evaluating}
 	if v := o.Evaluation; v != nil && !o.Pausing {
-		res.EvalLoss, res.EvalCount, res.Correct = v.Loss(), v.Count, v.Correct
+		end.final = finalEval(v.Loss(), v.Correct, v.Count)
 	}
-	return res
-}
-
-func (k *site) report(res *fsdp.Result) *report.Report {
-	rep := k.s.report(res)
+	rep := k.s.report(end)
 	rep.Strategy, rep.Islands = islandsStrategy, &report.Islands{Islands: k.rules.Islands, Inner: k.rules.Inner,
-		Volunteers: k.s.rounds.trust.Volunteers, Devices: []report.Device{}}
+		Volunteers: k.s.task.Run.Trust.Volunteers, Devices: []report.Device{}}
 	for _, d := range k.last.Devices {
 		rep.Islands.Devices = append(rep.Islands.Devices, reportDevice(d))
 	}

@@ -18,11 +18,12 @@ import (
 
 // work computes islands for the run's sites until the run ends. A worker is no member of the log, so it has nothing to
 // hand over when ctx is cancelled.
-func (s *session) work(ctx context.Context) (*report.Report, error) {
+func (r *islands) work(ctx context.Context) (*report.Report, error) {
+	s := r.s
 	if f := s.task.Fetched; f != nil {
 		f.Persist(s.onDataMissing)
 	}
-	end, err := s.roundPeer().Work(ctx, s.workerConfig(ctx))
+	end, err := r.roundPeer().Work(ctx, r.workerConfig(ctx))
 	if deserted(err) {
 		return nil, fmt.Errorf("%w, or all its members have left", ErrEnded)
 	} else if err != nil {
@@ -38,15 +39,16 @@ func (s *session) work(ctx context.Context) (*report.Report, error) {
 	return rep, nil
 }
 
-func (s *session) workerConfig(ctx context.Context) round.WorkerConfig {
-	r, first := s.rounds, swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
+func (r *islands) workerConfig(ctx context.Context) round.WorkerConfig {
+	s := r.s
+	first := swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs}
 	var progress *progress
 	var site atomic.Pointer[swarm.Contact]
 	var view uint64
-	rests := s.newRestWatch()
+	rests := r.newRestWatch()
 	start := r.start
 	r.start = nil // or its memory would never be freed
-	return round.WorkerConfig{Computer: s.computer(), Start: start, OnFetch: s.fetchProgress(),
+	return round.WorkerConfig{Computer: r.computer(), Start: start, OnFetch: r.fetchProgress(),
 		Sites: func() []swarm.Contact {
 			isFirst := func(c swarm.Contact) bool { return c.Peer == first.Peer }
 			others := slices.DeleteFunc(slices.Clone(s.chunks.members()), isFirst)
@@ -82,7 +84,7 @@ func (s *session) workerConfig(ctx context.Context) round.WorkerConfig {
 				progress = s.newProgress(r.rules.Hyper)
 				progress.now.Samples = n.Samples
 			} else if len(n.Losses) > 0 && len(n.Losses) <= n.Step {
-				progress.round(n.Step, n.Losses, n.Samples)
+				r.tellRound(progress, n.Step, n.Losses, n.Samples)
 				rests()
 			}
 		}}
@@ -92,7 +94,8 @@ func (s *session) workerConfig(ctx context.Context) round.WorkerConfig {
 const restRounds = 3
 
 // newRestWatch returns a function to call after each round.
-func (s *session) newRestWatch() func() {
+func (r *islands) newRestWatch() func() {
+	s := r.s
 	var computed int64
 	rounds, told := 0, false
 	return func() {
@@ -104,7 +107,7 @@ func (s *session) newRestWatch() func() {
 		}
 		told = true
 		why := "the other devices finish them sooner"
-		if checked, _ := s.rounds.trust.Checked(); checked == 1 && s.link.Role == peer.Volunteer {
+		if checked, _ := s.task.Run.Trust.Checked(); checked == 1 && s.link.Role == peer.Volunteer {
 			why += ", or no second volunteer is there to check them"
 		}
 		s.notice("this device gets no islands for now: %s", why)

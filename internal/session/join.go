@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +8,7 @@ import (
 	"sync"
 
 	"shoal/internal/checkpoint"
-	"shoal/internal/contact"
-	"shoal/internal/round"
 	"shoal/internal/setting"
-	"shoal/internal/task"
 	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/report"
@@ -25,63 +21,13 @@ type entry struct {
 	Contacts []swarm.Contact
 }
 
-// open connects to the network. A joining peer also fetches the run's description, but doesn't become a member yet.
-func (s *session) open(ctx context.Context) (start entry, err error) {
-	if err := s.listen(ctx); err != nil {
-		return start, err
-	}
-	if !s.cfg.Joins() {
-		s.link.Peer, s.link.Run, s.link.Secret = s.host.Self(), s.runID, cmp.Or(s.link.Secret, peer.NewSecret())
-		if err := s.meet(ctx); err != nil {
-			return start, err
-		}
-		start.Run, err = s.task.Describe(s.task.Resume)
-		return start, err
-	}
-	if s.link, err = s.find(ctx); err != nil {
-		return start, err
-	}
-	if err := s.meet(ctx); err != nil {
-		return start, err
-	}
-	start.Contacts = []swarm.Contact{{Peer: s.link.Peer, Addrs: s.link.Addrs}}
-	b, err := contact.Describe(ctx, s.host, s.transport(), s.link, s.say)
-	if err != nil {
-		return start, err
-	}
-	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
-		return start, err
-	}
-	if err := s.checkSameRun(); err != nil {
-		return start, err
-	}
-	if err := s.prepareParent(); err != nil {
-		return start, err
-	}
-	s.tellData()
-	if err := s.adaptDevice(); err != nil {
-		return start, err
-	}
-	s.runID = s.link.Run
-	if err := s.prepareRounds(); err != nil {
-		return start, err
-	}
-	if err := s.checkOut(); err != nil {
-		return start, err
-	}
-	if err := s.joinCheckpoints(); err != nil {
-		return start, err
-	}
-	return start, s.loadBase(ctx)
-}
-
 // enter starts the run, or asks its members to admit this peer.
 func (s *session) enter(ctx context.Context, start entry) (err error) {
 	cfg := s.swarmConfig()
+	if err := s.mode.prepareEntry(ctx, start, &cfg); err != nil {
+		return err
+	}
 	if cfg.Run = start.Run; cfg.Run != nil {
-		if s.task.Resume != nil && s.rounds == nil { // sites need no checkpoint to make up for a loss
-			cfg.Saved = &swarm.Saved{Name: s.task.Resume.Manifest, Step: s.task.Resume.Position.Step, Run: start.Run}
-		}
 		s.node, err = swarm.Start(ctx, cfg)
 	} else {
 		s.node, err = s.enterBy(ctx, cfg, start.Contacts)
@@ -118,12 +64,8 @@ func (s *session) enter(ctx context.Context, start entry) (err error) {
 func (s *session) swarmConfig() swarm.Config {
 	cfg := s.task.SwarmConfig()
 	cfg.Transport, cfg.Log, cfg.RunID, cfg.Secret = s.transport(), s.cfg.Log, s.link.Run, s.link.Secret
-	cfg.Peers, cfg.Exact, cfg.Judge, cfg.History = s.cfg.Peers, true, s.judge(), s.history.encode
-	cfg.OnWait, cfg.OnStuck, cfg.OnStalled = s.onWait, s.onStuck, s.onStalled
+	cfg.Exact, cfg.History, cfg.OnStuck, cfg.OnStalled = true, s.history.encode, s.onStuck, s.onStalled
 	cfg.Offer, cfg.GuestSecret = s.offer(), s.guestSecret()
-	if r := s.rounds; r != nil { // the board does the waiting, because workers count too, and they aren't in the log
-		cfg.Peers, cfg.OnWait, cfg.Judge = 1, nil, round.Judge{Rules: r.rules, HeldOut: s.task.Eval != nil}.Decide
-	}
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
 	if s.task.Run.Checkpoint.Every > 0 {
 		cfg.LastResort = setting.ResumeFromLast
@@ -138,7 +80,16 @@ func (s *session) swarmConfig() swarm.Config {
 func (s *session) offer() swarm.Offer {
 	return swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
 		Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
-		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.missing != nil, Data: s.hasFiles(), Rate: peer.CipherRate()}
+		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.checkpoints.missing != nil, Data: s.hasFiles(),
+		Rate: peer.CipherRate()}
+}
+
+// guestSecret returns the secret of the volunteers' link, or "" if the run takes no volunteers.
+func (s *session) guestSecret() string {
+	if _, admitted := s.task.Run.Trust.Checked(); !admitted {
+		return ""
+	}
+	return s.link.For(peer.Volunteer).Secret
 }
 
 // ownLink returns the link for joining through this peer.

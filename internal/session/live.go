@@ -19,12 +19,9 @@ import (
 func (s *session) startLive() {
 	base := status.Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
 		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
-	if s.rounds != nil {
-		base.Strategy = islandsStrategy
-	}
 	s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
 	s.live.attach(s)
-	if s.node != nil { // a worker has none
+	if s.node != nil { // nil on a peer that only computes
 		s.live.entered(s.node)
 	}
 	if s.cfg.OnLive != nil {
@@ -47,9 +44,7 @@ func (s *session) traffic() []status.Traffic {
 			list = append(list, status.Traffic{Class: c.Class, Codec: c.Codec, Sent: c.Sent, Received: c.Received})
 		}
 	}
-	if sent, received := s.rounds.traffic(); s.rounds != nil {
-		list = append(list, status.Traffic{Class: "islands", Sent: sent, Received: received})
-	}
+	list = append(list, s.mode.traffic()...)
 	sent, received := s.chunkBytes()
 	return append(list, status.Traffic{Class: "data", Sent: sent, Received: received})
 }
@@ -183,8 +178,8 @@ func (l *Live) Readmit(ctx context.Context, peer string) error {
 	late := fmt.Errorf("the run's log has not answered in %v: see whether the run is stuck", readmitTime)
 	ctx, cancel := context.WithTimeoutCause(ctx, readmitTime, late)
 	defer cancel()
-	if s.Islands != nil {
-		if err := session.rounds.site.Load().Readmit(ctx, ban.Peer); err != nil {
+	if session != nil {
+		if err := session.mode.readmit(ctx, ban.Peer); err != nil {
 			return err
 		}
 	}

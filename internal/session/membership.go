@@ -8,17 +8,20 @@ import (
 	"sync"
 	"time"
 
-	"shoal/fsdp"
-	"shoal/internal/task"
 	"shoal/report"
 	"shoal/swarm"
-	"shoal/swarm/member"
 )
 
 const (
 	leaveWait  = 3500 * time.Millisecond // how long a leaving peer waits for the others to take over its shards
 	enterTries = 3                       // how often a peer tries to rejoin
 )
+
+// A newPart is why a peer leaves the log but stays in the run, in a part that needs no membership. The other peers see
+// it as the reason.
+type newPart string
+
+func (p newPart) Error() string { return string(p) }
 
 // isMember reports whether peer is a known member of the run.
 func (s *session) isMember(peer string) bool {
@@ -28,15 +31,12 @@ func (s *session) isMember(peer string) bool {
 
 // participate runs one membership, from admission until the run ends or this peer is out of it.
 func (s *session) participate(ctx context.Context, start entry) (rep *report.Report, err error) {
-	if err := s.getStart(ctx, start.Contacts); err != nil {
-		return nil, s.explainEnded(err)
-	}
 	if err := s.enter(ctx, start); err != nil {
 		return nil, s.explainEnded(err)
 	}
 	defer s.watchNetwork()()
 	defer s.node.Close()
-	first, err := s.firstView(ctx)
+	first, err := s.job.firstView(ctx, s.node)
 	if err != nil {
 		return nil, s.explainEnded(err)
 	}
@@ -47,28 +47,13 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 		defer s.out.Abort()
 	}
 	defer s.fetchWhile(s.node.Context())()
-	if s.rounds != nil {
-		return s.beSite(ctx, first)
-	}
-	res, err := s.trainFrom(ctx, first)
-	for errors.Is(err, fsdp.ErrRestored) || errors.Is(err, fsdp.ErrBehind) {
-		if first, err = s.prepareRestart(ctx); err == nil {
-			res, err = s.trainFrom(ctx, first)
-		}
-	}
-	if err != nil {
-		return nil, s.cause(ctx, task.ExplainMemory(err))
-	}
-	if res.Paused {
-		return s.paused(res)
-	}
-	rep = s.report(res)
-	return rep, s.finish(rep)
+	return s.mode.train(ctx, first)
 }
 
 // finish completes the trained model's folder, if this peer keeps the model.
 func (s *session) finish(rep *report.Report) error {
-	if s.markFinished(rep); s.out == nil || !s.keepsModel() {
+	s.job.markFinished(rep)
+	if s.out == nil || !s.keepsModel() {
 		return nil
 	}
 	err := s.out.Finish(s.runID, rep.ModelHash())
@@ -78,41 +63,9 @@ func (s *session) finish(rep *report.Report) error {
 	return fmt.Errorf("the trained model is in %s, since %s can't take it: %w", s.out.Dir, s.cfg.Out, s.out.Moved)
 }
 
-// trainFrom trains from the start of a view until the run ends or rolls back to a checkpoint.
-func (s *session) trainFrom(ctx context.Context, first swarm.Entry) (*fsdp.Result, error) {
-	if err := s.followRollback(first); err != nil {
-		return nil, err
-	}
-	s.onView(first.View, first.Payload)
-	s.fetchAhead(s.firstStep())
-	engine, err := s.newEngine(ctx, first)
-	if err != nil {
-		return nil, err
-	}
-	return s.train(ctx, engine.Run)
-}
-
-// prepareRestart prepares for a new engine after the run has rolled back or this peer has missed steps. It returns the
-// entry to continue from. A peer that can't read the checkpoint waits until the others admit it again.
-func (s *session) prepareRestart(ctx context.Context) (first swarm.Entry, err error) {
-	used := s.opened
-	if err := s.openDevice(); err != nil {
-		return first, err
-	}
-	used.Close()
-	if first = s.comm.last; first.View != nil && first.View.Rank >= 0 {
-		return first, nil
-	}
-	s.history.markStale()
-	if v := first.View; v != nil && s.isMember(s.host.Self()) {
-		s.notice("%s: this peer doesn't have all of it, and will rejoin once the others have read it", v.Reason)
-	}
-	first, err = s.node.View(ctx)
-	return first, s.explainEnded(err)
-}
-
-// train runs the engine. When ctx is cancelled, the engine keeps running briefly while the others take over the shards.
-func (s *session) train(ctx context.Context, run func(context.Context) (*fsdp.Result, error)) (*fsdp.Result, error) {
+// trainUntilOut calls train, which returns swarm.ErrLeft if the others go on without this peer. When ctx is cancelled,
+// train keeps running briefly while the others take over.
+func (s *session) trainUntilOut(ctx context.Context, train func(context.Context) (paused bool, err error)) error {
 	training, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	defer context.AfterFunc(s.node.Context(), func() { cancel(context.Cause(s.node.Context())) })()
@@ -124,26 +77,22 @@ func (s *session) train(ctx context.Context, run func(context.Context) (*fsdp.Re
 		}
 		cancel(context.Cause(ctx))
 	})
-	res, err := run(training)
-	if err == nil && res.Paused || err != nil && !errors.Is(err, fsdp.ErrLeft) {
+	paused, err := train(training)
+	if paused || err != nil && !errors.Is(err, swarm.ErrLeft) {
 		close(halted)
 	}
 	close(returned)
 	if !stop() {
 		<-leaving
 	}
-	return res, err
+	return err
 }
 
 // leave hands over this peer's shards. It returns when the peer is out of the run, on a timeout, or if the engine
 // fails or pauses. It returns true if the peer stays instead; see Config.OnDeserted.
 func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
 	others := len(s.view.Load().Members) > 1
-	if s.rounds != nil {
-		s.rounds.site.Load().Leave()
-	} else if others {
-		s.notice("leaving: handing this peer's shards over to the others ...")
-	}
+	s.mode.leave()
 	start := time.Now()
 	var staying <-chan struct{}
 	if s.cfg.OnDeserted != nil {
@@ -162,7 +111,7 @@ func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
 		switch {
 		case s.node.Deserted() && others:
 			s.notice("left the run, and so have all other peers: the run is over")
-		case others && !errors.Is(why, errSlowLine): // that peer stays, as a worker
+		case others && !errors.As(why, new(newPart)):
 			s.notice("left the run after %.1f s; the others continue", time.Since(start).Seconds())
 			s.tellHeir()
 		}
@@ -174,26 +123,13 @@ func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
 	return false
 }
 
-// onView records the start of a view. payload is the last outcome, or nil if there is none yet.
-func (s *session) onView(v *swarm.View, payload []byte) {
-	step := s.firstStep()
-	if o, err := fsdp.DecodeOutcome(payload); payload != nil && err == nil {
-		if step = o.Step; o.Kind == fsdp.EntryCommit {
-			step++
-		}
-	}
-	s.enterView(v, step)
-}
-
 // enterView records a view whose first step is step.
 func (s *session) enterView(v *swarm.View, step int) {
 	s.forgetLost(v)
 	before := s.view.Swap(v)
 	if v.Number > 1 && v.Rank >= 0 && (before == nil || before.Number != v.Number) {
-		if s.rounds == nil {
-			s.notice("%s: %s", v.Reason, peersInWords(len(v.Members)))
-		} else if v.Reason != member.Rebalance { // sites hold everything, and workers aren't in the view
-			s.notice("%s", v.Reason)
+		if news := s.mode.explain(v); news != "" {
+			s.say(news)
 		}
 	}
 	if v.Standby && (before == nil || !before.Standby) {
@@ -220,12 +156,12 @@ func (s *session) cause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if errors.Is(err, fsdp.ErrLeft) {
+	if errors.Is(err, swarm.ErrLeft) {
 		s.node.Status() // waits for the log, which reports the removal first and its reason a moment later
 	}
 	if stopped := s.node.Err(); stopped != nil {
 		err = stopped
-	} else if errors.Is(err, fsdp.ErrLeft) {
+	} else if errors.Is(err, swarm.ErrLeft) {
 		err = &swarm.StoppedError{Rank: -1, Local: true, Gone: true, Reason: "the others went on without this peer"}
 	}
 	return err

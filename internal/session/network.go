@@ -77,7 +77,7 @@ func (s *session) meet(ctx context.Context) error {
 }
 
 // checkPath keeps a peer from rejoining if tensors can't reach it any more. It would be lost again at once, over and
-// over. For a first join, open has checked that.
+// over. For a first join, fetchTask has checked that.
 func (s *session) checkPath(ctx context.Context, to swarm.Contact) error {
 	if s.chunks.node.Load() == nil || !s.host.Path(to.Peer).Limited {
 		return nil
@@ -98,8 +98,8 @@ func (s *session) watchNetwork() (wait func()) {
 		watching.Go(func() { s.tellCarried(node) })
 		watching.Go(func() { s.tellCutOff(node) })
 	}
-	if s.cfg.Cluster != nil {
-		watching.Go(func() { s.recoverFromDeaths(node) })
+	if s.job != nil {
+		watching.Go(func() { s.job.recoverFromDeaths(node) })
 	}
 	if s.cfg.MapPorts && !s.cfg.Joins() {
 		watching.Go(func() {

@@ -17,13 +17,6 @@ func (s *session) notice(format string, args ...any) {
 
 func (s *session) say(line string) { s.notice("%s", line) }
 
-// onWait reports the number of peers to Config.OnWait until the run starts.
-func (s *session) onWait(have, want int) {
-	if s.cfg.OnWait != nil && s.view.Load() == nil {
-		s.cfg.OnWait(have, want)
-	}
-}
-
 // onStuck tells the user why the run is stuck. An empty reason means that it continues.
 func (s *session) onStuck(reason string) {
 	if reason == "" {
@@ -38,13 +31,6 @@ func (s *session) onStalled(reason string) {
 	if s.pause.Err() == nil { // a pause reports its own progress
 		s.notice("%s", reason)
 	}
-}
-
-func peersInWords(n int) string {
-	if n == 1 {
-		return "this peer is alone now"
-	}
-	return fmt.Sprintf("%d peers now", n)
 }
 
 // tellData tells the user what was read from local files.

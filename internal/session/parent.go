@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"shoal/fsdp"
 	"shoal/internal/checkpoint"
 	"shoal/internal/dataserve"
 	"shoal/internal/modeldir"
@@ -93,53 +92,6 @@ func (u *upload) Chunk(ctx context.Context, i int) ([]byte, error) {
 func (s *session) onParentMissing(why error) {
 	s.onMissing(why, "the model is available",
 		"the model that the run starts from: a peer that has it "+setting.JoinWithFrom+"DIR")
-}
-
-// startEngine creates the engine, and initializes this peer's ranges from the parent's weights. A peer that resumes or
-// joins late gets its state from a checkpoint or from other members, so it never downloads those weights. The first
-// step waits until all members have their weights. Adapters don't start from the parent; see loadBase.
-func (s *session) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
-	if s.task.Seeded() || cfg.Resume != nil {
-		return fsdp.NewEngine(cfg)
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	member := s.node.Context()
-	defer context.AfterFunc(member, func() { cancel(context.Cause(member)) })()
-	var weights *pretrained.Weights
-	defer func() {
-		if weights != nil {
-			weights.Close()
-		}
-	}()
-	cfg.Initial = func(name string, first int, dst []float32) (err error) {
-		if weights == nil {
-			if weights, err = s.task.OpenWeights(ctx, cfg.Start.View, s.downloadProgress()); err != nil {
-				return err
-			}
-		}
-		return weights.Read(name, first, dst)
-	}
-	engine, err := fsdp.NewEngine(cfg)
-	if err == nil && cfg.Start.Payload == nil {
-		err = s.node.Prepared(ctx)
-	}
-	return engine, err
-}
-
-// downloadProgress returns a callback that shows the download's progress to the user. The callback also signals
-// progress to the other members, so that they don't time out while waiting for this peer.
-func (s *session) downloadProgress() func(done, total int64) {
-	var told time.Time
-	return func(done, total int64) {
-		s.node.Untimed()
-		if done == total {
-			s.notice("this peer has its part of the model: %s", report.Bytes(total))
-		} else if time.Since(told) >= transferEvery {
-			told = time.Now()
-			s.notice("fetching this peer's part of the model: %d%% of %s", 100*done/total, report.Bytes(total))
-		}
-	}
 }
 
 // parentBytes returns how many bytes of the parent this peer has received.

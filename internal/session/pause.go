@@ -1,15 +1,11 @@
 package session
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"shoal/fsdp"
-	"shoal/internal/checkpoint"
 	"shoal/internal/modeldir"
-	"shoal/report"
 )
 
 // PausedError is returned, along with a partial report, by a run that was paused.
@@ -65,29 +61,6 @@ func (s *session) pauseDeserted(returned <-chan struct{}) {
 			return
 		}
 	}
-}
-
-// paused returns the partial report and the PausedError of a paused run.
-func (s *session) paused(res *fsdp.Result) (*report.Report, error) {
-	e := &PausedError{Steps: s.task.Run.Train.Steps}
-	saved := res.Saved
-	if saved == nil {
-		return nil, e
-	}
-	e.Step = saved.Position.Step
-	entries, err := checkpoint.List(s.cfg.Checkpoint)
-	switch {
-	case saved.Failed != "":
-		e.Err = errors.New(saved.Failed)
-	case s.cfg.Checkpoint == "": // others have it
-	case err != nil:
-		e.Err = err
-	case !slices.ContainsFunc(entries, func(c checkpoint.Entry) bool { return c.Hash == saved.Manifest }):
-		e.Err = errors.New("its manifest was not written")
-	default:
-		e.Dir = s.cfg.Checkpoint
-	}
-	return s.report(res), e
 }
 
 // onSaveProgress reports progress at most once a second while a pause is being saved, which takes a while for a large

@@ -14,8 +14,9 @@ import (
 	"shoal/swarm"
 )
 
-// chooseCheckpoint opens the newest complete, undamaged checkpoint, and sets the newer ones aside.
-func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Entry) error {
+// choose opens the newest complete, undamaged checkpoint, and sets the newer ones aside.
+func (k *checkpoints) choose(ctx context.Context, entries []checkpoint.Entry) error {
+	s := k.s
 	var failed []error
 	for i, e := range slices.Backward(entries) {
 		c, err := checkpoint.Open(e)
@@ -32,7 +33,7 @@ func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Ent
 					return setting.Invalid("checkpoint", err)
 				}
 			}
-			s.checkpoint, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
+			k.resume, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
 			s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
 			s.notice("resuming from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
 			return nil
@@ -47,25 +48,27 @@ func (s *session) chooseCheckpoint(ctx context.Context, entries []checkpoint.Ent
 		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", s.cfg.Checkpoint, failed[0]))
 }
 
-// findCheckpoint opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and
+// find opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and
 // gets its shards from the others like any late joiner.
-func (s *session) findCheckpoint(entries []checkpoint.Entry, point *task.ResumePoint) {
+func (k *checkpoints) find(entries []checkpoint.Entry, point *task.ResumePoint) {
+	s := k.s
 	err := fmt.Errorf("%s does not have it", s.cfg.Checkpoint)
-	s.missing = nil
+	k.missing = nil
 	for _, e := range entries {
 		if e.Hash == point.Manifest {
-			if s.checkpoint, err = checkpoint.Open(e); err == nil {
+			if k.resume, err = checkpoint.Open(e); err == nil {
 				return
 			}
 		}
 	}
-	s.checkpoint = nil
-	s.missing = fmt.Errorf("the run resumes from the checkpoint of step %d: %w", point.Position.Step, err)
+	k.resume = nil
+	k.missing = fmt.Errorf("the run resumes from the checkpoint of step %d: %w", point.Position.Step, err)
 }
 
 // followRollback opens the checkpoint that the run has rolled back to, if any. A peer that starts from that checkpoint
 // sets newer ones aside, because the run will save those steps again.
-func (s *session) followRollback(e swarm.Entry) error {
+func (k *checkpoints) followRollback(e swarm.Entry) error {
+	s := k.s
 	if e.Restored == 0 {
 		return nil
 	}
@@ -73,20 +76,20 @@ func (s *session) followRollback(e swarm.Entry) error {
 	if err != nil {
 		return err
 	}
-	if s.checkpoint != nil {
-		s.checkpoint.Close()
-		s.checkpoint = nil
+	if k.resume != nil {
+		k.resume.Close()
+		k.resume = nil
 	}
 	s.task.Resume = point
 	if s.cfg.Checkpoint == "" {
-		s.missing = errNoFolder
+		k.missing = errNoFolder
 		return nil
 	}
 	entries, err := checkpoint.List(s.cfg.Checkpoint)
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
 	}
-	s.findCheckpoint(entries, point)
+	k.find(entries, point)
 	for _, newer := range entries {
 		if e.Payload == nil && newer.Err == nil && newer.Step > point.Position.Step {
 			// ErrNotExist means that another peer on this machine has already moved it.

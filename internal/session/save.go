@@ -6,29 +6,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
-	"shoal/internal/setting"
 )
-
-// configureSaving adds the settings for saving and resuming to the engine's configuration. A late joiner reads no
-// checkpoint: it gets its shards from the other members.
-func (s *session) configureSaving(cfg *fsdp.Config, late bool) (err error) {
-	cfg.SaveEvery, cfg.Pause = s.task.Run.Checkpoint.Every, s.pause
-	if kind == "daemon" {
-		cfg.Saver = s.newSaver()
-	}
-	s.tellReadable()
-	c := s.checkpoint
-	switch {
-	case late:
-		return nil
-	case s.missing != nil: // not expected: the log keeps such a peer out of the first view
-		return setting.Invalid("checkpoint", s.missing)
-	case c == nil:
-		return nil
-	}
-	cfg.Resume, err = c.Resume()
-	return err
-}
 
 func (s *session) newSaver() *saver {
 	return &saver{session: s, Saver: checkpoint.Saver{Dir: s.cfg.Checkpoint, Run: s.task.CheckpointRun(s.runID),
@@ -87,9 +65,10 @@ func (k *saver) moveTo(dir string) error {
 	if dir == k.Dir {
 		return nil
 	}
-	k.session.lock.Close()
-	k.session.lock = nil
-	if err := k.session.claimCheckpoints(dir); err != nil {
+	folder := &k.session.checkpoints
+	folder.lock.Close()
+	folder.lock = nil
+	if err := folder.claim(dir); err != nil {
 		return err
 	}
 	k.Dir, k.session.cfg.Checkpoint = dir, dir
@@ -102,11 +81,12 @@ func (k *saver) Finish(s *fsdp.Saved) {
 		return
 	}
 	k.Saver.Finish(s)
-	k.session.tellReadable()
+	k.session.checkpoints.tellReadable()
 }
 
 // tellReadable finds this run's newest complete checkpoint in Config.Checkpoint, and announces it to the other members.
-func (s *session) tellReadable() {
+func (k *checkpoints) tellReadable() {
+	s := k.s
 	if s.cfg.Checkpoint == "" {
 		return
 	}

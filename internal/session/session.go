@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -9,40 +8,34 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/checkpoint"
 	"shoal/internal/device"
-	"shoal/internal/durable"
 	"shoal/internal/modeldir"
-	"shoal/internal/setting"
 	"shoal/internal/sysinfo"
 	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/peer"
 	"shoal/report"
-	"shoal/runfile"
 	"shoal/swarm"
 )
 
 // session is one peer's part in a run.
 type session struct {
-	cfg        Config
-	task       *task.Task
-	device     kernel.Device
-	opened     *device.Device // device without the wrapper for Config.Slow
-	memory     int64          // bytes that this peer offers
-	host       *peer.Host
-	link       peer.Link // the run's link
-	runID      string
-	expected   *runfile.Run // in a cluster: the run file of a peer that joins
-	undo       func()       // removes the folders created for Config.Out if they are empty; may be nil
-	chunks     chunkService
-	checkpoint *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
-	lock       *checkpoint.Lock       // on Config.Checkpoint; nil if that is empty
-	missing    error                  // why this peer lacks that checkpoint; it then joins after the start
-	history    history
-	rounds     *rounds // nil unless the run trains on islands
-	live       *Live
-	noticing   sync.Mutex // held during Config.OnNotice
+	cfg         Config
+	task        *task.Task
+	device      kernel.Device
+	opened      *device.Device // device without the wrapper for Config.Slow
+	memory      int64          // bytes that this peer offers
+	host        *peer.Host
+	link        peer.Link // the run's link
+	runID       string
+	mode        mode   // set once the task is known
+	job         *job   // nil outside a cluster
+	undo        func() // removes the folders created for Config.Out if they are empty; may be nil
+	chunks      chunkService
+	checkpoints checkpoints
+	history     history
+	live        *Live
+	noticing    sync.Mutex // held during Config.OnNotice
 
 	pause       context.Context // cancelled to request a pause
 	pauseNow    func()
@@ -56,7 +49,6 @@ type session struct {
 	node *swarm.Node
 	view atomic.Pointer[swarm.View]
 	out  *modeldir.Writer // nil: this peer doesn't keep the model
-	comm *comm            // the engine's view of node
 }
 
 // Run implements shoal.Run for a configuration that has passed shoal.Config.Check.
@@ -65,6 +57,7 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 		defer sysinfo.SpareProcs(1)()
 	}
 	s := &session{cfg: cfg}
+	s.checkpoints.s = s
 	s.pause, s.pauseNow = context.WithCancel(context.Background())
 	defer s.pauseNow()
 	defer func() {
@@ -78,17 +71,13 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 	defer end(nil)
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
 	s.fillDefaults()
-	defer s.closeHost()
+	defer s.close()
 	if cfg.Cluster != nil {
-		if err := s.findInCluster(life); err != nil {
+		s.job = &job{s: s}
+		if err := s.job.find(life); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.prepare(life); err != nil {
-		s.closeCheckpoint()
-		return nil, setting.Wrap(ctx, err)
-	}
-	defer s.close()
 	start, err := s.open(life)
 	if err != nil {
 		return nil, err
@@ -96,16 +85,13 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 	if !opened() {
 		return nil, context.Cause(ctx)
 	}
-	if s.computesOnly() {
-		s.startLive()
-		return s.work(ctx)
-	}
+	return s.mode.run(ctx, start)
+}
+
+// beMember takes part in the run's log, in one membership after another, until the run ends or ctx is cancelled.
+func (s *session) beMember(ctx context.Context, start entry) (*report.Report, error) {
 	for {
 		rep, err := s.participate(ctx, start)
-		if errors.Is(err, errSlowLine) {
-			s.forgetLog()
-			return s.work(ctx)
-		}
 		var stopped *swarm.StoppedError
 		if !errors.As(err, &stopped) || !stopped.Gone || ctx.Err() != nil {
 			return rep, err
@@ -118,11 +104,9 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 			s.cfg.OnLost(stopped.Reason)
 		}
 		start.Run, start.Contacts = nil, s.contacts()
-		used := s.opened
 		if err := s.openDevice(); err != nil {
 			return nil, err
 		}
-		used.Close()
 	}
 }
 
@@ -139,84 +123,7 @@ func (s *session) fillDefaults() {
 	}
 }
 
-// prepare checks the configuration and opens the device. For a new run it also opens the data and the checkpoints. It
-// doesn't use the network.
-func (s *session) prepare(ctx context.Context) (err error) {
-	cfg := &s.cfg
-	if err := cfg.checkFind(); err != nil {
-		return err
-	}
-	if cfg.Out != "" {
-		if s.undo, err = durable.MakeFolder(cfg.Out); err != nil {
-			return setting.Invalid("out", err)
-		}
-	}
-	defer func() {
-		if err != nil {
-			s.opened.Close()
-			s.task.Close()
-		}
-	}()
-	if cfg.Joins() { // the task comes later, from the run's description
-		return s.openDevice()
-	}
-	if cfg.RunFile == nil {
-		return errors.New("Config.RunFile is needed to start a run, Config.Link or Config.LAN to join one")
-	}
-	in := cfg.Inputs()
-	if cfg.Resume {
-		in.Original, in.Resume = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint
-	}
-	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
-		return err
-	}
-	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
-	if err := s.prepareParent(); err != nil {
-		return err
-	}
-	s.tellData()
-	s.runID = cmp.Or(s.link.Run, s.task.NewRunID()) // a cluster has chosen one already
-	if err := s.openCheckpoints(ctx); err != nil {
-		return err
-	}
-	if err := s.checkSameJob(); err != nil {
-		return err
-	}
-	if err := s.checkOut(); err != nil {
-		return err
-	}
-	if err := s.openDevice(); err != nil {
-		return err
-	}
-	s.tellDevice()
-	if err := s.prepareRounds(); err != nil {
-		return err
-	}
-	if cfg.Peers == 1 && s.rounds == nil {
-		alone := s.task.EngineConfig()
-		if err := s.checkMemory(&alone); err != nil {
-			return err
-		}
-	}
-	return s.loadBase(ctx)
-}
-
-// checkOut checks before training that Config.Out can take the model.
-func (s *session) checkOut() error {
-	if s.cfg.Out == "" {
-		return nil
-	}
-	if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
-		return err
-	}
-	if m, err := modeldir.Open(s.cfg.Out); err == nil {
-		m.Close()
-		s.notice("the model that is in %s will be replaced when this run ends", s.cfg.Out)
-	}
-	return nil
-}
-
-// close releases everything that the session has opened.
+// close releases whatever the session has opened so far.
 func (s *session) close() {
 	if s.chunks.server != nil {
 		s.chunks.server.Close()
@@ -224,15 +131,10 @@ func (s *session) close() {
 	if s.chunks.parent != nil {
 		s.chunks.parent.Close()
 	}
-	s.closeHost()
-	s.closeCheckpoint()
-	s.opened.Close()
-	s.task.Close()
-}
-
-// closeHost may be called twice.
-func (s *session) closeHost() {
 	if s.host != nil {
 		s.host.Close()
 	}
+	s.checkpoints.close()
+	s.opened.Close()
+	s.task.Close()
 }

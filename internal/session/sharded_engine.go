@@ -2,33 +2,38 @@ package session
 
 import (
 	"context"
+	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/pretrained"
+	"shoal/internal/setting"
+	"shoal/report"
 	"shoal/swarm"
 )
 
 // newEngine creates this peer's training engine, starting at the given entry.
-func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
+func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
+	s := m.s
 	cfg := s.task.EngineConfig()
 	cfg.Start = engineEntry(first)
-	s.comm = &comm{node: s.node, next: (*swarm.Node).Next,
-		enter: s.onView, begun: s.task.BeginAttempt, restored: first.Restored}
+	m.comm = &comm{node: s.node, next: (*swarm.Node).Next,
+		enter: m.onView, begun: s.task.BeginAttempt, restored: first.Restored}
 	if s.cfg.Hooks.Next != nil {
-		s.comm.next = s.cfg.Hooks.Next
+		m.comm.next = s.cfg.Hooks.Next
 	}
-	cfg.Comm = s.comm
+	cfg.Comm = m.comm
 	if s.cfg.Hooks.WrapComm != nil {
-		cfg.Comm = s.cfg.Hooks.WrapComm(s.comm)
+		cfg.Comm = s.cfg.Hooks.WrapComm(m.comm)
 	}
 	if s.out != nil {
 		cfg.Export = s.out.Add
 	}
 	cfg.Backups = s.task.Backups()
-	cfg.Trace, cfg.Stats = s.cfg.Trace, s.reportRow
-	if err := s.configureSaving(&cfg, first.Payload != nil); err != nil {
+	cfg.Trace, cfg.Stats = s.cfg.Trace, m.reportRow
+	if err := m.configureSaving(&cfg, first.Payload != nil); err != nil {
 		return nil, err
 	}
-	if err := s.loadHistory(ctx, &cfg, first); err != nil {
+	if err := m.loadHistory(ctx, &cfg, first); err != nil {
 		return nil, err
 	}
 	if err := s.checkMemory(&cfg); err != nil {
@@ -36,19 +41,22 @@ func (s *session) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	}
 	s.task.UseDevice(&cfg, s.opened, s.device, s.memory)
 	progress := s.newProgress(cfg.Hyper)
-	cfg.Progress, cfg.At = progress.decided, progress.at
-	cfg.Computed = s.live.computed
-	return s.startEngine(ctx, cfg)
+	cfg.At, cfg.Computed = progress.at, s.live.computed
+	cfg.Progress = func(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
+		m.decided(progress, o, losses, hashes)
+	}
+	return m.startEngine(ctx, cfg)
 }
 
 // loadHistory loads the history that precedes this peer's first step, from other members or from the checkpoint.
-func (s *session) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
+func (m *sharded) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm.Entry) error {
+	s := m.s
 	if first.Payload != nil {
 		last, err := fsdp.DecodeOutcome(first.Payload)
 		if err != nil {
 			return err
 		}
-		if err := s.joinHistory(ctx, first.View, last); err != nil {
+		if err := s.joinHistory(ctx, first.View, standingAfter(last)); err != nil {
 			return err
 		}
 	} else if cfg.Resume != nil {
@@ -59,20 +67,107 @@ func (s *session) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm
 	return nil
 }
 
-// joinHistory fetches the history up to this peer's first view. last is the outcome that precedes that view.
-func (s *session) joinHistory(ctx context.Context, v *swarm.View, last *fsdp.Outcome) error {
-	step := last.Step
-	if last.Kind == fsdp.EntryCommit {
-		step++
+// configureSaving adds the settings for saving and resuming to the engine's configuration. A late joiner reads no
+// checkpoint: it gets its shards from the other members.
+func (m *sharded) configureSaving(cfg *fsdp.Config, late bool) (err error) {
+	s := m.s
+	cfg.SaveEvery, cfg.Pause = s.task.Run.Checkpoint.Every, s.pause
+	if kind == "daemon" {
+		cfg.Saver = s.newSaver()
 	}
-	if err := s.fetchHistory(ctx, position{step, v.Number}, last); err != nil {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
+	s.checkpoints.tellReadable()
+	c := s.checkpoints.resume
+	switch {
+	case late:
+		return nil
+	case s.checkpoints.missing != nil: // not expected: the log keeps such a peer out of the first view
+		return setting.Invalid("checkpoint", s.checkpoints.missing)
+	case c == nil:
+		return nil
+	}
+	cfg.Resume, err = c.Resume()
+	return err
+}
+
+// startEngine creates the engine, and initializes this peer's ranges from the parent's weights. A peer that resumes or
+// joins late gets its state from a checkpoint or from other members, so it never downloads those weights. The first
+// step waits until all members have their weights. Adapters don't start from the parent; see loadBase.
+func (m *sharded) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
+	s := m.s
+	if s.task.Seeded() || cfg.Resume != nil {
+		return fsdp.NewEngine(cfg)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	member := s.node.Context()
+	defer context.AfterFunc(member, func() { cancel(context.Cause(member)) })()
+	var weights *pretrained.Weights
+	defer func() {
+		if weights != nil {
+			weights.Close()
 		}
-		s.cfg.Log.Warn("the report will lack what happened before this peer joined", "err", err)
-		s.history.setUnknown(step)
+	}()
+	cfg.Initial = func(name string, first int, dst []float32) (err error) {
+		if weights == nil {
+			if weights, err = s.task.OpenWeights(ctx, cfg.Start.View, m.downloadProgress()); err != nil {
+				return err
+			}
+		}
+		return weights.Read(name, first, dst)
 	}
-	s.history.addView(v, step)
-	s.history.addEvaluation(last.Evaluation) // the member that answered may not have applied it yet
-	return nil
+	engine, err := fsdp.NewEngine(cfg)
+	if err == nil && cfg.Start.Payload == nil {
+		err = s.node.Prepared(ctx)
+	}
+	return engine, err
+}
+
+// downloadProgress returns a callback that shows the download's progress to the user. The callback also signals
+// progress to the other members, so that they don't time out while waiting for this peer.
+func (m *sharded) downloadProgress() func(done, total int64) {
+	s := m.s
+	var told time.Time
+	return func(done, total int64) {
+		s.node.Untimed()
+		if done == total {
+			s.notice("this peer has its part of the model: %s", report.Bytes(total))
+		} else if time.Since(told) >= transferEvery {
+			told = time.Now()
+			s.notice("fetching this peer's part of the model: %d%% of %s", 100*done/total, report.Bytes(total))
+		}
+	}
+}
+
+// at is called by the engine at each fsdp.Point of a step. It announces the start of an evaluation.
+func (p *progress) at(point fsdp.Point) {
+	if p.evaluating {
+		p.s.onSaveProgress() // a pause waits for the evaluation, which may take many times as long as a step
+	} else if point.Phase == fsdp.PhaseEvaluate && p.s.task.Eval != nil {
+		p.evaluating = true
+		p.tell(Evaluating)
+	}
+	if p.s.cfg.At != nil {
+		p.s.cfg.At(point)
+	}
+}
+
+// decided is called by the engine with the outcome of an attempt.
+func (m *sharded) decided(p *progress, o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
+	s := m.s
+	switch {
+	case o.Evaluated():
+		p.evaluated(o.Evaluation)
+	case o.Kind == fsdp.EntryRetry:
+		s.live.retried()
+	case o.Kind == fsdp.EntryCommit:
+		if o.Skipped {
+			s.cfg.Log.Warn("step without an update: its gradient is not finite", "step", o.Step+1, "in a row", o.Bad)
+		}
+		s.history.addStep(o.Step, o.Samples, losses, hashes)
+		p.now.Step, p.now.Loss, p.now.LR = o.Step+1, o.Loss, p.hyper.LearningRate(o.Step)
+		p.now.Samples += o.Samples
+		s.live.committed(p.now.Step, p.now.Samples, o.Samples, o.Loss)
+		m.fetchAhead(p.now.Step)
+		p.tell(Training)
+	}
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // judge returns the function that the log's leader calls to decide the outcome of an attempt.
-func (s *session) judge() func(swarm.Attempt) swarm.Decision {
-	t := s.task
+func (m *sharded) judge() func(swarm.Attempt) swarm.Decision {
+	t := m.s.task
 	d := t.NewDecider()
-	saved := t.CheckpointRun(s.runID)
+	saved := t.CheckpointRun(m.s.runID)
 	d.Manifest = func(parts *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, parts) }
 	return func(a swarm.Attempt) swarm.Decision {
 		to, err := decide(t, d, a)

@@ -161,8 +161,8 @@ func (l *Live) Status() status.Status {
 	if node != nil {
 		addMesh(&s, node.Status())
 	}
-	if session != nil && session.rounds != nil {
-		session.rounds.describe(&s)
+	if session != nil {
+		session.mode.describe(&s)
 	}
 	for i := 0; session != nil && i < len(s.Members); i++ {
 		s.Members[i].Carrier = session.host.Path(s.Members[i].Peer).Carrier

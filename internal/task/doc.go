@@ -15,5 +15,5 @@
 //	memory.go       how a device's memory is divided
 //	forecast.go     memory and traffic by formula
 //
-// The checkpoint keys are applied in internal/session/save.go.
+// The checkpoint keys are applied in internal/session/sharded_engine.go and islands_site.go.
 package task

@@ -100,17 +100,17 @@ func (t *Task) DeviceConfig(peers int) device.Config {
 	return c
 }
 
-// SwarmConfig returns the settings for the run's log and streams that all members share.
+// SwarmConfig returns the settings for the run's log and streams that all members share, however they share the work.
 func (t *Task) SwarmConfig() swarm.Config {
 	mesh := t.Run.Mesh
-	c := swarm.Config{Standby: t.standby(), Room: t.room(), Backups: t.Backups(), Ranges: t.Ranges(),
-		Packing: t.Run.Wire.Packing, Timing: timing(mesh.Timing)}
+	c := swarm.Config{Packing: t.Run.Wire.Packing, Timing: timing(mesh.Timing)}
 	c.Timing.LostAfter = int(time.Duration(mesh.LostAfter) * time.Second / swarm.Tick)
-	if t.Run.Train.InRounds() { // every site holds everything
-		c.Standby, c.Backups, c.Ranges = false, place.All, []place.Range{{Size: 1}}
-		c.Room = func(int64, int64) bool { return true }
-	}
 	return c
+}
+
+// ShareRanges adds to c how the members of a sharded run hold the model between them.
+func (t *Task) ShareRanges(c *swarm.Config) {
+	c.Standby, c.Room, c.Backups, c.Ranges = t.standby(), t.room(), t.Backups(), t.Ranges()
 }
 
 // timing returns the timeouts that mesh.timing selects.

@@ -1,0 +1,140 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"shoal/internal/checkpoint"
+	"shoal/internal/contact"
+	"shoal/internal/durable"
+	"shoal/internal/modeldir"
+	"shoal/internal/setting"
+	"shoal/internal/task"
+	"shoal/peer"
+	"shoal/swarm"
+)
+
+// open does all that comes before this peer's first membership. The peer that starts the run and one that joins it
+// differ only in where the task comes from, and so in when they need the network.
+//
+// What fails before the network is used can only be wrong input, and is reported as that.
+func (s *session) open(ctx context.Context) (start entry, err error) {
+	if err := s.prepare(ctx); err != nil {
+		return start, setting.Wrap(ctx, err)
+	}
+	if s.cfg.Joins() {
+		if start, err = s.fetchTask(ctx); err != nil {
+			return start, err
+		}
+		return start, s.setUp(ctx)
+	}
+	if err := s.setUp(ctx); err != nil {
+		return start, setting.Wrap(ctx, err)
+	}
+	return s.offerTask(ctx)
+}
+
+// prepare checks the configuration, and builds the task of a new run.
+func (s *session) prepare(ctx context.Context) (err error) {
+	cfg := &s.cfg
+	if err := cfg.checkFind(); err != nil {
+		return err
+	}
+	if cfg.Out != "" {
+		if s.undo, err = durable.MakeFolder(cfg.Out); err != nil {
+			return setting.Invalid("out", err)
+		}
+	}
+	if cfg.Joins() { // the task comes later, but a device that doesn't work shows now
+		return s.openDevice()
+	}
+	if cfg.RunFile == nil {
+		return errors.New("Config.RunFile is needed to start a run, Config.Link or Config.LAN to join one")
+	}
+	in := cfg.Inputs()
+	if cfg.Resume {
+		in.Original, in.Resume = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint
+	}
+	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
+		return err
+	}
+	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
+	s.runID = cmp.Or(s.link.Run, s.task.NewRunID()) // a cluster has chosen one already
+	return nil
+}
+
+// fetchTask finds the run to join, and builds the task from its description.
+func (s *session) fetchTask(ctx context.Context) (start entry, err error) {
+	if err := s.listen(ctx); err != nil {
+		return start, err
+	}
+	if s.link, err = s.find(ctx); err != nil {
+		return start, err
+	}
+	if err := s.meet(ctx); err != nil {
+		return start, err
+	}
+	s.runID, start.Contacts = s.link.Run, []swarm.Contact{{Peer: s.link.Peer, Addrs: s.link.Addrs}}
+	b, err := contact.Describe(ctx, s.host, s.transport(), s.link, s.say)
+	if err != nil {
+		return start, err
+	}
+	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
+		return start, err
+	}
+	return start, s.job.checkSameRun()
+}
+
+// setUp makes this peer ready for its task. The base comes last, so that nothing is downloaded in vain.
+func (s *session) setUp(ctx context.Context) error {
+	s.mode = chooseMode(s)
+	if err := s.prepareParent(); err != nil {
+		return err
+	}
+	s.tellData()
+	if err := s.fitDevice(); err != nil {
+		return err
+	}
+	if err := s.mode.check(); err != nil {
+		return err
+	}
+	if err := s.checkpoints.open(ctx); err != nil {
+		return err
+	}
+	if err := s.job.checkSameJob(); err != nil {
+		return err
+	}
+	if err := s.checkOut(); err != nil {
+		return err
+	}
+	return s.loadBase(ctx)
+}
+
+// checkOut checks before training that Config.Out can take the model.
+func (s *session) checkOut() error {
+	if s.cfg.Out == "" {
+		return nil
+	}
+	if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
+		return err
+	}
+	if m, err := modeldir.Open(s.cfg.Out); err == nil {
+		m.Close()
+		s.notice("the model that is in %s will be replaced when this run ends", s.cfg.Out)
+	}
+	return nil
+}
+
+// offerTask gives a new run its link, and the description that joiners will fetch.
+func (s *session) offerTask(ctx context.Context) (start entry, err error) {
+	if err := s.listen(ctx); err != nil {
+		return start, err
+	}
+	s.link.Peer, s.link.Run, s.link.Secret = s.host.Self(), s.runID, cmp.Or(s.link.Secret, peer.NewSecret())
+	if err := s.meet(ctx); err != nil {
+		return start, err
+	}
+	start.Run, err = s.task.Describe(s.task.Resume)
+	return start, err
+}

@@ -1,0 +1,162 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"shoal/fsdp"
+	"shoal/internal/dataserve"
+	"shoal/internal/setting"
+	"shoal/internal/task"
+	"shoal/report"
+	"shoal/status"
+	"shoal/swarm"
+)
+
+// sharded is the mode in which all members take each step together, each with an fsdp.Engine.
+type sharded struct {
+	s    *session
+	comm *comm // the current engine's view of the log
+}
+
+func (m *sharded) check() error {
+	s := m.s
+	if s.cfg.ComputeOnly {
+		return setting.Invalid("compute-only", errors.New("this run has no islands, so every peer holds a part of it"))
+	}
+	if s.cfg.Joins() || s.cfg.Peers > 1 { // this peer's part isn't known before its first view
+		return nil
+	}
+	alone := s.task.EngineConfig()
+	return s.checkMemory(&alone)
+}
+
+func (m *sharded) splitsCheckpoints() bool { return true }
+
+func (m *sharded) run(ctx context.Context, start entry) (*report.Report, error) {
+	return m.s.beMember(ctx, start)
+}
+
+func (m *sharded) prepareEntry(_ context.Context, start entry, log *swarm.Config) error {
+	s, t := m.s, m.s.task
+	t.ShareRanges(log)
+	log.Peers, log.Judge = s.cfg.Peers, m.judge()
+	log.OnWait = func(have, want int) {
+		if s.cfg.OnWait != nil && s.view.Load() == nil {
+			s.cfg.OnWait(have, want)
+		}
+	}
+	if start.Run != nil && t.Resume != nil { // what the run rolls back to if shards are lost
+		log.Saved = &swarm.Saved{Name: t.Resume.Manifest, Step: t.Resume.Position.Step, Run: start.Run}
+	}
+	return nil
+}
+
+func (m *sharded) train(ctx context.Context, first swarm.Entry) (*report.Report, error) {
+	res, err := m.trainFrom(ctx, first)
+	for errors.Is(err, fsdp.ErrRestored) || errors.Is(err, fsdp.ErrBehind) {
+		if first, err = m.prepareRestart(ctx); err == nil {
+			res, err = m.trainFrom(ctx, first)
+		}
+	}
+	if err != nil {
+		return nil, m.s.cause(ctx, task.ExplainMemory(asLogError(err)))
+	}
+	if res.Paused {
+		return m.paused(res)
+	}
+	rep := m.report(res)
+	return rep, m.s.finish(rep)
+}
+
+// asLogError replaces the engine's word for being out of the run by the log's, which all modes share.
+func asLogError(err error) error {
+	if errors.Is(err, fsdp.ErrLeft) {
+		return swarm.ErrLeft
+	}
+	return err
+}
+
+// trainFrom trains from the start of a view until the run ends or rolls back to a checkpoint.
+func (m *sharded) trainFrom(ctx context.Context, first swarm.Entry) (res *fsdp.Result, err error) {
+	if err := m.s.checkpoints.followRollback(first); err != nil {
+		return nil, err
+	}
+	m.onView(first.View, first.Payload)
+	m.fetchAhead(m.s.firstStep())
+	engine, err := m.newEngine(ctx, first)
+	if err != nil {
+		return nil, err
+	}
+	err = m.s.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
+		res, err = engine.Run(ctx)
+		return err == nil && res.Paused, asLogError(err)
+	})
+	return res, err
+}
+
+// prepareRestart prepares for a new engine after the run has rolled back or this peer has missed steps. It returns the
+// entry to continue from. A peer that can't read the checkpoint waits until the others admit it again.
+func (m *sharded) prepareRestart(ctx context.Context) (first swarm.Entry, err error) {
+	s := m.s
+	if err := s.openDevice(); err != nil {
+		return first, err
+	}
+	if first = m.comm.last; first.View != nil && first.View.Rank >= 0 {
+		return first, nil
+	}
+	s.history.markStale()
+	if v := first.View; v != nil && s.isMember(s.host.Self()) {
+		s.notice("%s: this peer doesn't have all of it, and will rejoin once the others have read it", v.Reason)
+	}
+	first, err = s.node.View(ctx)
+	return first, s.explainEnded(err)
+}
+
+// onView records the start of a view. payload is the last outcome, or nil if there is none yet.
+func (m *sharded) onView(v *swarm.View, payload []byte) {
+	step := m.s.firstStep()
+	if o, err := fsdp.DecodeOutcome(payload); payload != nil && err == nil {
+		step = standingAfter(o).steps
+	}
+	m.s.enterView(v, step)
+}
+
+// standingAfter returns where the run stands after an attempt.
+func standingAfter(o *fsdp.Outcome) standing {
+	at := standing{steps: o.Step, samples: o.Total, evaluation: o.Evaluation}
+	if o.Kind == fsdp.EntryCommit {
+		at.steps, at.loss = o.Step+1, &o.Loss
+	}
+	return at
+}
+
+// fetchAhead prefetches the chunks that this peer will need from the given step on.
+func (m *sharded) fetchAhead(step int) {
+	if f, ok := m.s.task.Chunks.(*dataserve.Fetcher); ok {
+		v := m.s.view.Load()
+		f.Follow(m.s.task.UpcomingChunks(step, max(0, v.Rank), make([]int64, len(v.Members))))
+	}
+}
+
+func (m *sharded) leave() {
+	if m.peers() > 1 {
+		m.s.notice("leaving: handing this peer's shards over to the others ...")
+	}
+}
+
+func (m *sharded) peers() int { return len(m.s.view.Load().Members) }
+
+func (m *sharded) explain(v *swarm.View) string {
+	if len(v.Members) == 1 {
+		return v.Reason + ": this peer is alone now"
+	}
+	return fmt.Sprintf("%s: %d peers now", v.Reason, len(v.Members))
+}
+
+// The log knows all about sharded steps: their bans, their streams and who holds what.
+
+func (m *sharded) readmit(context.Context, string) error { return nil }
+func (m *sharded) traffic() []status.Traffic             { return nil }
+func (m *sharded) describe(*status.Status)               {}

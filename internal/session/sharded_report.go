@@ -1,0 +1,71 @@
+package session
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"shoal/fsdp"
+	"shoal/internal/checkpoint"
+	"shoal/internal/task"
+	"shoal/report"
+)
+
+// reportRow returns this peer's row of the report, encoded for the other members.
+func (m *sharded) reportRow(res *fsdp.Result) []byte {
+	return m.s.encodeRow(report.Peer{
+		StandingBy:      m.s.view.Load().Standby && res.BackupBytes == 0,
+		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
+		OptimizerBytes: res.OptimizerBytes, Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
+		FirstMS: report.InMillis(res.First), Steps: res.Steps,
+		TimeMS: report.NewTimes(res.Times), Timeline: report.NewTimeline(res.Timeline),
+	})
+}
+
+// report builds the run's report from the engine's result.
+func (m *sharded) report(res *fsdp.Result) *report.Report {
+	r := m.s.report(ending{losses: res.Losses, stepHashes: res.StepHashes, evaluations: res.Evaluations,
+		stateHash: res.StateHash, final: finalEval(res.EvalLoss, res.Correct, res.EvalCount), rows: res.MemberRows,
+		samples: res.RunSamples - res.Missed, wall: res.Wall, evaluating: res.Evaluating})
+	r.Kept, r.Plan = stepEval(res.Best), m.compareWithPlan(r)
+	return r
+}
+
+// compareWithPlan compares a run with its forecast. It returns nil unless the formulas apply: the run had a single view
+// from its first step on, and no peer was on standby.
+func (m *sharded) compareWithPlan(r *report.Report) *report.Plan {
+	s := m.s
+	spared := slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.StandingBy })
+	if spared || len(r.Views) != 1 || r.ResumedStep > 0 || r.Steps == 0 {
+		return nil
+	}
+	v := s.view.Load()
+	f := s.task.Forecast(task.ViewsOf(len(v.Members), v.Place))
+	rest, received := r.Measured()
+	return &report.Plan{Rest: report.Compared{Planned: float64(f.Rest), Measured: rest},
+		Received: report.Compared{Planned: math.Round(f.Run / float64(r.Steps)), Measured: math.Round(received)}}
+}
+
+// paused returns the partial report and the PausedError of a paused run.
+func (m *sharded) paused(res *fsdp.Result) (*report.Report, error) {
+	s := m.s
+	e := &PausedError{Steps: s.task.Run.Train.Steps}
+	saved := res.Saved
+	if saved == nil {
+		return nil, e
+	}
+	e.Step = saved.Position.Step
+	entries, err := checkpoint.List(s.cfg.Checkpoint)
+	switch {
+	case saved.Failed != "":
+		e.Err = errors.New(saved.Failed)
+	case s.cfg.Checkpoint == "": // others have it
+	case err != nil:
+		e.Err = err
+	case !slices.ContainsFunc(entries, func(c checkpoint.Entry) bool { return c.Hash == saved.Manifest }):
+		e.Err = errors.New("its manifest was not written")
+	default:
+		e.Dir = s.cfg.Checkpoint
+	}
+	return m.report(res), e
+}
