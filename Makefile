@@ -1,6 +1,6 @@
 # make check        format, vet, quick tests and one small run; needs only Go
-# make test         everything that CI does; on Debian, as root, it first installs what is missing
-# make long         the variants that make test leaves out, and tests that take minutes
+# make test         all tests that this machine can run; root on Debian, and CI, first install what is missing
+# make long         variants of those tests, and tests that take minutes; each of its parts is a target
 # make build        the program, as build/shoal
 # make wasm         the peer for browsers; later builds of the program embed it
 # make gen          regenerates the generated files
@@ -21,11 +21,19 @@ GENERATORS := $(wildcard kernel/*/generate.sh)
 # $(call tool,name) builds a program of the scripts module and runs it here. Arguments may follow.
 tool = go -C scripts build -o ../build/tools/ ./$(1) && build/tools/$(1)
 
-# $(call step,name,command) runs a command and prints how long it took.
+# The steps and tests that this run of make leaves out; see scripts/needs.sh.
+export SHOAL_LEFT_OUT := $(CURDIR)/build/left-out-$(shell mkdir -p build; echo $$(date +%s)-$$$$)
+
+# $(call step,name,command,needs) runs a command and prints how long it took. If the machine lacks one of the needs, the
+# step is left out. A step that was asked for by name also says what it left out.
 define step
-@echo "== $(1)"; start=$$SECONDS; { $(2); } || { echo "== $(1): FAILED" >&2; exit 1; }; \
-	echo "== $(1): ok, $$((SECONDS - start)) s"
+@echo "== $(1)"; start=$$SECONDS; if scripts/needs.sh for "$(1)" $(3); then \
+	{ $(2); } || { echo "== $(1): FAILED" >&2; exit 1; }; echo "== $(1): ok, $$((SECONDS - start)) s"; \
+	else echo "== $(1): left out"; fi$(if $(filter $@,$(MAKECMDGOALS)),; scripts/needs.sh report)
 endef
+
+# $(call tests,pattern,files) is a value for -run: the tests in those files that have a line like the pattern.
+tests = "$$(scripts/tests.sh '$(1)' $(2))"
 
 # --- Building
 
@@ -58,7 +66,6 @@ gpu-bundle:
 # --- Measuring
 
 .PHONY: reference measure bench-python bench-npm
-.PHONY: compare growth faults bench bench-browser bench-mesh bench-wire numerics
 
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
@@ -71,9 +78,18 @@ NEEDS_browser    := bench-npm
 NEEDS_strategies := build
 NEEDS_growth     := build
 NEEDS_faults     := build
+NEEDS_limits     := install-needs wasm
+measure: WASM_FLAGS := -quick
+LIMITED := speed[.](Mark|Only)[(]t[)]|timed[(]t[)]
 measure: $(NEEDS_$(WHAT))
 ifeq ($(WHAT),numerics)
 	go test -count=1 -run '^TestNumerics$$' -v . -numerics
+else ifeq ($(WHAT),limits)
+	status=0; export SHOAL_MEASURE=1; \
+	go test -count=1 -timeout 1h -v -run $(call tests,$(LIMITED),*_test.go) . -lies 50 $(ARGS) || status=1; \
+	go test -count=1 -timeout 3h -v -run $(call tests,$(LIMITED),cmd/shoal/*_test.go) ./cmd/shoal -long $(ARGS) || \
+		status=1; \
+	scripts/needs.sh report; exit $$status
 else ifeq ($(WHAT),islands)
 	SHOAL_REFERENCE=1 go test -count=1 -run '^TestIslandsOnLinks' -timeout 3h -v ./cmd/shoal -links $(ARGS)
 else ifeq ($(WHAT),links)
@@ -88,37 +104,32 @@ bench-python: install-needs
 
 # PyTorch, transformers and five real models: about 8 GB.
 reference: install-needs
-	scripts/venv.sh build/venv-reference scripts/reference/requirements.txt
-	build/venv-reference/bin/python scripts/reference/download.py build/models
+	$(call step,real models and their Python,scripts/venv.sh build/venv-reference scripts/reference/requirements.txt && \
+		build/venv-reference/bin/python scripts/reference/download.py build/models,python)
 
 bench-npm: install-needs
 	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent
-
-# Aliases for make measure.
-bench:
-	$(MAKE) measure WHAT=compute
-compare:
-	$(MAKE) measure WHAT=strategies
-bench-wire bench-mesh bench-browser growth faults numerics:
-	$(MAKE) measure WHAT=$(@:bench-%=%)
 
 # --- Testing
 
 CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
-LONG  := long-platforms check-cuda long-unit long-race long-lies long-processes long-page long-reference
+PROCESSES := long-deaths long-recovery long-homes long-routers long-tabs long-runs
+LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race long-lies $(PROCESSES) \
+	long-page long-reference long-reference-runs long-reference-lora
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
+	@scripts/needs.sh report
 # The full tests include the quick ones.
 test: install-needs $(filter-out check-quick,$(CHECK)) $(TEST)
-	@echo "== all ok"
 long: install-needs $(LONG)
-	@echo "== all ok"
+test long:
+	@scripts/needs.sh for "tests of networks, containers and the GPU driver" Linux || true
+	@if [ -s "$$SHOAL_LEFT_OUT" ]; then echo "== all ok that ran"; scripts/needs.sh strict-report; \
+		else echo "== all ok, and nothing was left out"; fi
 
-# A test that finds no browser fails instead of being skipped.
-test long: export SHOAL_BROWSER := 1
 test long $(TEST) $(LONG): WASM_FLAGS := -quick
 # These steps mostly compile, which is quicker with fewer garbage collections.
 check-vet check-quick check-generated check-static check-platforms check-race: export GOGC := 400
@@ -127,29 +138,8 @@ GOTEST := go test -vet=off -shuffle=on -timeout 30m
 # $(call packages,patterns) lists the packages of this module that match none of the patterns.
 packages = $$(go list ./... | grep -v $(1:%=-e '/%$$'))
 
-# The race detector needs a C compiler, and the fake GPU driver needs C++. clang builds the kernels for browsers and
-# GPUs, and QEMU runs those for arm64. Tests of networks need root, ip and nft. Any Go from 1.21 on downloads the
-# version in go.mod by itself.
 install-needs:
-	@need=""; command -v go >/dev/null || need="golang-go"; \
-	command -v gcc >/dev/null || command -v clang >/dev/null || need="$$need gcc libc6-dev"; \
-	command -v g++ >/dev/null || need="$$need g++"; \
-	python3 -c 'import ensurepip, venv' 2>/dev/null || need="$$need python3-venv"; \
-	[ -n "$$CHROMIUM" ] || command -v chromium >/dev/null || command -v google-chrome >/dev/null || \
-		need="$$need chromium"; \
-	[ -n "$$FIREFOX" ] || command -v firefox-esr >/dev/null || command -v firefox >/dev/null || \
-		need="$$need firefox-esr"; \
-	command -v node >/dev/null || need="$$need nodejs"; command -v npm >/dev/null || need="$$need npm"; \
-	command -v clang-19 >/dev/null && command -v wasm-ld-19 >/dev/null || need="$$need clang-19 lld-19"; \
-	command -v qemu-aarch64 >/dev/null || need="$$need qemu-user"; \
-	[ "$$(id -u)" != 0 ] || { command -v ip && command -v nft; } >/dev/null || need="$$need iproute2 nftables"; \
-	if [ -n "$$need" ]; then \
-		if [ "$$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then \
-			echo "make test needs: $$need" >&2; exit 1; \
-		fi; \
-		apt-get update -q && \
-		DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends ca-certificates $$need; \
-	fi
+	@scripts/needs.sh install
 
 check-format:
 	$(call step,gofmt,bad=$$(gofmt -l .) && [ -z "$$bad" ] || { echo "not formatted: $$bad"; exit 1; })
@@ -172,7 +162,9 @@ check-testnet:
 	$(call step,one hash on 1 and 3 peers,go build -o build/shoal ./cmd/shoal && \
 		one=$$($(call hash,1)) && three=$$($(call hash,3)) && echo "$$one" && echo "$$three" && [ "$$one" = "$$three" ])
 
+# Without clang, the generators only compare the hashes of their sources and results.
 check-generated:
+	@scripts/needs.sh for "compiling the kernels for browsers and GPUs again" clang || true
 	$(call step,generated files,for g in $(GENERATORS); do "$$g" --check || exit 1; done)
 
 check-static:
@@ -188,7 +180,7 @@ check-platforms:
 	$(call step,types on Windows and macOS,cd scripts && $(GOTEST) -run 'TestOtherPlatforms/(windows|darwin)' ./deptest)
 
 check-browser:
-	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" GOOS=js GOARCH=wasm $(GOTEST) ./wasm)
+	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" GOOS=js GOARCH=wasm $(GOTEST) ./wasm,node)
 
 check-noasm:
 	$(call step,kernels without assembly,$(GOTEST) -tags noasm -short ./kernel/cpu/...)
@@ -198,22 +190,22 @@ check-noasm:
 ARM64 := GOARCH=arm64 CGO_ENABLED=0 $(GOTEST) -exec qemu-aarch64
 check-arm64:
 	$(call step,arm64 in an emulator,$(ARM64) -run Pinned ./kernel/ref && \
-		$(ARM64) -short -skip 'Peak|Suite/^-[34]$$' ./kernel/cpu/gemm ./kernel/cpu)
+		$(ARM64) -short -skip 'Peak|Suite/^-[34]$$' ./kernel/cpu/gemm ./kernel/cpu,qemu)
 
 # The test skips without Python's packages, so make sure that it ran.
 check-interop:
 	$(call step,interop with safetensors and numpy,scripts/venv.sh build/venv scripts/requirements.txt && \
 		$(GOTEST) -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
-		grep -q -e '--- PASS: TestInterop' build/interop.log)
+		grep -q -e '--- PASS: TestInterop' build/interop.log,python)
 
 check-python:
 	$(call step,ruff and mypy,scripts/venv.sh build/venv scripts/requirements.txt && \
 		PATH="$$PWD/build/venv/bin:$$PATH" && cd scripts/reference && \
-		ruff check --quiet && ruff format --check --quiet && mypy .)
+		ruff check --quiet && ruff format --check --quiet && mypy .,python)
 
 check-javascript:
 	$(call step,eslint,scripts/pagetest/install.sh && scripts/pagetest/node_modules/.bin/eslint \
-		--config scripts/pagetest/eslint.config.mjs $$(git ls-files '*.mjs' '*.js'))
+		--config scripts/pagetest/eslint.config.mjs $$(git ls-files '*.mjs' '*.js'),node npm git)
 
 # Variants that are left to make long: the WebAssembly kernels in another host or with other threading, and the bytes of
 # the strategies other than fsdp.
@@ -233,7 +225,7 @@ CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoi
 	modeldir predict safetensors session source task testing/memnet wirebench) \
 	$(addprefix ./cmd/shoal/internal/,localapi metrics tab)
 check-race:
-	$(call step,quick tests with the race detector,$(RACE) -short $(CONCURRENT) ./kernel/cpu/internal/workers)
+	$(call step,quick tests with the race detector,$(RACE) -short $(CONCURRENT) ./kernel/cpu/internal/workers,cc)
 
 # These tests start many processes, so they get the machine to themselves.
 check-processes: wasm
@@ -243,7 +235,8 @@ check-tabs: wasm
 	$(call step,tests with tabs,$(GOTEST) -run '^TestTab' ./cmd/shoal)
 
 check-page: wasm build
-	$(call step,the page,scripts/pagetest/run.sh)
+	$(call step,the page,{ scripts/needs.sh for "the page in Firefox" firefox || export SHOAL_NO_FIREFOX=1; } && \
+		scripts/pagetest/run.sh,node npm chromium)
 
 long-platforms:
 	$(call step,all of go vet,go vet ./... && go -C scripts vet ./... && GOARCH=arm64 go vet ./kernel/cpu/... && \
@@ -255,32 +248,53 @@ long-platforms:
 check-cuda: export PIP_NO_DEPS := 1
 check-cuda:
 	$(call step,kernels as GPUs get them,scripts/venv.sh build/venv-cuda scripts/checkcuda/requirements.txt && \
-		$(call tool,checkcuda))
+		$(call tool,checkcuda),python)
 
-long-unit:
+long-kernels:
 	$(call step,all WebAssembly kernels,$(GOTEST) ./kernel/wasm/bits && $(GOTEST) ./kernel/wasm -long)
-	$(call step,the bytes of all strategies,$(GOTEST) -run '(PlanOf|Received)Bytes' .)
+	$(call step,kernels with the race detector, \
+		$(GOTEST) -race ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each',cc)
+
+long-schedules:
 	$(call step,more schedules of the log,$(GOTEST) ./swarm/member -run '^TestSchedules$$' -schedules 1000)
 	$(call step,more schedules of rounds and each rule turned off,$(GOTEST) ./internal/round -seeds 200 -rules)
+
+long-library:
+	$(call step,the bytes of all strategies,$(GOTEST) -run '(PlanOf|Received)Bytes' .)
 	$(call step,shoal check on 100 honest runs,$(GOTEST) . -run '^TestReplayOfHonestRuns$$' -honest 100)
 	$(call step,all tests of scripts,cd scripts && $(GOTEST) ./...)
 
 # The skipped tests take minutes under the race detector, and others cover the same goroutines.
 long-race:
 	$(call step,all tests with the race detector, \
-		$(GOTEST) -race ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each' && \
-		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT))
+		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT),cc)
 
 long-lies:
-	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50 -timeout 1h)
+	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50)
 
-long-processes: wasm
-	$(call step,all tests with processes,$(GOTEST) -v -parallel 4 ./cmd/shoal -long -timeout 3h)
+# The tests with processes, by the files that they are in. long-runs takes the files that no other part names.
+FILES_long-deaths   := deaths faults starts starved survive
+FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
+FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux
+FILES_long-routers  := forgetful_linux
+FILES_long-tabs     := browser islands islands_linux
+FILES_long-runs     := $(filter-out $(foreach part,$(PROCESSES),$(FILES_$(part))), \
+	$(patsubst cmd/shoal/%_test.go,%,$(wildcard cmd/shoal/*_test.go)))
+$(PROCESSES): wasm
+	$(call step,all tests with processes: $(@:long-%=%),run=$(call tests,.,$(FILES_$@:%=cmd/shoal/%_test.go)) && \
+		$(GOTEST) -v -parallel 4 -run "$$run" ./cmd/shoal -long)
 
 long-page: wasm build
-	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs)
+	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
 
 # One package at a time, because each real model takes gigabytes of memory.
-long-reference: reference wasm
-	$(call step,real models beside Python,SHOAL_REFERENCE=1 $(GOTEST) -count=1 -p 1 -v -run '^TestReference' -timeout 1h \
-		$$(git grep -l '^func TestReference' '*_test.go' | xargs -n 1 dirname | sort -u | sed 's,^,./,'))
+REFERENCE := SHOAL_REFERENCE=1 $(GOTEST) -count=1 -p 1 -v
+long-reference: reference
+	$(call step,real models beside Python,$(REFERENCE) -run '^TestReference' $$(git grep -l '^func TestReference' \
+		'*_test.go' ':!cmd/shoal/*' | xargs -n 1 dirname | sort -u | sed 's|^|./|'),python git)
+
+long-reference-runs: reference wasm
+	$(call step,runs on real models,$(REFERENCE) -run '^TestReference' -skip LoRA ./cmd/shoal,python)
+
+long-reference-lora: reference wasm
+	$(call step,LoRA on real models,$(REFERENCE) -run '^TestReference.*LoRA' ./cmd/shoal,python)

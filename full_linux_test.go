@@ -9,14 +9,16 @@ import (
 
 	"shoal"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/need"
 )
 
 // smallDisk mounts a file system of the given size and returns its path.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
+	need.Root(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("shoal", dir, "tmpfs", 0, "size="+size); err != nil {
-		t.Skipf("needs root to mount a small disk: %v", err)
+		need.Skip(t, "permission to mount", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {

@@ -45,7 +45,7 @@ func hangs(t *testing.T, at func(fsdp.Point) bool) {
 		cfg.Listen, cfg.Slow = []string{"127.0.0.1:0"}, 32 // so that the third one always has something to compute
 		others.Go(func() {
 			if i == 0 {
-				cfg.Peers, cfg.RunFile.Mesh.Standby = 3, "never"
+				cfg.Peers = 3
 				cfg.OnLink = func(l string) { link <- l; link <- l }
 			} else {
 				cfg.Link = <-link

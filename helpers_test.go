@@ -58,13 +58,15 @@ func runAll(ctx context.Context, cancel func(), cfgs []shoal.Config) ([]*shoal.R
 	return reports, errs
 }
 
-// peers returns n configurations of the small run with equal memory.
+// peers returns n configurations of the small run with equal memory. Nobody stands by, so what a peer holds doesn't
+// depend on how fast it happens to be.
 func peers(n int, change func(i int, c *shoal.Config)) []shoal.Config {
 	var list []shoal.Config
 	for i := range n {
 		c := shoal.Config{Memory: 1 << 30, Cores: 1}
 		if i == 0 {
 			c.RunFile = tasktest.Small()
+			c.RunFile.Mesh.Standby = "never"
 		}
 		if change != nil {
 			change(i, &c)

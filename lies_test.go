@@ -16,10 +16,11 @@ import (
 	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/speed"
 	"shoal/swarm"
 )
 
-var lieSeeds = flag.Int("lies", 0, "tell each lie with this many seeds, among 4 and 8 peers, and check the delay")
+var lieSeeds = flag.Int("lies", 0, "tell each lie with this many seeds, among 4 and 8 peers")
 
 // trial is a run in which one peer lies.
 type trial struct {
@@ -40,6 +41,7 @@ func lyingRun() *shoal.RunFile {
 // One peer starts lying at some step. It is named and banned, no other peer is removed, and the run ends with the
 // correct hash.
 func TestLies(t *testing.T) {
+	speed.Mark(t)
 	skipIfShort(t)
 	want := runTogether(t, shoal.Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
@@ -176,9 +178,8 @@ func (c trial) check(t *testing.T, p *played, want *shoal.Report) {
 			longest, last = max(longest, at.Sub(last)), at
 		}
 	}
-	if t.Logf("at most %d ms without a commit", longest.Milliseconds()); *lieSeeds > 0 && longest > 5*time.Second {
-		t.Error("want a commit within 5 s")
-	}
+	t.Logf("at most %d ms without a commit", longest.Milliseconds())
+	speed.Limit(t, longest <= 5*time.Second, "want a commit within 5 s")
 }
 
 // A device that computes NaN is banned. Its identity is refused until a member readmits it.

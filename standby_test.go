@@ -21,6 +21,7 @@ func withSlowPeer() []shoal.Config {
 	slow.told = func(time.Time) {}
 	slow.on.Store(true)
 	cfgs := peers(3, nil)
+	cfgs[0].RunFile.Mesh.Standby = "auto"
 	slow.install(&cfgs[2])
 	return cfgs
 }

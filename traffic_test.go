@@ -87,8 +87,7 @@ func TestPrefetchOverStreams(t *testing.T) {
 	runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {
 			c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything and gather nothing
-			c.RunFile.Mesh.Standby = "never"
-			c.Slow = 8 // so that the other peer gets work even if it is briefly starved of CPU
+			c.Slow = 8                 // so that the other peer gets work even if it is briefly starved of CPU
 		}
 		if i == 1 {
 			c.Trace = func(e fsdp.Event) {

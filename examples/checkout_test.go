@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 // Git for Windows sets core.autocrlf. That must not change the example text, or its run would end with another hash.
@@ -22,6 +24,7 @@ func TestCheckoutOnWindows(t *testing.T) {
 		return text
 	}
 	copied(filepath.Join("..", ".gitattributes"), ".gitattributes")
+	git := need.Program(t, "git")
 	want := copied("harbour.txt", "harbour.txt")
 	for _, args := range [][]string{
 		{"init", "-q"}, {"add", "."}, {"-c", "core.autocrlf=true", "checkout-index", "-a", "-f"},
@@ -31,7 +34,7 @@ func TestCheckoutOnWindows(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if out, err := exec.Command("git", append([]string{"-C", dir}, args...)...).CombinedOutput(); err != nil {
+		if out, err := exec.Command(git, append([]string{"-C", dir}, args...)...).CombinedOutput(); err != nil {
 			t.Fatalf("git %v: %v\n%s", args, err, out)
 		}
 	}

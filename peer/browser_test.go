@@ -20,6 +20,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/need"
 )
 
 // TestBrowser starts daemons and runs the tests in *_js_test.go against them: in Chromium, on a secure and an insecure
@@ -93,7 +94,7 @@ func ownIP(t *testing.T) string {
 			return n.IP.String()
 		}
 	}
-	t.Skip("this machine has only loopback addresses")
+	need.Skip(t, "a network address", "this machine has only loopback addresses")
 	return ""
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	ma "github.com/multiformats/go-multiaddr"
+
+	"shoal/internal/testing/need"
 )
 
 // Many silent addresses don't prevent a connection to the one that answers.
@@ -57,7 +59,7 @@ func TestGoodAddrsAreBounded(t *testing.T) {
 func TestSeveralListeners(t *testing.T) {
 	b, err := New(testContext(t), Config{Listen: []string{"127.0.0.1:0", "[::1]:0"}})
 	if err != nil {
-		t.Skipf("needs IPv6: %v", err)
+		need.Skip(t, "IPv6", err)
 	}
 	defer b.Close()
 	serve(b, echo)

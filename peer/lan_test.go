@@ -12,6 +12,8 @@ import (
 	"time"
 
 	ma "github.com/multiformats/go-multiaddr"
+
+	"shoal/internal/testing/need"
 )
 
 // advertise starts a host on all interfaces and advertises it as a run's only member.
@@ -20,7 +22,7 @@ func advertise(t *testing.T, name, run string) Link {
 	h := newTestHost(t, Config{Listen: []string{":0"}})
 	l := Link{Peer: h.Self(), Addrs: h.Addrs(), Run: run, Secret: NewSecret()}
 	if err := h.AdvertiseLAN(name, l); err != nil {
-		t.Skipf("multicast doesn't work here: %v", err)
+		need.Skip(t, "multicast", err)
 	}
 	return l
 }
@@ -37,7 +39,7 @@ func TestLAN(t *testing.T) {
 	defer cancel()
 	found, err := h.FindLAN(ctx, "one-"+here, nil)
 	if errors.Is(err, ErrRunNotFound) && !strings.Contains(err.Error(), here) {
-		t.Skipf("multicast doesn't work here: %v", err)
+		need.Skip(t, "multicast", err)
 	}
 	if err != nil || found.String() != one.String() {
 		t.Fatalf("found %+v, %v, want %+v", found, err, one)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	ma "github.com/multiformats/go-multiaddr"
+
+	"shoal/internal/testing/need"
 )
 
 // ip runs the ip tool.
@@ -27,15 +29,11 @@ func namespace(t *testing.T, name string) string {
 	if testing.Short() {
 		t.Skip("starts processes in network namespaces")
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to make network namespaces")
-	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("needs the ip tool (iproute2) to make network namespaces")
-	}
+	need.Root(t)
+	need.Program(t, "ip")
 	name = fmt.Sprintf("shoal%d%s", os.Getpid(), name)
 	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
-		t.Skipf("can't make network namespaces here: %s", oneLine(string(out)))
+		need.Skip(t, "network namespaces", oneLine(string(out)))
 	}
 	t.Cleanup(func() { ip(t, "netns", "del", name) })
 	return name
@@ -108,7 +106,7 @@ func join(t *testing.T, ns string, link Link) (seen joined) {
 // Two network namespaces joined by a virtual cable behave like two machines.
 func TestTwoMachines(t *testing.T) {
 	if _, err := os.Stat("/proc/net/if_inet6"); err != nil {
-		t.Skip("needs IPv6")
+		need.Skip(t, "IPv6", err)
 	}
 	a, b := namespace(t, "a"), namespace(t, "b")
 	ip(t, "-n", a, "link", "add", "v0", "type", "veth", "peer", "name", "v0", "netns", b)

@@ -17,6 +17,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"shoal/internal/testing/need"
 )
 
 // child starts a helper process, sends it one line of input, and reads its link.
@@ -51,7 +53,7 @@ func child(t *testing.T, role, input string) (*exec.Cmd, Link) {
 func TestRefusedRedial(t *testing.T) {
 	dead, err := deaf("127.0.0.2")
 	if err != nil {
-		t.Skip("this system has no second loopback address for the silent listener: ", err)
+		need.Skip(t, "a second loopback address", err)
 	}
 	defer dead.Close()
 	silent := fmt.Sprintf("/ip4/127.0.0.2/tcp/%d", dead.Addr().(*net.TCPAddr).Port)

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/testing/speed"
 	"shoal/testnet"
 )
 
 // The error names the process at fault, no matter which process complains first.
 func TestTestnetNamesTheProcessAtFault(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	for _, c := range []struct {
 		name   string

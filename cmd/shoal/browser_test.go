@@ -23,12 +23,13 @@ import (
 	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/buildwasm"
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/speed"
 	"shoal/peer"
 	"shoal/testnet"
 	"shoal/wasm/web"
 )
 
-// needBrowser skips the test if Chromium is missing. If SHOAL_BROWSER is set, as in CI, the test fails instead.
+// needBrowser skips the test if Chromium is missing.
 func needBrowser(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -58,16 +59,9 @@ func dist(t *testing.T) string {
 	return b.dir
 }
 
-// holdingRun returns a small run in which all peers hold shards, however slow they are.
-func holdingRun(steps int) *shoal.RunFile {
-	r := smallRun(steps)
-	r.Mesh.Standby = "never"
-	return r
-}
-
 // tabsRun returns a run in which computation takes longer than communication, even in a tab.
 func tabsRun(steps int) *shoal.RunFile {
-	r := holdingRun(steps)
+	r := smallRun(steps)
 	r.Model.Patch, r.Model.Dim, r.Model.Depth, r.Model.Heads = 4, 64, 4, 4
 	r.Train.Batch, r.Train.Microbatch = 64, 4
 	return r
@@ -75,7 +69,7 @@ func tabsRun(steps int) *shoal.RunFile {
 
 // gptRun returns a run of a small language model.
 func gptRun(steps int) *shoal.RunFile {
-	r := holdingRun(steps)
+	r := smallRun(steps)
 	r.SetModel("gpt")
 	r.SetSource("text")
 	r.Data.Path, r.Data.Eval = "../../examples/harbour.txt", 0
@@ -84,8 +78,8 @@ func gptRun(steps int) *shoal.RunFile {
 	return r
 }
 
-// checkTabs checks that every tab did some of the work. With -long, which assumes an idle machine, each tab must
-// compute at least 5% of the samples.
+// checkTabs checks that every tab held a part of the model and computed. The first step is dealt equally, so that
+// doesn't depend on speed. A tab's share does: with -long it should be at least 5% of the samples.
 func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	t.Helper()
 	var all int64
@@ -103,11 +97,11 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 			continue
 		}
 		found++
-		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 ||
-			float64(p.Samples) < least*float64(all) {
-			t.Errorf("a tab computes with %s, owns %d parameters, and did %d of %d samples, want at least %.0f%%",
-				p.Backend, p.ParametersOwned, p.Samples, all, 100*least)
+		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 {
+			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples", p.Backend, p.ParametersOwned, p.Samples)
 		}
+		speed.Limit(t, float64(p.Samples) >= least*float64(all), "a tab did %d of %d samples, want at least %.0f%%",
+			p.Samples, all, 100*least)
 	}
 	if found != tabs {
 		t.Errorf("%d tabs, want %d", found, tabs)
@@ -116,6 +110,7 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 
 // Daemons and tabs in any mixture end with the same bits as daemons alone.
 func TestTabsEndWithOneHash(t *testing.T) {
+	speed.Mark(t)
 	needBrowser(t)
 	steps := 10
 	if *long {
@@ -148,7 +143,7 @@ func TestTabsEndWithOneHash(t *testing.T) {
 // Killing a tab loses no step.
 func TestTabKilled(t *testing.T) {
 	needBrowser(t)
-	run := holdingRun(40)
+	run := smallRun(40)
 	want := undisturbed(t, 40)
 	r := runTestnet(t, testnet.Config{RunFile: run, Peers: 2, Browsers: 2, Dist: dist(t),
 		Faults: faultsOf(t, "kill 3@step:10:backward", "kill 4@step:20:ready")})
@@ -171,7 +166,7 @@ func TestTabKilled(t *testing.T) {
 func TestTabStoppedForLong(t *testing.T) {
 	needBrowser(t)
 	needLong(t)
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
 		"--page", "none")
 	link := up.line(t, "shoal:")
 	startProgram(t, "join", link, "--listen", "127.0.0.1:0")
@@ -239,7 +234,7 @@ func TestTabInNode(t *testing.T) {
 	needBrowser(t)
 	node := browsertest.NeedNode(t)
 	script := nodeFolder(t)
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
 		"--page", "none")
 	link := up.line(t, "shoal:")
 	p := startCommand(t, node, script, link, "--cores", "1", "--memory", "256MiB", "--json")
@@ -286,7 +281,7 @@ func TestTabOutlivesDaemon(t *testing.T) {
 	needLong(t)
 	needBrowser(t)
 	dist(t) // build before timing starts
-	up := startProgram(t, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
+	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
 		"--page", "none")
 	link := up.line(t, "shoal:")
 	join := startProgram(t, "join", link, "--listen", "127.0.0.1:0")
@@ -311,7 +306,7 @@ func TestTabCut(t *testing.T) {
 	needLong(t)
 	needBrowser(t)
 	l := newLAN(t, 3)
-	up := l.start(0, "up", writeRun(t, holdingRun(1_000_000)), "--peers", "2", "--page", "none")
+	up := l.start(0, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--page", "none")
 	link := up.line(t, "shoal:")
 	l.start(1, "join", link)
 	up.line(t, "step ")
@@ -334,7 +329,7 @@ func TestTabMemory(t *testing.T) {
 	needLong(t)
 	const steps = 3000
 	node := browsertest.NeedNode(t)
-	file := writeRun(t, holdingRun(steps))
+	file := writeRun(t, smallRun(steps))
 	script := nodeFolder(t)
 	want := undisturbed(t, steps)
 	up := startProgram(t, "up", file, "--peers", "3", "--listen", "127.0.0.1:0", "--page", "none", "--slow", "20")
@@ -382,7 +377,7 @@ func TestTabMemory(t *testing.T) {
 // If the browser peer is not embedded, the program explains how to build it.
 func TestPage(t *testing.T) {
 	skipShort(t)
-	file := writeRun(t, holdingRun(1_000_000))
+	file := writeRun(t, smallRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
 	if !web.Built() {
 		up.refused(t, "make wasm")
@@ -438,7 +433,7 @@ func TestTabsOfStoppedRun(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "kept")
 	var said bytes.Buffer
 	_, err := testnet.Run(ctx,
-		testnet.Config{RunFile: holdingRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
+		testnet.Config{RunFile: smallRun(10000), Peers: 1, Browsers: 1, Dist: dist(t), Verbose: &said,
 			PauseFolder: func() (string, error) { return dir, nil },
 			Progress: func(p shoal.Progress) {
 				if p.Step == 3 {
@@ -458,10 +453,15 @@ func TestTabsOfStoppedRun(t *testing.T) {
 
 // A tab would slow a small run down, so it is on standby from the start and holds no shards.
 func TestTabStandsBy(t *testing.T) {
+	speed.Mark(t)
 	needBrowser(t)
 	want := runTestnet(t, testnet.Config{RunFile: smallRun(40), Peers: 1}).StateHash
-	r := runTestnet(t, testnet.Config{RunFile: smallRun(40), Peers: 1, Browsers: 1, Dist: dist(t)})
-	if tab := r.Peers[1]; r.StateHash != want || !tab.StandingBy || tab.ParametersOwned+tab.BackupBytes > 0 {
+	run := smallRun(40)
+	run.Mesh.Standby = "auto"
+	r := runTestnet(t, testnet.Config{RunFile: run, Peers: 1, Browsers: 1, Dist: dist(t)})
+	tab := r.Peers[1]
+	if r.StateHash != want || tab.StandingBy && tab.ParametersOwned+tab.BackupBytes > 0 {
 		t.Errorf("state %s, want %s; the tab: %+v", r.StateHash, want, tab)
 	}
+	speed.Limit(t, tab.StandingBy, "the tab doesn't stand by: %+v", tab)
 }

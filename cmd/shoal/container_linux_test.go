@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/need"
 )
 
 // container creates a cgroup with a memory limit and returns its folder.
@@ -21,13 +22,14 @@ func container(t *testing.T, mib int) string {
 // controlGroup creates a cgroup that is removed when the test ends. limits has the files of both versions of cgroups.
 func controlGroup(t *testing.T, controller, name string, limits map[string]string) string {
 	t.Helper()
+	need.Root(t)
 	root := "/sys/fs/cgroup/" + controller
 	if _, err := os.Stat(root); err != nil {
 		root = "/sys/fs/cgroup"
 	}
 	dir := filepath.Join(root, namespacePrefix()+strings.ReplaceAll(t.Name(), "/", "-")+name)
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Skipf("control groups need root, and a system that has them: %v", err)
+		need.Skip(t, "control groups", err)
 	}
 	t.Cleanup(func() {
 		if err := os.Remove(dir); err != nil {
@@ -37,12 +39,12 @@ func controlGroup(t *testing.T, controller, name string, limits map[string]strin
 	for file, limit := range limits {
 		if _, err := os.Stat(filepath.Join(dir, file)); err == nil {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte(limit), 0); err != nil {
-				t.Skipf("this system can't set %s: %v", file, err)
+				need.Skip(t, "control groups", err)
 			}
 			return dir
 		}
 	}
-	t.Skipf("this system can't limit %s", controller)
+	need.Skip(t, "control groups", "there is none for "+controller)
 	return ""
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 )
 
 // processesUp starts a run of n processes and waits until it can survive the given number of deaths. all[0] is the
@@ -93,9 +94,6 @@ func TestOneOfThreeKilled(t *testing.T) {
 	hash := undisturbed(t, steps)
 	for victim := 1; victim < 3; victim++ {
 		t.Run(fmt.Sprint(victim), func(t *testing.T) {
-			if victim > 1 {
-				needLong(t)
-			}
 			all, _, _ := processesUp(t, 3, smallRun(steps), 1)
 			killed(t, hash, all, victim)
 		})
@@ -162,13 +160,14 @@ func TestJoinWithoutTheCreator(t *testing.T) {
 func interrupted(t *testing.T, p *program) {
 	t.Helper()
 	p.line(t, "left the run after ")
-	if code := p.end(t, 6*time.Second); code != exitInterrupted || p.stderr.String() != "shoal: interrupted\n" {
+	if code := p.endsWithin(t, 6*time.Second); code != exitInterrupted || p.stderr.String() != "shoal: interrupted\n" {
 		t.Errorf("exit code %d, stderr %q", code, p.stderr)
 	}
 }
 
 // Two peers leave at the same time. Both hand over their shards, and nothing is lost.
 func TestTwoCtrlC(t *testing.T) {
+	speed.Mark(t)
 	needLong(t)
 	const steps = 500
 	hash := undisturbed(t, steps)
@@ -193,6 +192,7 @@ func TestTwoCtrlC(t *testing.T) {
 
 // If all peers leave at once, none waits for another to take over. They save a checkpoint instead.
 func TestCtrlCOfAll(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	all, _, _ := processesUp(t, 3, smallRun(1_000_000), 0)
 	all[0].after(t, 1)
@@ -201,7 +201,7 @@ func TestCtrlCOfAll(t *testing.T) {
 	}
 	savers := 0
 	for i, p := range all {
-		code, stderr := p.end(t, 3*time.Second), "shoal: interrupted\n" // it may be quick enough to hand over
+		code, stderr := p.endsWithin(t, 3*time.Second), "shoal: interrupted\n" // it may be quick enough to hand over
 		said := p.said()
 		if slices.ContainsFunc(said, func(line string) bool { return strings.HasPrefix(line, "saved ") }) {
 			savers, stderr = savers+1, ""
@@ -217,6 +217,7 @@ func TestCtrlCOfAll(t *testing.T) {
 
 // The last peer can't hand over its shards, so it saves a checkpoint.
 func TestCtrlCOfTheLast(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	all, _, _ := processesUp(t, 2, smallRun(1_000_000), 0)
 	all[1].cmd.Process.Signal(os.Interrupt)
@@ -226,13 +227,14 @@ func TestCtrlCOfTheLast(t *testing.T) {
 	last.after(t, 10)
 	last.cmd.Process.Signal(os.Interrupt)
 	last.line(t, "saved       step ")
-	if code := last.end(t, 5*time.Second); code != exitInterrupted || last.stderr.Len() > 0 {
+	if code := last.endsWithin(t, 5*time.Second); code != exitInterrupted || last.stderr.Len() > 0 {
 		t.Errorf("exit code %d, stderr %q", code, last.stderr)
 	}
 }
 
 // A second Ctrl-C exits at once, even if the other peers don't answer. The run survives.
 func TestCtrlCTwice(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	all, names, _ := processesUp(t, 3, smallRun(1_000_000), 1)
 	for _, p := range all[1:] {
@@ -242,8 +244,11 @@ func TestCtrlCTwice(t *testing.T) {
 	impatient.cmd.Process.Signal(os.Interrupt)
 	impatient.says(t, "leaving: ")
 	impatient.cmd.Process.Signal(os.Interrupt)
-	if code := impatient.end(t, time.Second); code != exitInterrupted {
+	if code := impatient.endsWithin(t, time.Second); code != exitInterrupted {
 		t.Errorf("exit code %d, stderr %q", code, impatient.stderr)
+	}
+	if said := strings.Join(impatient.said(), "\n"); strings.Contains(said, "left the run") {
+		t.Errorf("it waited for the handover: %s", said)
 	}
 	for _, p := range all[1:] {
 		p.cmd.Process.Signal(syscall.SIGCONT)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 	"shoal/testnet"
 )
 
@@ -22,6 +23,7 @@ var (
 
 // TestFaults tests a sample of the cells in docs/faults.md. `make measure WHAT=faults` tests them all.
 func TestFaults(t *testing.T) {
+	speed.Mark(t)
 	if *faultCells == "" {
 		needLong(t)
 	}
@@ -46,8 +48,12 @@ func TestFaults(t *testing.T) {
 	}
 	for _, o := range done {
 		t.Logf("%v: next commit after %v, a step takes %v", o.Cell, o.Next, o.Step)
-		if o.Problem != "" {
-			t.Errorf("%v: %s (-faults-seed %d)", o.Cell, o.Problem, *faultSeed)
+		for problem := range strings.Lines(o.Problem) {
+			if strings.HasPrefix(problem, "the next commit took") {
+				speed.Limit(t, false, "%v: %s (-faults-seed %d)", o.Cell, problem, *faultSeed)
+			} else {
+				t.Errorf("%v: %s (-faults-seed %d)", o.Cell, problem, *faultSeed)
+			}
 		}
 	}
 	if len(done) != len(cells) {
@@ -72,7 +78,7 @@ func faultsOf(t *testing.T, list ...string) (all []testnet.Fault) {
 // Kills, stops, leaves and joins don't change the trained model.
 func TestFaultsKeepTheHash(t *testing.T) {
 	needLong(t)
-	parallel(t)
+	timed(t)
 	run := smallRun(400)
 	run.Data.Eval = 0
 	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1})
@@ -98,9 +104,10 @@ func TestFaultsKeepTheHash(t *testing.T) {
 				t.Errorf("%d faults: %+v", len(r.Faults), r.Faults)
 			}
 			for _, f := range r.Faults {
-				if f.StepsLost != 0 || f.SamplesLost != 0 || f.SamplesDoubled != 0 || !(f.NextCommitMS < 10_000) {
+				if f.StepsLost != 0 || f.SamplesLost != 0 || f.SamplesDoubled != 0 || !(f.NextCommitMS >= 0) {
 					t.Errorf("fault %+v", f)
 				}
+				speed.Limit(t, f.NextCommitMS < 10_000, "fault %+v: want the next commit within 10 s", f)
 			}
 		})
 	}

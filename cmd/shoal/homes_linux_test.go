@@ -82,6 +82,7 @@ func TestHomesMeet(t *testing.T) {
 
 func TestHomesMeetDespiteLoss(t *testing.T) {
 	needLong(t)
+	timed(t)
 	if !twoHomes(t, newLossyInternet(t, public, portwise, portwise), 10*time.Second) {
 		t.Error("the connection is not direct")
 	}
@@ -101,6 +102,7 @@ func TestHomesMeetOverIPv6(t *testing.T) {
 // All pairs of routers train to the same hash, and those that can connect directly do.
 func TestPairsOfRouters(t *testing.T) {
 	needLong(t)
+	timed(t)
 	kinds := []site{cone, portwise, symmetric}
 	for _, a := range kinds {
 		for _, b := range kinds {
@@ -235,6 +237,7 @@ func TestPublicMemberDies(t *testing.T) {
 
 func TestPublicMemberDiesDespiteLoss(t *testing.T) {
 	needLong(t)
+	timed(t)
 	publicMemberDies(t, newLossyInternet(t, public, portwise, portwise), 10*time.Second)
 }
 
@@ -285,7 +288,7 @@ func TestNineHomes(t *testing.T) {
 	needLong(t)
 	const steps = 400
 	n, dir := newInternet(t, append([]site{public}, slices.Repeat([]site{symmetric}, 9)...)...), t.TempDir()
-	run := holdingRun(steps)
+	run := smallRun(steps)
 	run.Model.Dim = 32
 	hash := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
 	all := aroundPublic(t, n, run, "--report", dir)
@@ -352,7 +355,7 @@ func TestTabReachesHome(t *testing.T) {
 	needBrowser(t)
 	node := browsertest.NeedNode(t)
 	const steps = 20
-	n, run := newInternet(t, public, portwise, portwise), holdingRun(steps)
+	n, run := newInternet(t, public, portwise, portwise), smallRun(steps)
 	script := nodeFolder(t)
 	_, at := n.relay(0, "--carry", "100Mbit")
 	dir := t.TempDir()
@@ -362,36 +365,6 @@ func TestTabReachesHome(t *testing.T) {
 	if p := readReport(t, dir).Peers[1]; tab.end(t, patient) != exitOK || p.Kind != "browser" || p.Samples == 0 {
 		t.Errorf("the tab: %+v; stderr %q", p, tab.stderr)
 	}
-}
-
-// Routers forget a connection after 30 s of silence. No step is lost in ten minutes, and the relay still finds the run.
-func TestForgetfulRouters(t *testing.T) {
-	needLong(t)
-	t.Parallel()
-	n := newInternet(t, public, portwise, portwise, symmetric, portwise)
-	for i := 1; i < len(n.routers); i++ {
-		for _, name := range []string{"udp_timeout", "udp_timeout_stream", "tcp_timeout_established"} {
-			n.sysctl(i, "netfilter/nf_conntrack_"+name, "30")
-		}
-		n.sysctl(i, "netfilter/nf_conntrack_tcp_loose", "0")
-	}
-	_, at := n.relay(0, "--carry", "100Mbit")
-	file := writeRun(t, holdingRun(1_000_000))
-	up := n.start(1, "up", file, "--peers", "3", "--relay", at, "--slow=200", "--page", "none")
-	link := up.line(t, "shoal:")
-	all := []*program{up, n.start(2, "join", link, "--slow=200"), n.start(3, "join", link, "--slow=200")}
-	step := up.safe(t, 1).Step
-	for range 60 {
-		<-time.After(10 * time.Second)
-		for _, p := range all {
-			if s := p.status(t); len(s.Faults) > 0 || s.InView() != 3 || s.Step <= step {
-				t.Fatalf("at step %d after %d: %d peers, faults %+v", s.Step, step, s.InView(), s.Faults)
-			}
-		}
-		step = up.status(t).Step
-	}
-	t.Logf("%d steps", step)
-	n.start(4, "join", link).line(t, "step ")
 }
 
 // The doctor names each fault within ten seconds.

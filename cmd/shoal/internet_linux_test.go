@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/testing/need"
 )
 
 // site is the kind of a place on the test internet: a public host, or a home with one machine behind a router. The
@@ -52,9 +54,7 @@ func newLossyInternet(t *testing.T, sites ...site) *internet {
 
 func build(l *lan, sites []site) *internet {
 	l.t.Helper()
-	if _, err := exec.LookPath("nft"); err != nil {
-		l.t.Skip("routers need the program nft (package nftables)")
-	}
+	need.Program(l.t, "nft")
 	n := &internet{lan: l, routers: append([]string{}, l.machines...)}
 	n.needRouters()
 	for i, s := range sites {
@@ -114,10 +114,10 @@ add chain inet probe out { type nat hook postrouting priority 100; }
 add rule inet probe out ct state new masquerade
 delete table inet probe`
 	if out, err := n.tryNFT(0, probe); err != nil {
-		n.t.Skipf("this system can't create a router: %v: %s", err, out)
+		need.Skip(n.t, "NAT in the kernel", fmt.Sprintf("%v: %s", err, out))
 	}
 	if err := n.trySysctl(0, "ipv4/ip_forward", "0"); err != nil {
-		n.t.Skipf("this system can't create a router: %v", err)
+		need.Skip(n.t, "permission to route", err)
 	}
 }
 
@@ -186,21 +186,4 @@ func (n *internet) relay(i int, flags ...string) (p *program, address string) {
 	p = n.start(i, append([]string{"relay", "--identity", n.caches[i] + "/relay.key"}, flags...)...)
 	_, address, _ = strings.Cut(p.says(n.t, "is ready"), "--relay ")
 	return p, address
-}
-
-// timed marks a test that has deadlines. They need an idle machine, so only -long checks them, one test at a time.
-func timed(t *testing.T) {
-	t.Helper()
-	if !*long {
-		parallel(t)
-	}
-}
-
-// inTime logs how long something has taken. With -long, it must not be longer than limit.
-func inTime(t *testing.T, what string, since time.Time, limit time.Duration) {
-	t.Helper()
-	took := time.Since(since)
-	if t.Logf("%s after %.1f s", what, took.Seconds()); *long && took > limit {
-		t.Errorf("%s after %v, want at most %v", what, took, limit)
-	}
 }

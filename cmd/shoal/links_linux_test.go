@@ -12,6 +12,8 @@ import (
 
 	"shoal"
 	"shoal/internal/median"
+	"shoal/internal/testing/need"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 )
 
@@ -23,6 +25,7 @@ var (
 // limit caps the given machines' links at rate, such as "100mbit", in each direction.
 func (l *lan) limit(rate string, machines ...int) {
 	l.t.Helper()
+	need.Program(l.t, "tc")
 	for _, i := range machines {
 		// tbf cuts a packet that exceeds its burst into frames, using the cores that the peers need. A network card does
 		// that in hardware.
@@ -31,7 +34,7 @@ func (l *lan) limit(rate string, machines ...int) {
 			tc := exec.Command("tc", "-n", space, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
 				"burst", "64kb", "latency", "50ms")
 			if out, err := tc.CombinedOutput(); err != nil {
-				l.t.Skipf("this system can't create slow links (tc, of package iproute2): %v: %s", err, out)
+				need.Skip(l.t, "traffic shaping in the kernel", string(out))
 			}
 		}
 	}
@@ -39,7 +42,7 @@ func (l *lan) limit(rate string, machines ...int) {
 
 // With four equal peers on equal links, the step time is within 25% of the plan and no peer stands by.
 func TestFourOnLinks(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	text, err := filepath.Abs("../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +96,7 @@ func fourOnLinks(t *testing.T, run, rate string) {
 
 // If one of four equal peers has a slow link, it stands by.
 func TestStandsByForItsLink(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	l, run := newLAN(t, 4), runfile.Default()
 	l.limit("20mbit", 3)
 	run.Train.Steps, run.Data.Eval = 60, 0

@@ -55,6 +55,7 @@ func TestMemoryOf64Million(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	run.Mesh.Standby = "never" // or the quarters would depend on speed
 	one := runLong(t, testnet.Config{RunFile: &run, Peers: 1})
 	if one.ModelParameters < 63e6 {
 		t.Fatalf("the model has %d parameters", one.ModelParameters)

@@ -30,7 +30,7 @@ type kept struct {
 // startSaving starts a run of n peers that save every 40 steps. If apart is set, each has its own folder.
 func startSaving(t *testing.T, n, steps, lostAfter int, apart bool) (k kept) {
 	t.Helper()
-	r := holdingRun(steps) // if a peer stood by on a busy machine, the others would hold everything
+	r := smallRun(steps) // if a peer stood by on a busy machine, the others would hold everything
 	r.Checkpoint.Every, r.Mesh.LostAfter = 40, lostAfter
 	k.file = writeRun(t, r)
 	k.hash = hashOf(t, k.file)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 // lan is an isolated network whose machines are network namespaces. Machine i has the address 10.77.0.1+i.
@@ -25,12 +27,8 @@ var lans atomic.Int64
 // newLAN creates n machines, which are removed when the test ends.
 func newLAN(t *testing.T, n int) *lan {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("network namespaces need the program ip (package iproute2)")
-	}
+	need.Root(t)
+	need.Program(t, "ip")
 	l := &lan{t: t, number: lans.Add(1)}
 	l.hub = l.namespace("hub")
 	// A switch has no firewall. The setting only exists if the kernel has that module, so an error is fine.
@@ -63,7 +61,11 @@ func namespaces(t *testing.T, n int) []string {
 func (l *lan) ip(args ...string) {
 	l.t.Helper()
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
-		l.t.Skipf("this system can't create the network: ip %s: %s", strings.Join(args, " "), strings.TrimSpace(string(out)))
+		why := fmt.Sprintf("ip %s: %s", strings.Join(args, " "), strings.TrimSpace(string(out)))
+		if len(l.machines) == 0 {
+			need.Skip(l.t, "network namespaces", why)
+		}
+		l.t.Fatal(why) // the system has made one machine, so it lacks nothing
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 )
 
 // On 100 Mbit/s links, where the network is the bottleneck, the median step time of three runs is within 25% of the
 // plan.
 func TestPlanSpeedOfLink(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	l := newLAN(t, 2)
 	l.limit("100mbit", 0, 1)
 	run := runfile.Default()

@@ -18,6 +18,8 @@ import (
 	"unicode/utf8"
 
 	"shoal"
+	"shoal/internal/testing/need"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -123,9 +125,9 @@ func TestPlan(t *testing.T) {
 // For peers that share this machine, the median step time of three runs is within 25% of the plan. Two peers have one
 // core each, and four have half a core each.
 func TestPlanSpeed(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	if runtime.GOMAXPROCS(0) < 2 {
-		t.Skip("needs two cores")
+		need.Skip(t, "two cores", "GOMAXPROCS is 1")
 	}
 	file := filepath.Join(t.TempDir(), "run.yaml")
 	run := runfile.Default()

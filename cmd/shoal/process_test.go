@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/testnet"
@@ -77,8 +78,10 @@ func leftBehind() (list []string) {
 const patient = 4 * time.Minute
 
 // smallRun returns a run with three small blocks. Tests that stop the run themselves pass a huge number of steps.
+// Nobody stands by, so what a peer holds doesn't depend on how fast it happens to be.
 func smallRun(steps int) *shoal.RunFile {
 	r := runfile.Default()
+	r.Mesh.Standby = "never"
 	r.Model.Dim, r.Model.Depth, r.Model.Heads = 16, 3, 2
 	r.Data.Samples, r.Data.Eval = 600, 50
 	r.Train.Steps, r.Train.Batch, r.Train.Microbatch, r.Train.Warmup = steps, 16, 2, 2
@@ -196,6 +199,13 @@ func (p *program) end(t *testing.T, within time.Duration) int {
 		t.Fatalf("still there after %v; stderr: %s", within, p.stderr)
 		return 0
 	}
+}
+
+// endsWithin is like end, for a process that should be gone within limit on an idle machine.
+func (p *program) endsWithin(t *testing.T, limit time.Duration) int {
+	t.Helper()
+	defer inTime(t, "the process ended", time.Now(), limit)
+	return p.end(t, patient)
 }
 
 // refused checks that the process exits with an error code and a one-line error that contains want.
@@ -330,13 +340,15 @@ func startLong(t *testing.T, cfg testnet.Config) (pids []int, result chan error,
 	return pids, result, cancel
 }
 
+// within waits for a result, which should come within limit on an idle machine.
 func within(t *testing.T, limit time.Duration, result chan error) error {
 	t.Helper()
+	defer inTime(t, "the run ended", time.Now(), limit)
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(limit):
-		t.Fatalf("still running after %v", limit)
+	case <-time.After(patient):
+		t.Fatalf("still running after %v", patient)
 		return nil
 	}
 }
@@ -351,6 +363,7 @@ func checkGone(t *testing.T, pids []int) {
 }
 
 func TestKilledPeerEndsTestnet(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	pids, result, _ := startLong(t, testnet.Config{Peers: 3})
 	syscall.Kill(pids[1], syscall.SIGKILL)
@@ -363,6 +376,7 @@ func TestKilledPeerEndsTestnet(t *testing.T) {
 }
 
 func TestCancelledTestnetLeavesNothing(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	pids, result, cancel := startLong(t, testnet.Config{Peers: 3})
 	cancel(errInterrupted)
@@ -381,12 +395,13 @@ func TestTestnetTimeout(t *testing.T) {
 }
 
 func TestCtrlCEndsTestnet(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	p := startProgram(t, "testnet", "--run", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--report", t.TempDir())
 	p.line(t, "step ")
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.cmd.Process.Pid))
 	p.cmd.Process.Signal(syscall.SIGTERM)
-	if code := p.end(t, 5*time.Second); code != exitInterrupted {
+	if code := p.endsWithin(t, 5*time.Second); code != exitInterrupted {
 		t.Errorf("exit code %d, stderr %q", code, p.stderr)
 	}
 	if err != nil {

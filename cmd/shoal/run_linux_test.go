@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/need"
 )
 
 const someToken = "0123456789abcdef0123456789abcdef"
@@ -203,9 +203,7 @@ PartitionName=all Nodes=ALL Default=YES State=UP
 // examples/slurm.sh runs two tasks under a real Slurm. Whichever is killed, the other ends with the right hash.
 func TestSlurm(t *testing.T) {
 	needLong(t)
-	if _, err := exec.LookPath("slurmd"); err != nil {
-		t.Skip("needs Slurm (Debian's packages slurmctld, slurmd and slurm-client)")
-	}
+	need.Program(t, "slurmd")
 	l, dir := newLAN(t, 1), t.TempDir()
 	host, _ := os.Hostname()
 	host, _, _ = strings.Cut(host, ".")

@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/testing/need"
+	"shoal/internal/testing/speed"
 )
 
 // slowLAN is a lan with limited bandwidth and added latency. The kernel's token bucket filter (tbf) limits the rate. A
@@ -52,9 +55,8 @@ const (
 // newSlowLAN creates n machines with links of the given rate, such as "100mbit". They are removed when the test ends.
 func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN {
 	t.Helper()
-	if _, err := exec.LookPath("tc"); err != nil {
-		t.Skip("slow links need the program tc (package iproute2)")
-	}
+	need.Root(t)
+	need.Program(t, "tc")
 	l := &slowLAN{lan: newLAN(t, n), delay: delay, homes: map[[6]byte]*slowPort{}, stop: make(chan struct{}),
 		ended: make(chan struct{})}
 	for i, machine := range l.machines {
@@ -70,7 +72,7 @@ func newSlowLAN(t *testing.T, n int, rate string, delay time.Duration) *slowLAN 
 	for i := range l.machines {
 		socket, err := l.socket(port(i))
 		if err != nil {
-			t.Skipf("this system can't create the switch: %v", err)
+			need.Skip(t, "packet sockets", err)
 		}
 		l.ports = append(l.ports, &slowPort{socket: socket})
 	}
@@ -88,7 +90,7 @@ func (l *slowLAN) shape(namespace, device, rate string) {
 	out, err := exec.Command("tc", "-n", namespace, "qdisc", "add", "dev", device, "root", "tbf", "rate", rate,
 		"burst", "64kb", "latency", "50ms").CombinedOutput()
 	if err != nil {
-		l.t.Skipf("this system can't create slow links: %s", out)
+		need.Skip(l.t, "traffic shaping in the kernel", string(out))
 	}
 }
 
@@ -224,6 +226,7 @@ func (l *slowLAN) traffic() (list []int64) {
 
 // TestSlowLAN tests the fixture: connecting takes two delays, and a transfer runs at the configured rate.
 func TestSlowLAN(t *testing.T) {
+	speed.Mark(t)
 	needLong(t)
 	const rate, bytes, delay = 100e6, 10 << 20, 20 * time.Millisecond
 	l := newSlowLAN(t, 2, "100mbit", delay)
@@ -250,9 +253,11 @@ func TestSlowLAN(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if took := time.Since(begin); took < 2*delay || took > 6*delay {
-		t.Errorf("connecting took %v (the first time %v), want a little over %v", took, begin.Sub(first), 2*delay)
+	connecting := time.Since(begin)
+	if connecting < 2*delay {
+		t.Errorf("connecting took %v (the first time %v), want at least %v", connecting, begin.Sub(first), 2*delay)
 	}
+	speed.Limit(t, connecting <= 6*delay, "connecting took %v, want a little over %v", connecting, 2*delay)
 	var there []net.Conn
 	for range 2 {
 		conn, err := server.Accept()
@@ -272,7 +277,8 @@ func TestSlowLAN(t *testing.T) {
 		t.Errorf("the link has carried %d bytes of %d", n, bytes)
 	}
 	t.Logf("%d bytes took %.3f s", bytes, took)
-	if took < want || took > 2*want {
-		t.Errorf("%d bytes took %.2f s, want %.2f s", bytes, took, want)
+	if took < want {
+		t.Errorf("%d bytes took %.2f s, want at least %.2f s", bytes, took, want)
 	}
+	speed.Limit(t, took <= 2*want, "%d bytes took %.2f s, want %.2f s", bytes, took, want)
 }

@@ -9,6 +9,7 @@ import (
 
 	"shoal"
 	"shoal/internal/median"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -42,7 +43,7 @@ func medianOf(done map[int]time.Duration, first, last int) time.Duration {
 // The steps before the join are not a fair baseline. On a machine with fewer cores than peers, any extra process slows
 // the others down.
 func TestJoinSpeed(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	const at = 8
 	done := map[int]time.Duration{}
 	cfg := testnet.Config{RunFile: tenMillion(45), Peers: 4, Faults: faultsOf(t, "join 1@step:8"),
@@ -90,7 +91,7 @@ func rateOf(done map[int]time.Duration, first, last int) float64 {
 // steps, in which the slow peer is detected, don't count. The measured steps include one of its periodic trials. The
 // test alternates both runs and compares the medians.
 func TestSlowPeerSpeed(t *testing.T) {
-	needLong(t)
+	speed.Only(t)
 	const slow, first, last = 4, 10, 10 + 256
 	run := runfile.Default()
 	run.Data.Eval, run.Train.Steps = 0, last

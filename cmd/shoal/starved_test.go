@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -43,6 +44,7 @@ func removals(r *shoal.Report) (reasons []string) {
 // TestStarvedMachine trains with eight peers per core on an overloaded machine. The run must end with the right hash.
 // Killed and suspended peers must be removed, and no others.
 func TestStarvedMachine(t *testing.T) {
+	speed.Mark(t)
 	needLong(t)
 	text, err := os.ReadFile("../../examples/small.yaml")
 	if err != nil {
@@ -59,7 +61,9 @@ func TestStarvedMachine(t *testing.T) {
 		nil,
 		{{Kind: testnet.Kill, Peer: 5, Step: 8}, {Kind: testnet.Stop, Peer: 9, Step: 16}},
 	} {
-		r := runLong(t, testnet.Config{RunFile: &run, Peers: peers, Faults: faults, Timeout: 2 * time.Minute})
+		began := time.Now()
+		r := runLong(t, testnet.Config{RunFile: &run, Peers: peers, Faults: faults, Timeout: patient})
+		inTime(t, "the run ended", began, 2*time.Minute)
 		if r.StateHash != want {
 			t.Errorf("state hash %s, want %s", r.StateHash, want)
 		}
@@ -68,9 +72,7 @@ func TestStarvedMachine(t *testing.T) {
 		}
 		for _, f := range r.Faults {
 			t.Logf("%s: next commit after %.0f ms", f.Kind, f.NextCommitMS)
-			if !(f.NextCommitMS <= 30_000) {
-				t.Errorf("%s: next commit after %.0f ms, want 30 s at most", f.Kind, f.NextCommitMS)
-			}
+			speed.Limit(t, f.NextCommitMS <= 30_000, "%s: want the next commit within 30 s", f.Kind)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/speed"
 	"shoal/testnet"
 )
 
@@ -52,6 +53,7 @@ func TestKilledCreator(t *testing.T) {
 
 // On Ctrl-C a peer hands over its shards, even if it is the only voter. The other peer continues alone.
 func TestCtrlC(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	const steps = 1200
 	hash := undisturbed(t, steps)
@@ -60,7 +62,7 @@ func TestCtrlC(t *testing.T) {
 	up.line(t, "step ")
 	up.cmd.Process.Signal(os.Interrupt)
 	up.line(t, "left the run after ")
-	if code := up.end(t, 5*time.Second); code != exitInterrupted || up.stderr.String() != "shoal: interrupted\n" {
+	if code := up.endsWithin(t, 5*time.Second); code != exitInterrupted || up.stderr.String() != "shoal: interrupted\n" {
 		t.Errorf("exit code %d, stderr %q", code, up.stderr)
 	}
 	join.says(t, "left")

@@ -7,13 +7,16 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 // A disk with room for 64 KiB, and a file of 1 MiB.
 func TestDiskFull(t *testing.T) {
+	need.Root(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("shoal", dir, "tmpfs", 0, "size=64k"); err != nil {
-		t.Skipf("needs root to mount a small disk: %v", err)
+		need.Skip(t, "permission to mount", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {

@@ -2,10 +2,13 @@ package safetensors
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 // These must match testdata/interop.py.
@@ -42,7 +45,7 @@ func TestInterop(t *testing.T) {
 	}
 	python := "../../build/venv/bin/python"
 	if err := exec.Command(python, "-c", "import numpy, safetensors").Run(); err != nil {
-		t.Skipf("needs the Python environment that scripts/venv.sh makes: %v", err)
+		need.Skip(t, "python", fmt.Sprintf("`make check-interop` makes its environment: %v", err))
 	}
 	run := func(verb, path string) {
 		t.Helper()

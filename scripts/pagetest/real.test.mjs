@@ -117,7 +117,7 @@ test(
   },
 );
 
-test('Firefox joins, trains and leaves', { timeout: 400000 }, async () => {
+test('Firefox joins, trains and leaves', { timeout: 400000, skip: process.env.SHOAL_NO_FIREFOX }, async () => {
   const browser = await launchFirefox();
   try {
     const page = await openPage(browser);

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"shoal/internal/chromium"
+	"shoal/internal/testing/need"
 )
 
 // Message is the JSON that a page or worker posts to /said.
@@ -39,30 +40,18 @@ type Page struct {
 	Timeout time.Duration           // 0: 2 minutes
 }
 
-// NeedChromium skips the test if Chromium is missing. If SHOAL_BROWSER is set, as in CI, it fails the test instead.
+// NeedChromium skips the test if Chromium is missing.
 func NeedChromium(t testing.TB) {
 	t.Helper()
-	_, err := chromium.Find()
-	need(t, err)
+	if _, err := chromium.Find(); err != nil {
+		need.Skip(t, "chromium", err)
+	}
 }
 
 // NeedNode is like NeedChromium, and returns the path of Node.
 func NeedNode(t testing.TB) string {
 	t.Helper()
-	path, err := exec.LookPath("node")
-	need(t, err)
-	return path
-}
-
-func need(t testing.TB, err error) {
-	t.Helper()
-	switch {
-	case err == nil:
-	case os.Getenv("SHOAL_BROWSER") != "":
-		t.Fatal(err)
-	default:
-		t.Skip(err)
-	}
+	return need.Program(t, "node")
 }
 
 // Run opens the page and returns its result. It calls NeedChromium first.

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 const (
@@ -121,9 +123,9 @@ func protocolItems(t *testing.T, page, heading string) (items []string) {
 func protocolFiles(t *testing.T) map[string]string {
 	t.Helper()
 	const root = "../../.."
-	list, err := exec.Command("git", "-C", root, "ls-files", "-z").Output()
+	list, err := exec.Command(need.Program(t, "git"), "-C", root, "ls-files", "-z").Output()
 	if err != nil || len(list) == 0 {
-		t.Skipf("not a git checkout: %v", err)
+		need.Skip(t, "a git checkout", err)
 	}
 	files := map[string]string{}
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(list), "\x00"), "\x00") {

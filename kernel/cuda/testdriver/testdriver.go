@@ -3,10 +3,10 @@
 package testdriver
 
 import (
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/need"
 )
 
 // Build compiles the libraries and returns their folder. Results are cached per user. It skips the test with -short, or
@@ -23,12 +23,7 @@ func BuildWith(t testing.TB, faults ...Fault) string {
 	if testing.Short() {
 		t.Skip("building the CUDA test driver is slow and needs g++")
 	}
-	if _, err := exec.LookPath("g++"); err != nil {
-		if os.Getenv("SHOAL_BROWSER") != "" {
-			t.Fatal("no g++, which builds the CUDA test driver: apt-get install g++")
-		}
-		t.Skip("building the CUDA test driver needs g++")
-	}
+	need.Program(t, "g++")
 	sources, err := read()
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"testing"
 
+	"shoal/internal/testing/need"
 	"shoal/kernel"
 	"shoal/kernel/host"
 )
@@ -57,10 +58,7 @@ func start(t testing.TB, s setup) *node {
 	if testing.Short() {
 		t.Skip("needs Node")
 	}
-	path, err := exec.LookPath("node")
-	if err != nil {
-		t.Fatalf("%v (Debian: apt-get install nodejs)", err)
-	}
+	path := need.Program(t, "node")
 	if s.scratch == 0 {
 		s.scratch = scratchMin
 	}
