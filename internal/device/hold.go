@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/checkpoint"
+	"shoal/internal/durable"
 )
 
 // hold is a lock that keeps this user's other peers from picking the same GPU automatically. It is released when the
 // process ends, even after a crash.
-type hold struct{ lock *checkpoint.Lock }
+type hold struct{ lock *durable.Lock }
 
 func (h *hold) close() {
 	if h != nil {
@@ -34,8 +34,8 @@ func take(uuid string) (*hold, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil
 	}
-	lock, err := checkpoint.TryLock(dir, process)
-	if inUse, ok := errors.AsType[*checkpoint.InUseError](err); ok {
+	lock, err := durable.TryLock(dir, process)
+	if inUse, ok := errors.AsType[*durable.InUseError](err); ok {
 		return nil, fmt.Errorf("another peer, process %d, is using", inUse.PID)
 	}
 	return &hold{lock}, nil

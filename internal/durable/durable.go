@@ -1,5 +1,5 @@
 // Package durable writes files atomically. A reader sees the whole file or none, even after a power cut. It copes with
-// renames that fail for a moment, and with file systems that can't sync.
+// renames that fail for a moment, and with file systems that can't sync. It also locks folders.
 package durable
 
 import (
