@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"shoal/fsdp"
+	"shoal/internal/family"
 )
 
 // A field describes one key of the run file. Rules that involve several keys are in validate.go.
@@ -33,11 +34,14 @@ func fields(r *Run) []field {
 		islandFields(&r.Train), otherFields(r))
 }
 
+// modelTypes lists the values of model.type. Custom is the third, as in the run files that saved models hold.
+var modelTypes = slices.Insert(family.Types(), 2, Custom)
+
 func modelFields(m *Model) []field {
-	vit, llama, hfViT := m.Vision(), m.Llama(), m.Type == "hf-vit"
+	vit, llama, mlp := m.Vision(), m.Llama(), m.traits().MLPKeys
 	return []field{
 		choice("model.type", &m.Type, "model architecture; with `custom`, a Go program supplies the model",
-			"vit", "gpt", Custom, "llama", "qwen2", "qwen3", "hf-vit"),
+			modelTypes...),
 		only(m.Type != Custom, folder("model.from", &m.From,
 			"model folder or checkpoint to start from, on this machine; `--from` overrides it")),
 		only(vit, integer("model.image", &m.Image, 1, 1024, "width and height of an image in pixels")),
@@ -55,8 +59,8 @@ func modelFields(m *Model) []field {
 			"number of key and value heads; must divide `heads`; 0 means `heads`")),
 		only(llama, integer("model.head_dim", &m.HeadDim, 0, 16384,
 			"width of a head; must be even; 0 means `dim` / `heads`")),
-		only(llama || hfViT, integer("model.hidden", &m.Hidden, 0, 1<<17, "width of the MLP; 0 means 4 x `dim`")),
-		only(llama || hfViT, number("model.norm_eps", &m.NormEps, 1e-20, 1, "epsilon of the norms")),
+		only(mlp, integer("model.hidden", &m.Hidden, 0, 1<<17, "width of the MLP; 0 means 4 x `dim`")),
+		only(mlp, number("model.norm_eps", &m.NormEps, 1e-20, 1, "epsilon of the norms")),
 		only(llama, boolean("model.untied", &m.Untied, "whether the head has its own weights instead of the embedding's")),
 	}
 }

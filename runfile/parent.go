@@ -14,7 +14,7 @@ func (m Model) Resolved() Model {
 	if m.Llama() {
 		m.KVHeads, m.HeadDim = cmp.Or(m.KVHeads, m.Heads), cmp.Or(m.HeadDim, m.Dim/max(1, m.Heads))
 	}
-	if m.Llama() || m.Type == "hf-vit" {
+	if m.traits().MLPKeys {
 		m.Hidden = cmp.Or(m.Hidden, 4*m.Dim)
 	}
 	return m

@@ -1,5 +1,7 @@
 package runfile
 
+import "shoal/internal/family"
+
 // Run holds the settings of a run file. The zero value is not valid: start from [Default] or [Parse]. Fields that do
 // not apply to the model type or data source must be zero.
 type Run struct {
@@ -21,7 +23,7 @@ const Custom = "custom"
 
 // Model describes the neural network: a vision transformer or a language model.
 type Model struct {
-	Type     string `yaml:"type"`     // "vit", "hf-vit", "gpt", "llama", "qwen2", "qwen3" or Custom
+	Type     string `yaml:"type"`     // a built-in type such as "vit", "gpt" or "llama", or Custom
 	From     string `yaml:"from"`     // local folder of the model to start from; its contents are part of the run
 	Image    int    `yaml:"image"`    // vit: width and height of an image in pixels
 	Patch    int    `yaml:"patch"`    // vit: width and height of a patch in pixels; must divide Image
@@ -50,13 +52,15 @@ type Model struct {
 }
 
 // Vision reports whether the model classifies images.
-func (m Model) Vision() bool { return m.Type == "vit" || m.Type == "hf-vit" }
+func (m Model) Vision() bool { return m.traits().Vision }
 
 // Language reports whether the model predicts tokens.
-func (m Model) Language() bool { return m.Type == "gpt" || m.Llama() }
+func (m Model) Language() bool { return m.traits().Language }
 
 // Llama reports whether the model belongs to the Llama family, which includes Qwen2 and Qwen3.
-func (m Model) Llama() bool { return m.Type == "llama" || m.Type == "qwen2" || m.Type == "qwen3" }
+func (m Model) Llama() bool { return m.traits().LlamaKeys }
+
+func (m Model) traits() family.Traits { return family.TraitsOf(m.Type) }
 
 // Data describes the training data.
 type Data struct {

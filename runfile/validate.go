@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/family"
 	"shoal/internal/setting"
 )
 
@@ -108,18 +109,24 @@ func (f *field) refuse(text string, line int) Fault {
 type pair struct{ model, source string }
 
 // pairs lists the valid combinations. If a run file leaves the choice open, the first one that fits is used.
-var pairs = slices.Concat(
-	[]pair{{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"},
-		{"gpt", "texts"}, {"gpt", "jsonl"}, {"vit", "images"}, {Custom, Custom}},
-	allPairs([]string{"llama", "qwen2", "qwen3"}, "text", "tokens", "texts", "jsonl", "chat"),
-	allPairs([]string{"gpt"}, "chat"),
-	allPairs([]string{"hf-vit"}, "digits", "mnist", "images"),
-)
+var pairs = allPairs()
 
-func allPairs(models []string, sources ...string) (list []pair) {
-	for _, model := range models {
+// preferredPairs decides the model type of a run file that names none.
+var preferredPairs = []pair{{"vit", "digits"}, {"gpt", "text"}, {"gpt", "tokens"}, {"vit", "mnist"},
+	{"gpt", "texts"}, {"gpt", "jsonl"}, {"vit", "images"}, {Custom, Custom},
+	{"llama", "text"}, {"llama", "tokens"}, {"llama", "texts"}, {"llama", "jsonl"}, {"llama", "chat"}}
+
+func allPairs() []pair {
+	list := slices.Clone(preferredPairs)
+	for _, model := range family.Types() {
+		sources := []string{"text", "tokens", "texts", "jsonl", "chat"}
+		if family.TraitsOf(model).Vision {
+			sources = []string{"digits", "mnist", "images"}
+		}
 		for _, source := range sources {
-			list = append(list, pair{model, source})
+			if p := (pair{model, source}); !slices.Contains(list, p) {
+				list = append(list, p)
+			}
 		}
 	}
 	return list

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/family"
 	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/runfile"
@@ -228,7 +229,7 @@ func (o *overrides) applyLoRA(d *runfile.Draft) error {
 func addOverrides(cmd *cobra.Command) *overrides {
 	o, f := &overrides{cmd: cmd}, cmd.Flags()
 	overrideData(o)
-	override(o, "model", "model.type", "override model.`type`: vit, hf-vit, gpt, llama, qwen2 or qwen3", f.String)
+	override(o, "model", "model.type", "override model.`type`: "+family.TypesInWords(), f.String)
 	overrideFrom(o)
 	override(o, "steps", "train.steps", "override train.steps; also caps train.warmup", f.Int)
 	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)

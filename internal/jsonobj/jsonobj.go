@@ -1,76 +1,68 @@
-package pretrained
+// Package jsonobj reads the keys of a JSON file such as config.json. It remembers the first problem, so that a reader
+// can take key after key and check once at the end.
+package jsonobj
 
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"shoal/internal/text"
 )
 
-// An object is a JSON object that remembers the first problem with its keys.
-type object struct {
-	name string // for errors
-	keys map[string]json.RawMessage
-	err  error
+// An Object is a JSON object that remembers the first problem with its keys.
+type Object struct {
+	Name string // for errors
+	Keys map[string]json.RawMessage
+	Err  error
 }
 
-func readObject(fsys fs.FS, name string) (*object, error) {
-	content, err := readFile(fsys, name)
-	if err != nil {
-		return nil, err
-	}
-	o := &object{name: name}
-	if err := json.Unmarshal(text.UTF8(content), &o.keys); err != nil {
+// Parse reads the content of the file with the given name.
+func Parse(name string, content []byte) (*Object, error) {
+	o := &Object{Name: name}
+	if err := json.Unmarshal(text.UTF8(content), &o.Keys); err != nil {
 		return nil, fmt.Errorf("%s is damaged or not a JSON object: %w", name, err)
 	}
 	return o, nil
 }
 
-func readConfig(fsys fs.FS) (*object, error) {
-	if !has(fsys, ConfigFile) {
-		return nil, missing(fsys, ConfigFile)
-	}
-	return readObject(fsys, ConfigFile)
-}
-
-func (o *object) fail(format string, args ...any) {
-	if o.err == nil {
-		o.err = fmt.Errorf("%s: %s", o.name, fmt.Sprintf(format, args...))
+// Fail records a problem, unless there is one already.
+func (o *Object) Fail(format string, args ...any) {
+	if o.Err == nil {
+		o.Err = fmt.Errorf("%s: %s", o.Name, fmt.Sprintf(format, args...))
 	}
 }
 
-// has reports whether a key is present and not null.
-func (o *object) has(key string) bool { return o.keys[key] != nil && string(o.keys[key]) != "null" }
+// Has reports whether a key is present and not null.
+func (o *Object) Has(key string) bool { return o.Keys[key] != nil && string(o.Keys[key]) != "null" }
 
-// get returns a key's value, or fallback if it has none.
-func get[T any](o *object, key string, fallback T) T {
-	if !o.has(key) {
+// Get returns a key's value, or fallback if it has none.
+func Get[T any](o *Object, key string, fallback T) T {
+	if !o.Has(key) {
 		return fallback
 	}
 	var value T
-	if json.Unmarshal(o.keys[key], &value) != nil {
-		o.fail("%s has the wrong type: %.40s", key, text.Line(string(o.keys[key])))
+	if json.Unmarshal(o.Keys[key], &value) != nil {
+		o.Fail("%s has the wrong type: %.40s", key, text.Line(string(o.Keys[key])))
 		return fallback
 	}
 	return value
 }
 
-// positive is like get, but requires a number above 0. If fallback is 0, the key must be present.
-func positive[T int | float64](o *object, key string, fallback T) T {
-	value := get(o, key, fallback)
+// Positive is like Get, but requires a number above 0. If fallback is 0, the key must be present.
+func Positive[T int | float64](o *Object, key string, fallback T) T {
+	value := Get(o, key, fallback)
 	if value <= 0 {
-		o.fail("%s must be a positive number", key)
+		o.Fail("%s must be a positive number", key)
 		return 1
 	}
 	return value
 }
 
-// require checks that a key is absent or has one of the supported values. Those values must be synonyms.
-func require[T comparable](o *object, key string, supported ...T) {
-	if !slices.Contains(supported, get(o, key, supported[0])) {
-		o.fail("%s is %.40s, but only %v is supported: choose another model",
-			key, text.Line(string(o.keys[key])), supported[0])
+// Require checks that a key is absent or has one of the supported values. Those values must be synonyms.
+func Require[T comparable](o *Object, key string, supported ...T) {
+	if !slices.Contains(supported, Get(o, key, supported[0])) {
+		o.Fail("%s is %.40s, but only %v is supported: choose another model",
+			key, text.Line(string(o.Keys[key])), supported[0])
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"shoal/internal/data"
+	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
 	"shoal/model"
@@ -43,7 +44,7 @@ func (c *companions) fill(t *task.Task) (err error) {
 		}
 	}
 	switch m := t.Run.Model; {
-	case m.Type == "hf-vit":
+	case family.TraitsOf(m.Type).Processor:
 		return c.describeImages(t)
 	case !m.Language():
 		return nil

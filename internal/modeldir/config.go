@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"shoal/internal/data"
+	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
 	"shoal/internal/text"
@@ -89,9 +90,6 @@ func (o object) encode() []byte {
 	return b.Bytes()
 }
 
-// endOfText is GPT-2's token between texts, which programs assume unless config.json says otherwise.
-const endOfText = 50256
-
 // describe returns config.json as far as the run alone decides it.
 func describe(t *task.Task) object {
 	m := t.Run.Model
@@ -104,10 +102,10 @@ func describe(t *task.Task) object {
 	if t.Origin != nil {
 		c["shoal_parent"] = object{"name": t.Origin.Name, "hash": t.Origin.Hash()}
 	}
-	if m.Llama() && t.Parent == nil || m.Type == "gpt" && m.Vocab <= endOfText {
+	if family.LacksUsualTokens(family.Shape(m), t.Parent != nil) {
 		c["bos_token_id"], c["eos_token_id"] = nil, nil
 	}
-	if m.Type == "hf-vit" { // transformers takes the number of classes from the names
+	if family.TraitsOf(m.Type).Processor { // transformers takes the number of classes from the names
 		c["id2label"], c["label2id"] = labels(t.Classes, m.Classes)
 	} else if len(t.Classes) > 0 {
 		c["id2label"], _ = labels(t.Classes, len(t.Classes))

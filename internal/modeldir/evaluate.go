@@ -8,6 +8,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/data"
+	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
@@ -61,7 +62,7 @@ func (m *Model) checkData(t *task.Task) error {
 		return errors.New("the run file holds nothing out (data.eval: 0)")
 	case d.Bytes() && !m.Continues():
 		return setting.Invalid("data", errors.New("the model can't read text: its folder has no tokenizer.json"))
-	case t.Run.Model.Type != "hf-vit":
+	case !family.TraitsOf(t.Run.Model.Type).Processor:
 		return nil
 	}
 	known, err := pretrained.Classes(m.folder)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/family"
+	"shoal/internal/jsonobj"
 	"shoal/model"
 	"shoal/model/lora"
 	"shoal/runfile"
@@ -31,13 +33,9 @@ func IsAdapter(fsys fs.FS) bool { return has(fsys, AdapterConfigFile) && !has(fs
 
 // DescribeAdapter returns the AdapterConfigFile for a run's adapters. base is the name of the model that they adapt.
 func DescribeAdapter(run runfile.Run, base string) map[string]any {
-	targets, gpt := run.LoRA.Layers(), run.Model.Type == "gpt"
-	switch {
-	case targets != nil:
-	case gpt: // other programs don't know peft's "all-linear"
-		targets = []string{"c_attn", "c_fc", "c_proj"}
-	default:
-		targets = []string{"down_proj", "gate_proj", "k_proj", "o_proj", "q_proj", "up_proj", "v_proj"}
+	targets, names := run.LoRA.Layers(), family.LoRAOf(run.Model.Type)
+	if targets == nil { // other programs don't know peft's "all-linear"
+		targets = names.Targets
 	}
 	return map[string]any{
 		"peft_type":               "LORA",
@@ -45,9 +43,9 @@ func DescribeAdapter(run runfile.Run, base string) map[string]any {
 		"base_model_name_or_path": base,
 		"r":                       run.LoRA.Rank,
 		"lora_alpha":              run.LoRA.Alpha,
-		"lora_dropout":            float(0),
+		"lora_dropout":            family.Float(0),
 		"target_modules":          targets,
-		"fan_in_fan_out":          gpt,
+		"fan_in_fan_out":          names.Transposed,
 		"bias":                    "none",
 		"inference_mode":          true,
 	}
@@ -91,20 +89,20 @@ func (a *Adapter) readConfig(fsys fs.FS) error {
 	if err != nil {
 		return err
 	}
-	require(c, "peft_type", "LORA")
-	require(c, "bias", "none")
-	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
-		if value := get[any](c, key, nil); isVariant(key, value) {
-			c.fail("%.40s=%.40s is not supported: merge the adapter with peft instead", key, fmt.Sprint(value))
+	jsonobj.Require(c, "peft_type", "LORA")
+	jsonobj.Require(c, "bias", "none")
+	for _, key := range slices.Sorted(maps.Keys(c.Keys)) {
+		if value := jsonobj.Get[any](c, key, nil); isVariant(key, value) {
+			c.Fail("%.40s=%.40s is not supported: merge the adapter with peft instead", key, fmt.Sprint(value))
 		}
 	}
-	a.Rank = positive(c, "r", 8)
+	a.Rank = jsonobj.Positive(c, "r", 8)
 	divisor := float64(a.Rank)
-	if get(c, "use_rslora", false) {
+	if jsonobj.Get(c, "use_rslora", false) {
 		divisor = math.Sqrt(divisor)
 	}
-	a.Scale = float32(positive(c, "lora_alpha", 8.0) / divisor)
-	return c.err
+	a.Scale = float32(jsonobj.Positive(c, "lora_alpha", 8.0) / divisor)
+	return c.Err
 }
 
 // variants are the keys that make an adapter more than a sum of the base and B A. Keys that begin with "use_" or end

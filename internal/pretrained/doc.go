@@ -3,9 +3,7 @@
 // file, and callers add the folder.
 //
 //	files.go         which files matter
-//	object.go        reading the keys of a JSON file
-//	architecture.go  from config.json to a run file's model
-//	describe.go      the other way round
+//	architecture.go  from config.json to a run file's model and back, with package family
 //	images.go        class names and pixel normalization
 //	weights.go       matching the stored tensors to a model, and reading them
 //	adapter.go       the folder of a LoRA adapter, in peft's format

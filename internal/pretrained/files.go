@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 
+	"shoal/internal/jsonobj"
 	"shoal/internal/setting"
 )
 
@@ -97,7 +98,7 @@ func companionNames(fsys fs.FS) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if get(config, "shoal_byte_tokens", false) {
+	if jsonobj.Get(config, "shoal_byte_tokens", false) {
 		return []string{ConfigFile}, nil
 	}
 	return slices.DeleteFunc(slices.Clone(CompanionFiles), func(name string) bool { return !has(fsys, name) }), nil
@@ -115,18 +116,18 @@ func weightFiles(fsys fs.FS) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := slices.Compact(slices.Sorted(maps.Values(get(index, "weight_map", map[string]string{}))))
+	names := slices.Compact(slices.Sorted(maps.Values(jsonobj.Get(index, "weight_map", map[string]string{}))))
 	if len(names) == 0 {
-		index.fail("weight_map names no files: download it again")
+		index.Fail("weight_map names no files: download it again")
 	}
 	for _, name := range names {
 		if !shardName.MatchString(name) {
-			index.fail("%.80q is not the name of a safetensors file in this folder", name)
+			index.Fail("%.80q is not the name of a safetensors file in this folder", name)
 		} else if !has(fsys, name) {
-			index.fail("it lists %s, which is missing: download that too", name)
+			index.Fail("it lists %s, which is missing: download that too", name)
 		}
 	}
-	return names, index.err
+	return names, index.Err
 }
 
 // has counts a broken link or an unreadable file as present, so that reading it reports the cause.
@@ -211,4 +212,19 @@ func readFile(fsys fs.FS, name string) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	return content, nil
+}
+
+func readObject(fsys fs.FS, name string) (*jsonobj.Object, error) {
+	content, err := readFile(fsys, name)
+	if err != nil {
+		return nil, err
+	}
+	return jsonobj.Parse(name, content)
+}
+
+func readConfig(fsys fs.FS) (*jsonobj.Object, error) {
+	if !has(fsys, ConfigFile) {
+		return nil, missing(fsys, ConfigFile)
+	}
+	return readObject(fsys, ConfigFile)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"shoal/internal/base"
+	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/model"
@@ -33,10 +34,7 @@ func Adapt(network model.Model, run runfile.Run) (model.Model, error) {
 	if !run.LoRA.On() || !ok {
 		return network, nil
 	}
-	prefix := pretrained.AdapterPrefix
-	if run.Model.Type == "gpt" { // GPT-2's files leave this out, but its modules have it
-		prefix += "transformer."
-	}
+	prefix := pretrained.AdapterPrefix + family.LoRAOf(run.Model.Type).Prefix
 	l := run.LoRA
 	return lora.New(language, lora.Config{Rank: l.Rank, Alpha: l.Alpha, Targets: l.Layers(), Prefix: prefix})
 }

@@ -3,13 +3,14 @@ package task
 import (
 	"shoal/fsdp"
 	"shoal/internal/data"
+	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/model"
 )
 
 // normalizePixels scales the images for an hf-vit model in the same way as Hugging Face's image processor.
 func (t *Task) normalizePixels() error {
-	if t.Run.Model.Type != "hf-vit" {
+	if !family.TraitsOf(t.Run.Model.Type).Processor {
 		return nil
 	}
 	mean, std, err := pretrained.Normalization(t.Parent, t.Run.Model.Channels)

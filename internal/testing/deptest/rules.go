@@ -41,6 +41,12 @@ var rules = []rule{
 		why:   "pretrained only reads files, and every tab links it",
 	},
 	{
+		from:  []string{"shoal/internal/family"},
+		never: []string{"shoal/fsdp/...", "shoal/internal/tokenizer", "shoal/internal/chat", "net"},
+		deep:  true,
+		why:   "family only describes and builds models, and whoever reads a run file links it",
+	},
+	{
 		from:  []string{"shoal/internal/setting"},
 		never: []string{"shoal/..."},
 		why:   "any package must be able to import setting",
