@@ -81,17 +81,11 @@ func (m *Model) Evaluate(ctx context.Context, dev kernel.Device, t *task.Task) (
 	c := t.EngineConfig()
 	c.Hyper.Steps, c.Device, c.Initial = 0, dev, m.reader(ctx)
 	c.Hyper.EvalEvery, c.Hyper.KeepBest = 0, false // a copy for the best step would only take memory
-	d := t.NewDecider()
-	d.Hyper = c.Hyper
-	mesh := fsdp.NewLocalMesh(d.Layout, []int64{1}, 0, d.Decide)
-	var err error
-	if c.Start, err = mesh.Enter(ctx, 0); err != nil {
-		return nil, err
-	}
-	c.Comm = mesh.Comm(0)
-	e, err := fsdp.NewEngine(c)
+	solo, err := fsdp.NewSolo(c)
 	if err != nil {
 		return nil, err
 	}
-	return e.Run(ctx)
+	defer solo.Close()
+	defer context.AfterFunc(ctx, func() { dev.Cancel(context.Cause(ctx)) })() // a Solo would finish its microbatch
+	return solo.Finish(ctx)
 }
