@@ -123,15 +123,11 @@ func (a *app) root() *cobra.Command {
 		Short: "Train one neural network on many devices",
 		Long: "Shoal trains one neural network on many devices, fully sharded: each peer holds\n" +
 			"a part of the model, and the result does not depend on how many peers there are.",
-		Example: "  shoal testnet                        try it out on this machine\n" +
-			"  shoal train my-notes.txt             train on a text, then try the model\n" +
-			"  shoal init > run.yaml                write a run file to start from\n" +
-			"  shoal plan run.yaml --peers 3        predict memory use and speed\n" +
-			"  shoal up run.yaml --peers 3          start a run; prints a link\n" +
+		Example: "  shoal train my-notes.txt             train on a text, then try the model\n" +
+			"  shoal init > run.yaml                write a run file with your own settings\n" +
+			"  shoal up run.yaml --peers 3          start that run; prints a link\n" +
 			"  shoal join LINK                      join it from another terminal or machine\n" +
 			"  shoal join LINK --memory 4GiB        more memory means a larger share\n" +
-			"  shoal doctor LINK                    find out why a machine can't join\n" +
-			"  shoal status                         show progress and fault tolerance\n" +
 			"  source <(shoal completion bash)      enable completion (also zsh and fish)",
 		Version:       version.Long(),
 		SilenceErrors: true,
@@ -142,7 +138,7 @@ func (a *app) root() *cobra.Command {
 	root.SetIn(a.stdin)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetUsageTemplate(usage)
+	root.SetUsageFunc(printUsage)
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return wrongInput{fmt.Errorf("%w, see `%s --help`", badFlag(cmd, err), cmd.CommandPath())}
@@ -177,32 +173,6 @@ func (a *app) logger() *slog.Logger {
 	peer.LogTo(h)
 	return slog.New(h)
 }
-
-// usage is the help template that follows a command's description. Examples come first.
-const usage = `{{if .HasExample}}Examples:
-{{.Example}}
-
-{{end}}Usage:
-  {{if .HasAvailableSubCommands}}{{.CommandPath}} COMMAND{{else}}{{.UseLine}}{{end}}
-{{- if .HasAvailableSubCommands}}
-
-Commands:
-{{- range .Commands}}{{if .IsAvailableCommand}}
-  {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}
-
-Run "shoal help COMMAND" to see a command's flags.
-{{- end}}
-{{- if .HasAvailableLocalFlags}}
-
-Flags:
-{{.LocalFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}
-{{- end}}
-{{- if .HasAvailableInheritedFlags}}
-
-Global flags:
-{{.InheritedFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}
-{{- end}}
-`
 
 // onlyCommands is the RunE of a command that only groups subcommands.
 func onlyCommands(cmd *cobra.Command, args []string) error {

@@ -38,7 +38,7 @@ func (a *app) runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "run RUN.yaml --token-file FILE",
 		SuggestFor: []string{"torchrun", "srun", "cluster"},
-		Short:      "Join or start a run, with the same command on every machine",
+		Short:      "For clusters: start or join a run, one command on every machine",
 		Long: "Run one peer of a batch job. All peers use the same command and token, and may\n" +
 			"start in any order. Rank 0 starts the run unless it is going already; the others\n" +
 			"join it. A peer that is restarted joins again. Rank, size and address come from\n" +

@@ -26,7 +26,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "testnet",
 		SuggestFor: []string{"test", "local", "demo", "try", "simulate"},
-		Short:      "Train with several peer processes on this machine",
+		Short:      "For experiments: run several peers on this machine, inject faults",
 		Long: "Train with several peer processes on this machine. The first starts the run, and\n" +
 			"the others join by its link. Some flags override keys of the run file. Others\n" +
 			"inject faults: the victim pauses at the given point until it is hit, and the\n" +
@@ -35,7 +35,8 @@ func (a *app) testnetCommand() *cobra.Command {
 			"  shoal testnet --peers 3 --weights 4,2,1 --steps 100\n" +
 			"  shoal testnet --strategy ddp --report ddp-report\n" +
 			"  shoal testnet --run run.yaml --json > report.json\n" +
-			"  shoal testnet --peers 5 --kill 2@step:40:backward --kill leader@step:60:ready --join 1@step:80\n" +
+			"  shoal testnet --peers 5 --kill 2@step:40:backward --join 1@step:80\n" +
+			"  shoal testnet --kill leader@step:60:ready\n" +
 			"  shoal testnet --slow 2=10 --stop 3@step:50:10 --leave 4@step:70\n" +
 			"  shoal testnet --peers 2 --browsers 2 --kill 3@step:40\n" +
 			"  shoal testnet --peers 3 --device 1=cuda\n" +

@@ -30,7 +30,7 @@ func (a *app) trainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "train FILE...",
 		SuggestFor: []string{"learn", "tune", "finetune", "fine-tune"},
-		Short:      "Train a model on your files, then try it at a prompt",
+		Short:      "Start here: train on your files, with settings chosen for you",
 		Long: "Look at the files, choose a model and the number of steps, say how long it will\n" +
 			"take, train, and end at a prompt. The choices are saved as a run file, which you\n" +
 			"can edit and start with `shoal up`. Others can help through the printed link.",

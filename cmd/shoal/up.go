@@ -17,7 +17,7 @@ func (a *app) upCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "up RUN.yaml",
 		SuggestFor: []string{"start", "launch", "fit", "serve", "begin", "create"},
-		Short:      "Start a run and print a link for others to join",
+		Short:      "For your own settings: start a run from a run file, print a link",
 		Long: "Start the run that RUN.yaml describes, print a link for others to join, wait for\n" +
 			"them, and train. Use - to read the run file from stdin.",
 		Example: "  shoal up run.yaml --peers 3\n" +
