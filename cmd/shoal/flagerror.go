@@ -33,6 +33,9 @@ func badFlag(cmd *cobra.Command, err error) error {
 	}
 	f := invalid.GetFlag()
 	if want := wanted[f.Value.Type()]; want != "" {
+		if f.Name == "from" { // a step in `shoal check`, but a model's folder in all other commands
+			want = "a step's number, or --parent for the model that the run started from"
+		}
 		return fmt.Errorf("--%s: %.100q is not allowed here, use %s", f.Name, strings.Trim(invalid.GetValue(), "[]"), want)
 	}
 	return fmt.Errorf("--%s: %w", f.Name, invalid.Unwrap())

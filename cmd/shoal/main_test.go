@@ -154,6 +154,8 @@ func TestWrongUsage(t *testing.T) {
 		{"path of digits", []string{"testnet", "--data", "digits:x"}, "data.path"},
 		{"overridden model", []string{"testnet", "--model", "rnn"}, "model.type"},
 		{"overridden steps", []string{"testnet", "--steps", "0"}, "train.steps"},
+		{"a model as the first step to check", []string{"check", dir, "--from", "smol"},
+			`--from: "smol" is not allowed here, use a step's number, or --parent for the model`},
 		{"no arguments", []string{"version", "x"}, "does not take"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
