@@ -32,10 +32,11 @@ func (a *app) child(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		}
 	}()
 	c.Watch(&cfg)
+	obs := newObservers(&cfg)
 	if n.heir != "" || cfg.Out != "" {
-		spareModel(&cfg, n.heir)
+		spareModel(&cfg, obs, n.heir)
 	}
-	end, err := observe(&cfg, n.metrics)
+	end, err := observe(&cfg, obs, n.metrics)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ type invitation struct {
 
 // newInvitation sets the callbacks of cfg that print links. A cluster's peers print none, because the scheduler's logs
 // are no place for a secret.
-func newInvitation(d *display, stderr io.Writer, cfg *shoal.Config) *invitation {
+func newInvitation(d *display, stderr io.Writer, cfg *shoal.Config, obs *observers) *invitation {
 	in := &invitation{d: d, stderr: stderr, cfg: cfg}
 	d.linkDue = cfg.RunFile != nil && cfg.Cluster == nil
 	cfg.OnSelf = func(id string) {
@@ -47,7 +47,7 @@ func newInvitation(d *display, stderr io.Writer, cfg *shoal.Config) *invitation 
 			d.Line("%s", in.self)
 		}
 	}
-	cfg.OnLive = func(l *shoal.Live) { in.live = l }
+	obs.add(func(l *shoal.Live) { in.live = l })
 	if d.linkDue {
 		cfg.OnLink = in.started
 	} else if cfg.Cluster == nil {

@@ -56,15 +56,9 @@ type spare struct {
 }
 
 // spareModel sets cfg.SpareOut, so that the run can fall back to other folders for the model.
-func spareModel(cfg *shoal.Config, heir string) *spare {
+func spareModel(cfg *shoal.Config, obs *observers, heir string) *spare {
 	s := &spare{heir: heir, left: fallbackDirs()}
-	begun := cfg.OnLive
-	cfg.OnLive = func(l *shoal.Live) {
-		s.run = l.Status().Name
-		if begun != nil {
-			begun(l)
-		}
-	}
+	obs.add(func(l *shoal.Live) { s.run = l.Status().Name })
 	cfg.SpareOut = s.next
 	return s
 }

@@ -129,15 +129,16 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	defer tracked.close()
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
 	cfg.MapPorts = n.mapsPorts(&cfg)
-	invite := newInvitation(d, a.stderr, &cfg)
-	site, err := n.servePage(&cfg)
+	obs := newObservers(&cfg)
+	invite := newInvitation(d, a.stderr, &cfg, obs)
+	site, err := n.servePage(&cfg, obs)
 	if err != nil {
 		return err
 	}
 	if invite.site = site; site != nil {
 		defer site.Close()
 	}
-	stopServing, err := observe(&cfg, n.metrics)
+	stopServing, err := observe(&cfg, obs, n.metrics)
 	if err != nil {
 		return err
 	}
@@ -156,9 +157,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	kept := new(spare)
 	if n.out != noOut {
-		kept = spareModel(&cfg, heir)
+		kept = spareModel(&cfg, obs, heir)
 	}
-	running, end := pausable(ctx, &cfg, d.Notice)
+	running, end := pausable(ctx, &cfg, obs, d.Notice)
 	r, err := shoal.Run(running, cfg)
 	end()
 	d.Close()

@@ -17,7 +17,7 @@ const noPage = "none"
 
 // servePage serves the join page for browsers at the --page address. The page shows the run as soon as this peer has
 // joined it. The server is nil if there is no page.
-func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
+func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, error) {
 	if n.page == noPage {
 		return nil, nil
 	}
@@ -42,15 +42,9 @@ func (n *nodeFlags) servePage(cfg *shoal.Config) (*page.Server, error) {
 	if err != nil {
 		return nil, wrong(err)
 	}
-	var live *shoal.Live // used only by Run's goroutine
-	begun, linked := cfg.OnLive, cfg.OnOwnLink
-	cfg.OnLive = func(l *shoal.Live) {
-		live = l
-		if begun != nil {
-			begun(l)
-		}
-	}
+	linked := cfg.OnOwnLink // prints the page's address, so it comes last
 	cfg.OnOwnLink = func(link string) {
+		live := obs.live.Load()
 		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
 			h.Run(func() any { return live.About() }, l.Secret, l.Code())
 			if _, admitted := trustOf(live); admitted {

@@ -31,17 +31,11 @@ const (
 // pausable makes the last peer of a run save a checkpoint when it is interrupted. If other peers remain, they take over
 // instead; if all stop at once, all save. If there is nowhere to save, training continues. Pass the returned context to
 // shoal.Run.
-func pausable(ctx context.Context, cfg *shoal.Config, notice func(string)) (running context.Context, end func()) {
+func pausable(ctx context.Context, cfg *shoal.Config, obs *observers,
+	notice func(string)) (running context.Context, end func()) {
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	var live atomic.Pointer[shoal.Live]
 	var saving atomic.Bool
-	begun, progress, dir := cfg.OnLive, cfg.Progress, cfg.Checkpoint
-	cfg.OnLive = func(l *shoal.Live) {
-		live.Store(l)
-		if begun != nil {
-			begun(l)
-		}
-	}
+	live, progress, dir := &obs.live, cfg.Progress, cfg.Checkpoint
 	cfg.Progress = func(p shoal.Progress) {
 		if saving.Load() {
 			extendDeadline(ctx)

@@ -13,7 +13,7 @@ import (
 
 // observe exposes the run's status to the user's other processes. If metricsAt is not empty, it also serves metrics at
 // that address. The caller must call end when the run is over.
-func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
+func observe(cfg *shoal.Config, obs *observers, metricsAt string) (end func(), err error) {
 	notice := func(text string) {
 		if cfg.OnNotice != nil {
 			cfg.OnNotice(text)
@@ -36,11 +36,7 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 	}
 	var mu sync.Mutex
 	var server *localapi.Server
-	begun := cfg.OnLive
-	cfg.OnLive = func(l *shoal.Live) {
-		if begun != nil {
-			begun(l)
-		}
+	obs.add(func(l *shoal.Live) {
 		if exporter != nil {
 			exporter.Run(l.Status)
 		}
@@ -52,7 +48,7 @@ func observe(cfg *shoal.Config, metricsAt string) (end func(), err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		server = s
-	}
+	})
 	return func() {
 		if exporter != nil {
 			exporter.Close()
