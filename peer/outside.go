@@ -27,26 +27,14 @@ func Knock(ctx context.Context, addrs []string) (list []Knocked) {
 			list = append(list, Knocked{Addr: net.JoinHostPort(a[0].Value(), a[1].Value()), Reach: reachOf(a)})
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
+	defer cancel()
 	var all sync.WaitGroup
 	for i := range list {
 		all.Go(func() { list[i].Result = knock(ctx, list[i].Addr) })
 	}
 	all.Wait()
 	return list
-}
-
-func knock(ctx context.Context, addr string) KnockResult {
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
-	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	switch {
-	case err == nil:
-		c.Close()
-		return Accepted
-	case refused(err):
-		return Refused
-	}
-	return Silent
 }
 
 // Sighting is how one relay sees this host.

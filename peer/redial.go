@@ -155,13 +155,7 @@ func refusedByAll(ctx context.Context, ports []netip.AddrPort) bool {
 	defer cancel()
 	results := make(chan bool)
 	for _, p := range ports {
-		go func() {
-			c, err := new(net.Dialer).DialContext(ctx, "tcp", p.String())
-			if err == nil {
-				c.Close()
-			}
-			results <- refused(err)
-		}()
+		go func() { results <- knock(ctx, p.String()) == Refused }()
 	}
 	all := true
 	for range ports {
@@ -171,6 +165,19 @@ func refusedByAll(ctx context.Context, ports []netip.AddrPort) bool {
 		}
 	}
 	return all
+}
+
+// knock connects to a TCP address and hangs up. The address is Silent if ctx ends first.
+func knock(ctx context.Context, addr string) KnockResult {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	switch {
+	case err == nil:
+		c.Close()
+		return Accepted
+	case refused(err):
+		return Refused
+	}
+	return Silent
 }
 
 // pause waits for d or until ctx ends.

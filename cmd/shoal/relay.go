@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"shoal/internal/contact"
 	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/report"
@@ -90,11 +90,11 @@ func (a *app) relayIdentity() string {
 
 // printRelay says how to use the relay.
 func printRelay(w io.Writer, h *peer.Host, carry bitRate) {
-	addrs := slices.DeleteFunc(h.Addrs(), func(a string) bool { return strings.Count(a, "/") != 4 }) // plain TCP
+	addrs := slices.DeleteFunc(h.Addrs(), func(a string) bool { return contact.SplitAddr(a).TCPPort == "" })
 	address, reach := "HOST:PORT", peer.ReachOf(addrs)
 	if i := slices.IndexFunc(addrs, func(a string) bool { return peer.ReachOf([]string{a}) == reach }); i >= 0 {
-		part := strings.Split(addrs[i], "/") // "/ip4/192.0.2.7/tcp/4001"
-		address = net.JoinHostPort(part[2], part[4])
+		best := contact.SplitAddr(addrs[i])
+		address = net.JoinHostPort(best.Host, best.TCPPort)
 	}
 	if carry > 0 {
 		address = h.Token() + "@" + address

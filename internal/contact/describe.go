@@ -119,15 +119,15 @@ func watchDial(ctx context.Context, h *peer.Host, l peer.Link, notice func(strin
 func hosts(addrs []string) string {
 	var list []string
 	for _, a := range addrs {
-		part := strings.Split(a, "/") // "/ip4/192.0.2.7/tcp/4001"
-		if len(part) < 3 || len(list) > 0 && peer.ReachOf([]string{a}) == peer.ThisMachine {
+		host := SplitAddr(a).Host
+		if host == "" || len(list) > 0 && peer.ReachOf([]string{a}) == peer.ThisMachine {
 			continue
 		}
 		if throughRelay(a) {
-			part[2] = "the meeting point " + part[2]
+			host = "the meeting point " + host
 		}
-		if !slices.Contains(list, part[2]) {
-			list = append(list, part[2])
+		if !slices.Contains(list, host) {
+			list = append(list, host)
 		}
 	}
 	return strings.Join(list[:min(len(list), 3)], ", ")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"shoal/internal/contact"
 	"shoal/peer"
 	"shoal/swarm"
 )
@@ -49,13 +50,12 @@ func (e *exam) network(ctx context.Context) {
 // ownIPs returns the IP addresses of this machine's interfaces, except loopback.
 func ownIPs(addrs []string) (v4, v6 []string) {
 	for _, a := range addrs {
-		part := strings.Split(a, "/") // "/ip4/192.0.2.7/tcp/4001"
-		switch {
-		case len(part) != 5 || peer.ReachOf([]string{a}) == peer.ThisMachine:
-		case part[1] == "ip4":
-			v4 = append(v4, part[2])
-		case part[1] == "ip6":
-			v6 = append(v6, part[2])
+		switch addr := contact.SplitAddr(a); {
+		case addr.TCPPort == "" || peer.ReachOf([]string{a}) == peer.ThisMachine:
+		case addr.Kind == "ip4":
+			v4 = append(v4, addr.Host)
+		case addr.Kind == "ip6":
+			v6 = append(v6, addr.Host)
 		}
 	}
 	return v4, v6
