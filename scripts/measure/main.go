@@ -33,15 +33,15 @@ import (
 type measurement struct {
 	name  string
 	setup job.Setup
-	page  string // the default page, relative to docs/bench
+	page  string // the default page, relative to docs/bench; empty if each machine has its own
 	about string
 }
 
 var measurements = []measurement{
-	{"compute", compute.Setup, "epyc-avx512.md", "products, ops and training steps against OpenBLAS and PyTorch"},
+	{"compute", compute.Setup, "", "products, ops and training steps against OpenBLAS and PyTorch"},
 	{"models", models.Setup, "../speed.md", "training steps of pretrained models against transformers"},
-	{"wire", wire.Setup, "epyc-avx512.md", "streams and collectives against plain TCP and gloo"},
-	{"mesh", mesh.Setup, "epyc-avx512.md", "several peers against one peer, DDP and FSDP2"},
+	{"wire", wire.Setup, "", "streams and collectives against plain TCP and gloo"},
+	{"mesh", mesh.Setup, "", "several peers against one peer, DDP and FSDP2"},
 	{"browser", browser.Setup, "browser.md", "a browser against other web libraries and native code"},
 	{"strategies", strategies.Setup, "strategies.md", "memory and traffic of each sharding strategy"},
 	{"growth", growth.Setup, "growth.md", "the cost of more peers and larger models"},
@@ -72,7 +72,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 
 func (m measurement) run(ctx context.Context, args []string, stdout io.Writer) error {
 	flags := &job.Flags{FlagSet: flag.NewFlagSet("measure "+m.name, flag.ExitOnError)}
-	file := flags.String("page", "docs/bench/"+m.page, "the `file` that gets the tables, or - to only print them")
+	file := flags.String("page", m.defaultPage(), "the `file` that gets the tables, or - to only print them")
 	measure := m.setup(flags)
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -92,6 +92,14 @@ func (m measurement) run(ctx context.Context, args []string, stdout io.Writer) e
 		return r.Missed
 	}
 	return errors.Join(m.save(*file, r), r.Missed)
+}
+
+// defaultPage returns the default of -page. No machine's page is one, or another machine's figures would end up in it.
+func (m measurement) defaultPage() string {
+	if m.page == "" {
+		return "-"
+	}
+	return "docs/bench/" + m.page
 }
 
 // command returns the make command, which also labels the measurement's section of a page.
