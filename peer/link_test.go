@@ -226,7 +226,10 @@ func TestLaterLinkVersions(t *testing.T) {
 		"ibxteyzdcl74bmwomkmard54hambdamtrv66exlhciyo5veiy3oibhkux36ke5rvy7oapgxpgiaaaaad777ykcr77a"
 	third := someLink()
 	third.Role, third.Token = Volunteer, "k7qm-3xra-6d2f-ab4c"
-	for text, want := range map[string]Link{v2: longLink(), v3: third} {
+	const v3Member = "shoal:amtaajaiaejcal72gwuz2or47oyxxn6b3rkwdmmkrxgkjxzy3rqt5kczyn7lcm3lauasgbkfm4aacyxema44bqgez3" +
+		"dl6eaqaaap7744tkkf2"
+	member := Link{Peer: somePeer, Addrs: []string{"/ip4/192.0.2.7/tcp/4001"}, Run: "0123", Secret: "4567"}
+	for text, want := range map[string]Link{v2: longLink(), v3: third, v3Member: member} {
 		if got, err := ParseLink(text); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v; the link would now be %s", got, err, want)
 		}
@@ -240,6 +243,10 @@ func TestRoles(t *testing.T) {
 	volunteer, watcher := member.For(Volunteer), member.For(Watcher)
 	if !reflect.DeepEqual(volunteer.For(Watcher), watcher) || !reflect.DeepEqual(watcher.For(Member), watcher) {
 		t.Errorf("watcher: %+v", watcher)
+	}
+	// Links that were handed out hold these secrets, so their derivation must not change.
+	if volunteer.Secret != "d79aa56c21a0bdb262e5f1422cee8c67" || watcher.Secret != "57b30258234f245d54d796b67fb00b26" {
+		t.Errorf("secrets %s and %s", volunteer.Secret, watcher.Secret)
 	}
 	codes := map[string]bool{member.Code(): true, volunteer.Code(): true, watcher.Code(): true}
 	if len(codes) != 3 || watcher.Token != "" || volunteer.Token == "" {

@@ -9,10 +9,16 @@ import (
 	"testing"
 )
 
-// Each line of testdata/release-1.txt holds a run file and the hash of its canonical form and data.path, as the first
-// release parsed it. Run ids and checkpoints depend on the canonical form, so the hashes must never change.
-func TestFirstRelease(t *testing.T) {
-	list, err := os.ReadFile("testdata/release-1.txt")
+// Each line of these lists holds a run file and the hash of its canonical form and data.path, as a release parsed it.
+// Run ids and checkpoints depend on the canonical form, so the hashes must never change.
+func TestReleases(t *testing.T) {
+	for name, least := range map[string]int{"testdata/release-1.txt": 300, "testdata/release-2.txt": 10} {
+		t.Run(name, func(t *testing.T) { checkRelease(t, name, least) })
+	}
+}
+
+func checkRelease(t *testing.T, name string, least int) {
+	list, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +39,7 @@ func TestFirstRelease(t *testing.T) {
 			t.Errorf("%s\nparses as a different run, with data.path %q and\n%s", file, r.Data.Path, r.Canonical())
 		}
 	}
-	if files < 300 {
-		t.Errorf("testdata/release-1.txt has %d run files", files)
+	if files < least {
+		t.Errorf("%s has %d run files", name, files)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,67 +16,134 @@ import (
 	"shoal"
 )
 
-// release1 holds files written by the first release, and a list of its flags. All of them must keep working.
-const release1 = "testdata/release-1"
+// These folders hold files that a release wrote, and a list of its flags. All of them must keep working.
+const (
+	release1 = "testdata/release-1"
+	release2 = "testdata/release-2"
+)
 
-// storedReport reads a report from the first release and checks that all its fields still exist.
-func storedReport(t *testing.T, name string) (r shoal.Report) {
+// A storedRun is a run that a release trained for 30 steps. It left the report NAME.json and, in NAME-checkpoints, a
+// checkpoint of step 20.
+type storedRun struct {
+	release, name, file string
+	text                bool   // it reads the release's text.txt
+	parent              string // the model that it started from, if any
+}
+
+var storedRuns = []storedRun{
+	{release: release1, name: "gpt", file: "gpt.yaml", text: true},
+	{release: release1, name: "vit", file: "small.yaml"},
+	{release: release2, name: "islands", file: "islands.yaml", text: true},
+	{release: release2, name: "llama", file: "llama.yaml", text: true},
+	{release: release2, name: "lora", file: "lora.yaml", text: true, parent: "llama-model"},
+}
+
+func eachStoredRun(t *testing.T, test func(*testing.T, storedRun)) {
+	for _, r := range storedRuns {
+		t.Run(filepath.Base(r.release)+"/"+r.name, func(t *testing.T) { test(t, r) })
+	}
+}
+
+func (r storedRun) path(name string) string { return filepath.Join(r.release, name) }
+
+// withData adds the flag that locates the run's data, if it needs one.
+func (r storedRun) withData(args ...string) []string {
+	if r.text {
+		return append(args, "--data", "text:"+r.path("text.txt"))
+	}
+	return args
+}
+
+// storedReport reads a report from the first release.
+func storedReport(t *testing.T, name string) shoal.Report {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(release1, name))
+	return wholeReport(t, filepath.Join(release1, name))
+}
+
+// wholeReport reads a report and checks that all its fields still exist.
+func wholeReport(t *testing.T, path string) (report shoal.Report) {
+	t.Helper()
+	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&r); err != nil {
-		t.Fatalf("%s: %v", name, err)
+	if err := d.Decode(&report); err != nil {
+		t.Fatalf("%s: %v", path, err)
 	}
-	return r
+	return report
 }
 
-// Resuming the first release's checkpoints from step 20, with a different number of peers, gives the same hash at step
-// 30 as the first release did.
-func TestRelease1Resumes(t *testing.T) {
-	for _, c := range []struct {
-		run, kept, report string
-		args              []string
-	}{
-		{"gpt.yaml", "gpt-checkpoints", "gpt.json", []string{"--data", "text:" + filepath.Join(release1, "text.txt")}},
-		{"small.yaml", "vit-checkpoints", "vit.json", nil},
-	} {
-		t.Run(c.run, func(t *testing.T) {
-			want, dir := storedReport(t, c.report), t.TempDir()
-			if err := os.CopyFS(dir, os.DirFS(filepath.Join(release1, c.kept))); err != nil {
-				t.Fatal(err)
-			}
-			code, stdout, stderr := command(t,
-				append([]string{"testnet", "--run", filepath.Join(release1, c.run), "--peers", "1", "--json",
-					"--checkpoint", dir, "--resume", "--report", t.TempDir()}, c.args...)...)
-			var got shoal.Report
-			if err := json.Unmarshal([]byte(stdout), &got); code != exitOK || err != nil {
-				t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)
-			}
-			if got.ResumedStep != 20 || got.Steps != want.Steps || got.StateHash != want.StateHash {
-				t.Errorf("from step %d to step %d with state hash %s, want 20, %d and %s",
-					got.ResumedStep, got.Steps, got.StateHash, want.Steps, want.StateHash)
-			}
-		})
+// train trains on one peer, which is not what the release did, and compares the result with the stored report. The
+// checkpoints in dir must hold the step from, unless that is 0.
+func (r storedRun) train(t *testing.T, dir string, from int) {
+	t.Helper()
+	want := wholeReport(t, r.path(r.name+".json"))
+	code, stdout, stderr := command(t, r.withData("testnet", "--run", r.path(r.file), "--peers", "1", "--json",
+		"--checkpoint", dir, "--resume="+strconv.FormatBool(from > 0), "--report", t.TempDir())...)
+	var got shoal.Report
+	if err := json.Unmarshal([]byte(stdout), &got); code != exitOK || err != nil {
+		t.Fatalf("exit code %d, %v, stderr %s", code, err, stderr)
+	}
+	if got.ResumedStep != from || got.Steps != want.Steps || got.StateHash != want.StateHash {
+		t.Errorf("from step %d to step %d with state hash %s, want %d, %d and %s",
+			got.ResumedStep, got.Steps, got.StateHash, from, want.Steps, want.StateHash)
 	}
 }
 
-// `eval` and `sample` print the same output for the stored models as the first release did.
-func TestRelease1Models(t *testing.T) {
-	gpt, text := filepath.Join(release1, "gpt-model"), "text:"+filepath.Join(release1, "text.txt")
-	for _, c := range []struct {
-		args []string
-		want string
-	}{
-		{[]string{"eval", gpt, "--data", text}, "accuracy    22.97% of 492 held-out labels, loss 3.7707\n"},
-		{[]string{"eval", filepath.Join(release1, "vit-model")}, "accuracy    20.00% of 200 held-out labels, loss 2.1723\n"},
-		{[]string{"sample", gpt, "--prompt", "The ", "--tokens", "8"}, "The 1h$\xa8bu\x0f2\n"},
+// A release's run files still train to the same hash.
+func TestReleasesTrain(t *testing.T) {
+	skipShort(t)
+	eachStoredRun(t, func(t *testing.T, r storedRun) { r.train(t, t.TempDir(), 0) })
+}
+
+// A release's checkpoints resume to the hash that it reached.
+func TestReleasesResume(t *testing.T) {
+	eachStoredRun(t, func(t *testing.T, r storedRun) {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(r.path(r.name+"-checkpoints"))); err != nil {
+			t.Fatal(err)
+		}
+		r.train(t, dir, 20)
+	})
+}
+
+// `shoal check` finds nothing wrong with a release's checkpoints.
+func TestReleasesCheck(t *testing.T) {
+	skipShort(t)
+	eachStoredRun(t, func(t *testing.T, r storedRun) {
+		args := r.withData("check", r.path(r.name+"-checkpoints"))
+		if r.parent != "" {
+			args = append(args, "--parent", r.path(r.parent))
+		}
+		if code, stdout, stderr := command(t, args...); code != exitOK || !strings.Contains(stdout, "exactly steps 1 to 20") {
+			t.Errorf("exit code %d, %s%s", code, stdout, stderr)
+		}
+	})
+}
+
+// `eval` and `sample` print the same for a release's models and adapters as that release did.
+func TestReleasesModels(t *testing.T) {
+	const evaluate, sample = "eval --data text:DIR/text.txt ", "sample --tokens 8 "
+	const adapted = "DIR/llama-model --adapter DIR/lora-model"
+	for _, c := range []struct{ release, command, want string }{
+		{release1, evaluate + "DIR/gpt-model", "accuracy    22.97% of 492 held-out labels, loss 3.7707\n"},
+		{release1, "eval DIR/vit-model", "accuracy    20.00% of 200 held-out labels, loss 2.1723\n"},
+		{release1, sample + "DIR/gpt-model", "The 1h$\xa8bu\x0f2\n"},
+		{release2, evaluate + "DIR/islands-model", "accuracy    3.46% of 492 held-out labels, loss 4.7680\n"},
+		{release2, evaluate + "DIR/llama-model", "accuracy    64.84% of 492 held-out labels, loss 1.7432\n"},
+		{release2, evaluate + adapted, "accuracy    67.89% of 492 held-out labels, loss 1.6365\n"},
+		{release2, sample + "DIR/islands-model", "The \xfcbP\xde:\xd7\xbd\xbd\n"},
+		{release2, sample + "DIR/llama-model", "The e t\x0f iu`\n"},
+		{release2, sample + adapted, "The    \xba  ai\n"},
 	} {
-		if code, stdout, stderr := command(t, c.args...); code != exitOK || stdout != c.want {
-			t.Errorf("%q: exit code %d, %q, %s; want %q", c.args, code, stdout, stderr, c.want)
+		args := strings.Fields(strings.ReplaceAll(c.command, "DIR", c.release))
+		if args[0] == "sample" {
+			args = append(args, "--prompt", "The ")
+		}
+		if code, stdout, stderr := command(t, args...); code != exitOK || stdout != c.want {
+			t.Errorf("%q: exit code %d, %q, %s; want %q", args, code, stdout, stderr, c.want)
 		}
 	}
 }
@@ -94,24 +162,23 @@ func TestRelease1Plan(t *testing.T) {
 	}
 }
 
-// TestRelease1Flags: every flag of the first release is still there.
-func TestRelease1Flags(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(release1, "flags.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// Every command and flag of every release is still there.
+func TestReleasesFlags(t *testing.T) {
 	root := (&app{}).root()
 	root.InitDefaultCompletionCmd()
-	for line := range strings.Lines(string(text)) {
-		command, flag, ok := strings.Cut(strings.TrimSpace(line), "--")
-		path := strings.Fields(command)
-		cmd, rest, err := root.Find(path)
-		if !ok || err != nil || len(rest) > 0 {
-			t.Errorf("%q: no such command (%v)", line, err)
-			continue
+	for _, release := range []string{release1, release2} {
+		text, err := os.ReadFile(filepath.Join(release, "flags.txt"))
+		if err != nil {
+			t.Fatal(err)
 		}
-		if !hasFlag(cmd, flag) {
-			t.Errorf("shoal %shas no --%s", command, flag)
+		for line := range strings.Lines(string(text)) {
+			command, flag, ok := strings.Cut(strings.TrimSpace(line), "--")
+			cmd, rest, err := root.Find(strings.Fields(command))
+			if !ok || err != nil || len(rest) > 0 {
+				t.Errorf("%s: %q: no such command (%v)", release, line, err)
+			} else if !hasFlag(cmd, flag) {
+				t.Errorf("%s: shoal %shas no --%s", release, command, flag)
+			}
 		}
 	}
 }
