@@ -52,10 +52,11 @@ var rules = []rule{
 		why:   "any package must be able to import setting",
 	},
 	{
-		from:  []string{"shoal/..."},
-		never: []string{"shoal/internal/task/tasktest", "shoal/internal/island/islandtest", "shoal/internal/testing/..."},
-		code:  true,
-		why:   "these are only for tests",
+		from:   []string{"shoal/..."},
+		except: []string{"shoal/internal/testing/...", "shoal/kernel/cuda/testdriver"},
+		never:  []string{"shoal/internal/task/tasktest", "shoal/internal/island/islandtest", "shoal/internal/testing/..."},
+		code:   true,
+		why:    "these are only for tests",
 	},
 	{
 		from:  []string{"shoal/internal/island"},
