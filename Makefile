@@ -142,7 +142,8 @@ install-needs:
 	@scripts/needs.sh install
 
 check-format:
-	$(call step,gofmt,bad=$$(gofmt -l .) && [ -z "$$bad" ] || { echo "not formatted: $$bad"; exit 1; })
+	$(call step,gofmt,bad=$$("$$(go env GOROOT)/bin/gofmt" -l .) && \
+		{ [ -z "$$bad" ] || ! echo "not formatted: $$bad"; })
 
 check-vet:
 	$(call step,vet,$(call tool,vet) ./... && cd scripts && ../build/tools/vet ./...)

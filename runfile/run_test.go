@@ -84,8 +84,9 @@ func TestDocumentation(t *testing.T) {
 		}
 		want = append(want, fmt.Sprintf("| `%s` | `%s` | %s | %s |", f.key, value, f.allowed, f.help))
 	}
-	if got, want := strings.Join(rows, "\n"), strings.Join(want, "\n"); got != want {
-		t.Errorf("docs/run-file.md has the rows\n%s\nwant\n%s", got, want)
+	if !slices.Equal(rows, want) {
+		lacking := slices.DeleteFunc(want, func(row string) bool { return slices.Contains(rows, row) })
+		t.Errorf("docs/run-file.md has other rows, or another order. It lacks:\n%s", strings.Join(lacking, "\n"))
 	}
 	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1) {
 		if _, err := Parse(block[1]); err != nil {

@@ -3,7 +3,7 @@
 #
 #   needs.sh install           installs what is missing, for root on Debian and in CI; does nothing elsewhere
 #   needs.sh for STEP THING... succeeds if all the things are here, and otherwise lists the step as left out
-#   needs.sh report            prints the list, and empties it
+#   needs.sh report            prints the list, and empties it; in CI it is strict
 #   needs.sh strict-report     also fails if the list has something that `install` should have brought
 #
 # The list is the file $SHOAL_LEFT_OUT. Each line has a thing, a tab, and a step or test. Go's tests add theirs through
@@ -117,7 +117,7 @@ report() {
 case ${1:-} in
 install) install ;;
 for) shift && needed "$@" ;;
-report) report lenient ;;
+report) report "${CI:+strict}" ;;
 strict-report) report strict ;;
 *)
 	echo "usage: needs.sh install | for STEP THING... | report | strict-report" >&2

@@ -27,7 +27,7 @@ func (t *faultFlags) add(cmd *cobra.Command) {
 	} {
 		f.Var(&faultValue{kind, &t.list}, kind, help)
 	}
-	f.StringArrayVar(&t.slow, "slow", nil, "make a `peer` slower, PEER=FACTOR, as in 2=10")
+	f.StringArrayVar(&t.slow, "slow", nil, "make a peer slower, `PEER=FACTOR`, as in 2=10")
 }
 
 // slows parses --slow into slowdown factors by peer number.

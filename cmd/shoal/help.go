@@ -62,6 +62,18 @@ func printUsage(cmd *cobra.Command) error {
 	return err
 }
 
+// checkHelpTopic makes `shoal help` name a command that doesn't exist. Cobra would print the help of its parent.
+func checkHelpTopic(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	help, _, _ := root.Find([]string{"help"}) // it has just been added
+	help.Args = func(_ *cobra.Command, args []string) error {
+		if cmd, rest, _ := root.Find(args); cmd.HasSubCommands() && len(rest) > 0 {
+			return onlyCommands(cmd, rest)
+		}
+		return nil
+	}
+}
+
 func commandsHelp(cmd *cobra.Command) string {
 	entries := map[string]string{}
 	for _, c := range cmd.Commands() {

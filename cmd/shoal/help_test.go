@@ -40,7 +40,7 @@ func TestHelpIsComplete(t *testing.T) {
 			flags.VisitAll(func(f *pflag.Flag) { listed("  ... --"+f.Name, f.Hidden) })
 		}
 		for _, c := range cmd.Commands() {
-			listed("  "+c.Name(), c.Hidden)
+			listed("  "+c.Name(), c.Hidden || c.Name() == "help") // the last line names it
 		}
 		for line := range strings.SplitSeq(help, "\n") {
 			if len(line) > helpWidth {
@@ -60,5 +60,19 @@ func TestHelpBeginsWithTrain(t *testing.T) {
 	}
 	if _, rest, ok := strings.Cut(help, "\nCommands:\n"); ok {
 		t.Errorf("add these commands to commandGroups:\n%s", rest)
+	}
+}
+
+func TestWrongTurnsAreNamed(t *testing.T) {
+	for line, want := range map[string]string{
+		"help trian":                `unknown command "trian", use ` + "`shoal train`",
+		"help checkpoint lst":       `unknown command "lst"`,
+		"train a.txt --model llama": "use --from",
+		"up run.yaml --model llama": "it is model.type in the run file",
+	} {
+		code, stdout, stderr := command(t, strings.Fields(line)...)
+		if code != exitWrongInput || stdout != "" || !strings.Contains(stderr, want) {
+			t.Errorf("shoal %s: exit code %d, stdout %q, stderr %q, want %q", line, code, stdout, stderr, want)
+		}
 	}
 }

@@ -158,6 +158,7 @@ func (a *app) root() *cobra.Command {
 			Args:  takes(0, ""),
 			Run:   func(*cobra.Command, []string) { fmt.Fprintln(a.stdout, version.Long()) },
 		})
+	checkHelpTopic(root)
 	requireDecimal(root)
 	return root
 }

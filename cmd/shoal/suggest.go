@@ -48,6 +48,9 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	}
 	names := slices.Sorted(maps.Keys(flags))
 	key := runfile.SuggestKey("", typed)
+	if typed == "model" { // as in `shoal init`; inside a run file it would rather be d_model
+		key = "model.type"
+	}
 	_, inner, _ := strings.Cut(key, ".")
 	near := text.Near(typed, names, 2)
 	switch exact := text.Near(typed, names, 0); {
@@ -57,6 +60,8 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 		return fmt.Errorf("%w, use --%s", err, flags[exact])
 	case cmd.Name() == "train" && typed == "data":
 		return fmt.Errorf("%w, give the files without a flag: %s FILE", err, cmd.CommandPath())
+	case cmd.Name() == "train" && typed == "model":
+		return fmt.Errorf("%w, use --from with the folder of a model to fine-tune", err)
 	case cmd.Name() == "train" && findUp(cmd).Flag(typed) != nil:
 		return fmt.Errorf("%w, use the run file that train saves: shoal up RUN.yaml --%s", err, typed)
 	case text.Near(typed, []string{"run", "config"}, 0) != "" && strings.Contains(cmd.Use, "RUN.yaml"):

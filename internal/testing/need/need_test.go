@@ -16,15 +16,16 @@ func TestWhatIsLeftOutIsListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		program, report, want string
-		fails                 bool
+		program, ci, report, want string
+		fails                     bool
 	}{
-		{"node", "report", "apt-get install nodejs", false},
-		{"node", "strict-report", "apt-get install nodejs", true},
-		{"IPv6", "strict-report", "another machine", false},
+		{"node", "", "report", "apt-get install nodejs", false},
+		{"node", "true", "report", "apt-get install nodejs", true},
+		{"node", "true", "strict-report", "apt-get install nodejs", true},
+		{"IPv6", "true", "strict-report", "another machine", false},
 	} {
 		t.Setenv(listVariable, filepath.Join(t.TempDir(), "list"))
-		t.Setenv("CI", "true")
+		t.Setenv("CI", c.ci)
 		for range 2 {
 			t.Run("lacks", func(t *testing.T) {
 				t.Setenv("PATH", t.TempDir())
