@@ -108,7 +108,18 @@ func (p *program) said() (lines []string) {
 func paced(t *testing.T, n int, atLeast time.Duration) (run *shoal.RunFile, hash, slow string) {
 	t.Helper()
 	run = smallRun(400)
-	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1})
-	factor := max(1, atLeast.Seconds()*float64(n)/one.WallSeconds)
+	var steps []time.Duration
+	var last time.Duration
+	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1, Progress: func(p shoal.Progress) {
+		if p.Phase == shoal.Training {
+			steps, last = append(steps, p.Elapsed-last), p.Elapsed
+		}
+	}})
+	// --slow multiplies processor time, which load doesn't change. The quick steps show that time: the others also waited
+	// for a core, and would give too small a factor on a busy machine.
+	slices.Sort(steps)
+	alone := steps[len(steps)/4] * time.Duration(run.Train.Steps)
+	factor := max(1, atLeast.Seconds()*float64(n)/alone.Seconds())
+	t.Logf("%d steps take %v alone; %.1f s here", len(steps), alone, one.WallSeconds)
 	return run, one.StateHash, fmt.Sprintf("--slow=%.1f", factor)
 }

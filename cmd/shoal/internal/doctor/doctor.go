@@ -22,7 +22,7 @@ import (
 	"shoal/swarm"
 )
 
-// An examination ends within ten seconds. Its stages must end this long after its start.
+// An examination ends within ten seconds on an idle machine. Its stages must end this long after its start.
 const (
 	runBy     = 6 * time.Second
 	outsideBy = 9 * time.Second
@@ -97,7 +97,8 @@ func (e *exam) examine(ctx context.Context) {
 	e.run(finding)
 	ofRun := e.checks
 	e.checks = nil
-	looking, cancel := context.WithDeadline(ctx, e.begin.Add(outsideBy))
+	// On a busy machine, computing the fingerprint may have used up the time. Not looking would pass for not being seen.
+	looking, cancel := context.WithTimeout(ctx, max(outsideBy-time.Since(e.begin), outsideBy-runBy))
 	defer cancel()
 	e.network(looking)
 	e.checks = append(e.checks, ofRun...)
