@@ -86,10 +86,7 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	for _, p := range r.Peers {
 		all += p.Samples
 	}
-	found, least := 0, 0.0
-	if *long {
-		least = 0.05
-	}
+	found := 0
 	for _, p := range r.Peers {
 		t.Logf("rank %d: %s, %s, owns %d parameters, %.1f%% of the samples",
 			p.Rank, p.Kind, p.Backend, p.ParametersOwned, 100*float64(p.Samples)/float64(all))
@@ -100,8 +97,9 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 {
 			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples", p.Backend, p.ParametersOwned, p.Samples)
 		}
-		speed.Limit(t, float64(p.Samples) >= least*float64(all), "a tab did %d of %d samples, want at least %.0f%%",
-			p.Samples, all, 100*least)
+		if *long {
+			speed.Limit(t, 20*p.Samples >= all, "a tab did %d of %d samples, want at least 5%%", p.Samples, all)
+		}
 	}
 	if found != tabs {
 		t.Errorf("%d tabs, want %d", found, tabs)

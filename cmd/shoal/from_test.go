@@ -14,6 +14,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -163,6 +164,7 @@ func oneHashFrom(t *testing.T, parent string, slow float64, flags ...string) {
 }
 
 func TestFineTuningHasOneHash(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), 200)
 }

@@ -17,6 +17,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 )
 
@@ -32,6 +33,7 @@ func TestInitLoRA(t *testing.T) {
 }
 
 func TestLoRAHasOneHash(t *testing.T) {
+	speed.Mark(t)
 	skipShort(t)
 	for _, flag := range []string{"--qlora", "--lora"} {
 		t.Run(flag, func(t *testing.T) {

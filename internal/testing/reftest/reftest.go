@@ -1,7 +1,7 @@
 // Package reftest gives tests the real models and the Python programs that Shoal is compared with.
 //
-// The models and programs take gigabytes, so the tests that use them run only in `make long-reference`, which installs
-// them. That target selects them by name: "Reference" must follow "Test".
+// The models and programs take gigabytes, so the tests that use them run only in the `long-reference` parts of
+// `make long`, which install them. Those select them by name: "Reference" must follow "Test".
 package reftest
 
 import (
