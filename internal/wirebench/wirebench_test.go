@@ -64,9 +64,10 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// Packing pays on a slow link, but not on one that is faster than the packer.
+// Packing pays on a slow link, but not on one that is faster than the packer. The packer's speed is measured, so the
+// links are far from what any machine reaches, however busy it is.
 func TestPackingFollowsLink(t *testing.T) {
-	for _, speed := range []float64{0.1, 1e6} {
+	for _, speed := range []float64{1e-4, 1e6} {
 		all, err := packing(t.Context(), Rate{MBS: speed})
 		if err != nil {
 			t.Fatal(err)
