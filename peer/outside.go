@@ -27,11 +27,9 @@ func Knock(ctx context.Context, addrs []string) (list []Knocked) {
 			list = append(list, Knocked{Addr: net.JoinHostPort(a[0].Value(), a[1].Value()), Reach: reachOf(a)})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
-	defer cancel()
 	var all sync.WaitGroup
 	for i := range list {
-		all.Go(func() { list[i].Result = knock(ctx, list[i].Addr) })
+		all.Go(func() { list[i].Result = knock(ctx, list[i].Addr, knockTimeout) })
 	}
 	all.Wait()
 	return list

@@ -151,11 +151,11 @@ func (h *Host) answersAt(port netip.AddrPort) bool {
 
 // refusedByAll reports whether all the ports refuse connections.
 func refusedByAll(ctx context.Context, ports []netip.AddrPort) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan bool)
 	for _, p := range ports {
-		go func() { results <- knock(ctx, p.String()) == Refused }()
+		go func() { results <- knock(ctx, p.String(), probeTimeout) == Refused }()
 	}
 	all := true
 	for range ports {
@@ -167,9 +167,9 @@ func refusedByAll(ctx context.Context, ports []netip.AddrPort) bool {
 	return all
 }
 
-// knock connects to a TCP address and hangs up. The address is Silent if ctx ends first.
-func knock(ctx context.Context, addr string) KnockResult {
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+// knock connects to a TCP address and hangs up. The address is Silent if nothing answers within the limit.
+func knock(ctx context.Context, addr string, limit time.Duration) KnockResult {
+	c, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
 	switch {
 	case err == nil:
 		c.Close()

@@ -155,7 +155,7 @@ func (r *relayService) answerCheckIn(ctx context.Context, c network.Conn, q chec
 	r.mu.Unlock()
 	a := checkInAnswer{Carries: r.carries(id), Seen: remoteIP(c)}
 	if q.Knock != 0 && (g.passed || r.public) { // only the guest's own address, so that nobody can aim this at others
-		a.Open = knock(ctx, netip.AddrPortFrom(a.Seen, q.Knock).String()) == Accepted
+		a.Open = knock(ctx, netip.AddrPortFrom(a.Seen, q.Knock).String(), knockTimeout) == Accepted
 	}
 	a.Now = time.Now()
 	return a
