@@ -117,7 +117,7 @@ TEST  := check-generated check-static check-platforms check-browser check-noasm 
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
 PROCESSES := long-deaths long-recovery long-homes long-routers long-tabs long-runs
 LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race long-lies $(PROCESSES) \
-	long-page long-reference long-reference-runs long-reference-lora
+	long-page long-reference long-reference-runs long-reference-lora long-reference-demo
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
@@ -298,4 +298,7 @@ long-reference-runs: reference wasm
 	$(call step,runs on real models,$(REFERENCE) -run '^TestReference' -skip LoRA ./cmd/shoal,python)
 
 long-reference-lora: reference wasm
-	$(call step,LoRA on real models,$(REFERENCE) -run '^TestReference.*LoRA' ./cmd/shoal,python)
+	$(call step,LoRA on real models,$(REFERENCE) -run '^TestReference.*LoRA' -skip Demo ./cmd/shoal,python)
+
+long-reference-demo: reference wasm
+	$(call step,the README's LoRA demo,$(REFERENCE) -run '^TestReference.*LoRA.*Demo' ./cmd/shoal,python)
