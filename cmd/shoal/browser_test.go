@@ -78,8 +78,9 @@ func gptRun(steps int) *shoal.RunFile {
 	return r
 }
 
-// checkTabs checks that every tab held a part of the model and computed. The first step is dealt equally, so that
-// doesn't depend on speed. A tab's share does: with -long it should be at least 5% of the samples.
+// checkTabs checks that every tab held a part of the model and computed, or the hash would say nothing about tabs.
+// Callers make sure of that on any machine: at first a peer counts as at most four times slower than the quickest, so
+// 16 microbatches are enough. How much a tab computes depends on speed: with -long it should be 5% of the samples.
 func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	t.Helper()
 	var all int64
