@@ -116,8 +116,9 @@ CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
 PROCESSES := long-deaths long-recovery long-homes long-routers long-tabs long-runs
+REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race long-lies $(PROCESSES) \
-	long-page long-reference long-reference-runs long-reference-lora long-reference-demo
+	long-page long-reference $(REAL_RUNS)
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
@@ -294,11 +295,11 @@ long-reference: reference
 	$(call step,real models beside Python,$(REFERENCE) -run '^TestReference' $$(git grep -l '^func TestReference' \
 		'*_test.go' ':!cmd/shoal/*' | xargs -n 1 dirname | sort -u | sed 's|^|./|'),python git)
 
-long-reference-runs: reference wasm
-	$(call step,runs on real models,$(REFERENCE) -run '^TestReference' -skip LoRA ./cmd/shoal,python)
-
-long-reference-lora: reference wasm
-	$(call step,LoRA on real models,$(REFERENCE) -run '^TestReference.*LoRA' -skip Demo ./cmd/shoal,python)
-
-long-reference-demo: reference wasm
-	$(call step,the README's LoRA demo,$(REFERENCE) -run '^TestReference.*LoRA.*Demo' ./cmd/shoal,python)
+# The command's tests on real models. long-reference-runs takes those that no other part does.
+PICK_long-reference-hash  := -run '^TestReferenceOneHash'
+PICK_long-reference-lora  := -run '^TestReferenceLoRA' -skip '^TestReferenceLoRADemo|OneHash/--qlora'
+PICK_long-reference-qlora := -run '^TestReferenceLoRAOneHash/--qlora'
+PICK_long-reference-demo  := -run '^TestReferenceLoRADemo'
+PICK_long-reference-runs  := -run '^TestReference' -skip '^TestReference(OneHash|LoRA)'
+$(REAL_RUNS): reference wasm
+	$(call step,runs on real models: $(@:long-reference-%=%),$(REFERENCE) $(PICK_$@) ./cmd/shoal,python)
