@@ -28,7 +28,7 @@ export SHOAL_LEFT_OUT := $(CURDIR)/build/left-out-$(shell mkdir -p build; echo $
 # step is left out. A step that was asked for by name also says what it left out.
 define step
 @echo "== $(1)"; start=$$SECONDS; if scripts/needs.sh for "$(1)" $(3); then \
-	{ $(2); } || { echo "== $(1): FAILED" >&2; exit 1; }; echo "== $(1): ok, $$((SECONDS - start)) s"; \
+	( $(2) ) || { echo "== $(1): FAILED" >&2; exit 1; }; echo "== $(1): ok, $$((SECONDS - start)) s"; \
 	else echo "== $(1): left out"; fi$(if $(filter $@,$(MAKECMDGOALS)),; scripts/needs.sh report)
 endef
 
