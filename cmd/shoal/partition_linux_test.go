@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/testing/speed"
 )
 
 // machinesUp starts a run on all machines of l and waits until it can survive the given number of deaths.
@@ -86,15 +85,8 @@ func TestPartition(t *testing.T) {
 }
 
 // The path between two peers fails silently. The third peer relays their streams, and no peer is removed.
-//
-// The detour races the failure detector. That it wins within the 2.5 s of `lan` is a limit on speed, so otherwise the
-// test gives it the 6 s of `wan`.
 func TestBrokenPath(t *testing.T) {
-	timed(t)
-	timing, longer := "wan", 10*time.Second // longer than the failure detector's timeout
-	if speed.Measuring() {
-		timing, longer = "lan", 6*time.Second
-	}
+	parallel(t)
 	for _, tc := range []struct {
 		name string
 		a, b int
@@ -104,11 +96,11 @@ func TestBrokenPath(t *testing.T) {
 				needLong(t)
 			}
 			l := newLAN(t, 3)
-			run, hash, slow := paced(t, 3, longer+2*time.Second)
-			run.Mesh.Timing = timing
+			run, hash, slow := paced(t, 3, 8*time.Second)
 			all, _ := machinesUp(t, l, run, 1, slow)
 			before := all[0].status(t)
 			l.part(tc.a, tc.b, true)
+			const longer = 6 * time.Second // longer than the failure detector's timeout
 			begin := time.Now()
 			for _, p := range all {
 				s := p.until(t, "time has passed and the run continues", func(s *shoal.Status) bool {
