@@ -101,10 +101,17 @@ func (l *controlLink) isEnding() bool {
 // run keeps a stream open until the node closes or finish is called. After a reset it redials at once, because a
 // refused redial is how a killed process is detected. The core decides what follows: see swarm/member/liveness.go.
 func (l *controlLink) run() {
-	pause, known := redialFirst, false
+	pause, known, moved := redialFirst, false, false
 	for {
 		var opened time.Time
-		err := l.session(func() { opened, known, pause = time.Now(), true, redialFirst })
+		err := l.session(func() {
+			opened, known, pause = time.Now(), true, redialFirst
+			// The member has answered on the new path, so the silence was the old path's. That must not count against it
+			// when it drops this path too, as it does if it notices the same silence a moment later.
+			if moved {
+				l.n.call(func() { l.n.core.Alive(l.to.ID) })
+			}
+		})
 		if err == nil || l.n.ctx.Err() != nil {
 			return
 		}
@@ -112,7 +119,7 @@ func (l *controlLink) run() {
 		if _, ending := l.take(); ending { // drop the queued messages
 			return
 		}
-		moved := l.wasMoved()
+		moved = l.wasMoved()
 		l.n.call(func() {
 			l.n.core.Unreachable(l.to.ID)
 			if !opened.IsZero() && !moved {
