@@ -14,7 +14,7 @@ import (
 // checkpoints is this peer's folder of checkpoints, Config.Checkpoint.
 type checkpoints struct {
 	s       *session
-	lock    *checkpoint.Lock       // nil if there is no folder
+	lock    *durable.Lock          // nil if there is no folder
 	resume  *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
 	missing error                  // why this peer lacks that checkpoint; it then joins after the start
 }
@@ -125,7 +125,7 @@ func (k *checkpoints) claim(dir string) error {
 	s := k.s
 	_, err := durable.MakeFolder(dir)
 	if err == nil {
-		k.lock, err = checkpoint.TryLock(dir, s.runID)
+		k.lock, err = durable.TryLock(dir, s.runID)
 	}
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
