@@ -117,7 +117,8 @@ TEST  := check-generated check-static check-platforms check-browser check-noasm 
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
 PROCESSES := long-deaths long-recovery long-homes long-routers long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
-LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race long-lies $(PROCESSES) \
+LIES  := long-lies long-lies-crowd
+LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race $(LIES) $(PROCESSES) \
 	long-page long-reference $(REAL_RUNS)
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
@@ -271,8 +272,10 @@ long-race:
 	$(call step,all tests with the race detector, \
 		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT),cc)
 
-long-lies:
-	$(call step,every lie with 50 seeds,$(GOTEST) . -run TestLies -lies 50)
+PEERS_long-lies       := 4
+PEERS_long-lies-crowd := 8
+$(LIES):
+	$(call step,every lie with 50 seeds among $(PEERS_$@) peers,$(GOTEST) . -run 'TestLies//$(PEERS_$@)_peers' -lies 50)
 
 # The tests with processes, by the files that they are in. long-runs takes the files that no other part names.
 FILES_long-deaths   := deaths faults starts starved survive
