@@ -8,11 +8,11 @@ import (
 	"math"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"shoal"
 	"shoal/internal/testing/reftest"
-	"shoal/testnet"
 )
 
 // demo returns the README's LoRA run, and the folder of its base.
@@ -86,26 +86,44 @@ func TestReferenceLoRAOneHash(t *testing.T) {
 	}
 }
 
-// The traffic of steps 3 and 4 is the difference between runs of two and four steps.
+// Steps 3 and 4 have neither retries nor downloads. They are measured within one run, because the traffic of the first
+// steps depends on who is fast enough to get work.
 func TestReferenceLoRATraffic(t *testing.T) {
 	for _, c := range []struct {
 		targets, reduce string
 		limit           int64
 	}{{"all-linear", "fixed32", 15e6}, {"q_proj v_proj", "fixed16", 2e6}} {
-		var most [2]int64
-		for i, steps := range []string{"2", "4"} {
-			run, _ := demo(t, "--lora", steps)
-			run.LoRA.Targets, run.Precision.Reduce = c.targets, c.reduce
-			run.Mesh.Backups, run.Mesh.Standby, run.Data.Eval, run.Train.EvalEvery = 0, "never", 1, 0
-			r, err := testnet.Run(t.Context(), testnet.Config{RunFile: run, Peers: 3})
-			if err != nil {
-				t.Fatal(err)
+		run, base := demo(t, "--lora", "4")
+		run.LoRA.Targets, run.Precision.Reduce = c.targets, c.reduce
+		run.Mesh.Backups, run.Mesh.Standby, run.Data.Eval, run.Train.EvalEvery = 0, "never", 1, 0
+		var received [3][5]int64 // by peer and step
+		var peers sync.WaitGroup
+		start := func(i int, cfg shoal.Config) {
+			var live *shoal.Live
+			cfg.From, cfg.Cache, cfg.Cores, cfg.Listen = base, "none", 1, []string{"127.0.0.1:0"}
+			cfg.OnLive = func(l *shoal.Live) { live = l }
+			cfg.Progress = func(p shoal.Progress) {
+				for _, class := range live.Status().Traffic {
+					if p.Phase == shoal.Training {
+						received[i][p.Step] += class.Received
+					}
+				}
 			}
-			for _, p := range r.Peers {
-				most[i] = max(most[i], p.BytesReceived)
-			}
+			peers.Go(func() {
+				if _, err := shoal.Run(t.Context(), cfg); err != nil {
+					t.Error(err)
+				}
+			})
 		}
-		perStep := (most[1] - most[0]) / 2
+		start(0, shoal.Config{RunFile: run, Peers: 3, OnLink: func(link string) {
+			start(1, shoal.Config{Link: link})
+			start(2, shoal.Config{Link: link})
+		}})
+		peers.Wait()
+		var perStep int64
+		for _, steps := range received {
+			perStep = max(perStep, (steps[4]-steps[2])/2)
+		}
 		t.Logf("%s, %s: a peer receives %.2f MB in each step", c.targets, c.reduce, float64(perStep)/1e6)
 		if perStep > c.limit || perStep < c.limit/2 {
 			t.Errorf("want between half of %d bytes and all of it", c.limit)
