@@ -96,7 +96,8 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 		}
 		found++
 		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 {
-			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples", p.Backend, p.ParametersOwned, p.Samples)
+			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples; views %+v",
+				p.Backend, p.ParametersOwned, p.Samples, r.Views)
 		}
 		if *long {
 			speed.Limit(t, 20*p.Samples >= all, "a tab did %d of %d samples, want at least 5%%", p.Samples, all)
