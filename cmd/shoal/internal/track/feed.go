@@ -38,14 +38,16 @@ type feed struct {
 	sink   sink
 	notice func(string)
 	every  time.Duration
+	keep   bool // keep the points that were logged, because the sink's run may be deleted and made again
 	result chan Result
 	done   chan struct{}
 
 	mu    sync.Mutex
-	queue []point // points that the sink has not confirmed yet
+	queue []point
 
 	// Only serve's goroutine uses these fields.
 	where  string
+	sent   int   // points at the start of the queue that are logged
 	logged marks // nil while the sink isn't open
 }
 
@@ -99,7 +101,7 @@ func (f *feed) flush(r *run) error {
 		return err
 	}
 	f.mu.Lock()
-	queued := f.queue
+	queued := f.queue[f.sent:]
 	f.mu.Unlock()
 	var points []point
 	for _, p := range queued {
@@ -113,7 +115,9 @@ func (f *feed) flush(r *run) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.queue = f.queue[len(queued):]
+	if f.sent += len(queued); !f.keep {
+		f.queue, f.sent = f.queue[f.sent:], 0
+	}
 	return nil
 }
 
@@ -126,6 +130,7 @@ func (f *feed) open(r *run) error {
 		return err
 	}
 	if where != f.where {
+		f.sent = 0
 		f.notice(fmt.Sprintf("logging to %s: %s", f.name, where))
 	}
 	f.where, f.logged = where, logged

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"shoal/internal/pretrained"
@@ -50,8 +51,8 @@ type storedRun struct {
 	}
 }
 
-func newMLflow(ctx context.Context, address string) (*mlflow, error) {
-	c, err := newClient(address)
+func newMLflow(ctx context.Context, address string, notice func(string)) (*mlflow, error) {
+	c, err := newClient(address, notice)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +65,9 @@ func newMLflow(ctx context.Context, address string) (*mlflow, error) {
 func (m *mlflow) findExperiment(ctx context.Context) (err error) {
 	var found struct {
 		Experiment struct {
-			ID    string `json:"experiment_id"`
-			Stage string `json:"lifecycle_stage"`
+			ID        string `json:"experiment_id"`
+			Stage     string `json:"lifecycle_stage"`
+			Artifacts string `json:"artifact_location"`
 		}
 	}
 	name, id := os.Getenv("MLFLOW_EXPERIMENT_NAME"), os.Getenv("MLFLOW_EXPERIMENT_ID")
@@ -89,6 +91,8 @@ func (m *mlflow) findExperiment(ctx context.Context) (err error) {
 		return errors.New("the experiment was deleted: restore it, or name another in MLFLOW_EXPERIMENT_NAME")
 	case id != "" && id != m.experiment:
 		return errors.New("MLFLOW_EXPERIMENT_NAME and MLFLOW_EXPERIMENT_ID name different experiments: unset one")
+	case found.Experiment.Artifacts != "" && !strings.HasPrefix(found.Experiment.Artifacts, "mlflow-artifacts:"):
+		m.notice("MLflow won't get the model, because the server doesn't serve this experiment's artifacts")
 	}
 	return nil
 }
@@ -157,12 +161,9 @@ func (m *mlflow) finish(r Result) error {
 	} else if r.Stopped {
 		status = "KILLED"
 	}
-	if err := m.log("tags", pairs(tagPrefix, r.facts()), maxPairs); err != nil {
-		return err
-	}
-	uploaded := m.uploadModel(r.Model)
+	tagged, uploaded := m.log("tags", pairs(tagPrefix, r.facts()), maxPairs), m.uploadModel(r.Model)
 	end := object{"run_id": m.info.ID, "status": status, "end_time": time.Now().UnixMilli()}
-	return cmp.Or(uploaded, m.post(m.ctx, "runs/update", end, nil))
+	return cmp.Or(tagged, uploaded, m.post(m.ctx, "runs/update", end, nil))
 }
 
 // uploadModel uploads the model's files, but nothing else that the user keeps in its folder.

@@ -2,10 +2,8 @@ package track
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,22 +20,27 @@ import (
 )
 
 const (
-	answerWait  = 20 * time.Second // how long a request may go without progress
-	storeRate   = 5 << 20          // bytes per second; the server gets extra time to store an upload at this rate
-	maxAnswer   = 16 << 20         // bytes
-	credentials = "MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN"
+	answerWait   = 20 * time.Second // how long a request may go without progress
+	storeRate    = 5 << 20          // bytes per second; the server gets extra time to store an upload at this rate
+	maxRetryWait = 2 * time.Minute
+	maxAnswer    = 16 << 20 // bytes
+	credentials  = "MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN"
 )
 
 // client calls MLflow's REST API. Its errors never contain credentials.
 type client struct {
-	base    string // without a final slash
-	auth    string // the Authorization header
-	secrets []string
-	wait    time.Duration
-	http    http.Client
+	base      string // without a final slash
+	auth      string // the Authorization header
+	secrets   []string
+	workspace string // "" for the default one
+	retries   int
+	backoff   time.Duration // before the first retry; it doubles with each
+	notice    func(string)
+	wait      time.Duration
+	http      http.Client
 }
 
-func newClient(address string) (*client, error) {
+func newClient(address string, notice func(string)) (*client, error) {
 	u, err := url.Parse(address)
 	switch { // these errors don't repeat the address, which may hold a password
 	case strings.ContainsAny(strings.Split(address, "#/")[0], "@?"):
@@ -44,48 +49,22 @@ func newClient(address string) (*client, error) {
 		return nil, errors.New("give the URL of a tracking server, as in http://localhost:5000; `mlflow server` starts one")
 	}
 	u.Fragment = "" // a URL copied from the browser has one
-	c := &client{base: strings.TrimRight(u.String(), "/"), wait: answerWait}
-	c.readCredentials()
+	c := &client{base: strings.TrimRight(u.String(), "/"), wait: answerWait, backoff: time.Second, notice: notice}
+	if err := c.readEnvironment(); err != nil {
+		return nil, err
+	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
-	transport.TLSClientConfig, err = trustedServers()
+	transport.TLSClientConfig, err = tlsSettings()
 	c.http = http.Client{Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return c, err
-}
-
-// readCredentials prefers a password to a token, as MLflow's own client does.
-func (c *client) readCredentials() {
-	user, password := os.Getenv("MLFLOW_TRACKING_USERNAME"), os.Getenv("MLFLOW_TRACKING_PASSWORD")
-	if token := strings.TrimSpace(os.Getenv("MLFLOW_TRACKING_TOKEN")); user != "" && password != "" {
-		pair := base64.StdEncoding.EncodeToString([]byte(user + ":" + password))
-		c.auth, c.secrets = "Basic "+pair, []string{pair, password}
-	} else if token != "" {
-		c.auth, c.secrets = "Bearer "+token, []string{token}
-	}
-}
-
-// trustedServers returns nil unless the user has named certificates to use instead of the system's.
-func trustedServers() (*tls.Config, error) {
-	const name = "MLFLOW_TRACKING_SERVER_CERT_PATH"
-	path, pool := os.Getenv(name), x509.NewCertPool()
-	if path == "" {
-		return nil, nil
-	}
-	pem, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	if !pool.AppendCertsFromPEM(text.UTF8(pem)) {
-		return nil, fmt.Errorf("%s: %s holds no certificate in PEM format", name, path)
-	}
-	return &tls.Config{RootCAs: pool}, nil
 }
 
 // object is a JSON object in a request.
 type object = map[string]any
 
 func (c *client) get(ctx context.Context, method, key, value string, answer any) error {
-	return c.do(ctx, http.MethodGet, "mlflow/"+method+"?"+key+"="+url.QueryEscape(value), nil, 0, answer)
+	return c.do(ctx, http.MethodGet, "mlflow/"+method+"?"+key+"="+url.QueryEscape(value), nil, answer)
 }
 
 func (c *client) post(ctx context.Context, method string, request object, answer any) error {
@@ -93,7 +72,8 @@ func (c *client) post(ctx context.Context, method string, request object, answer
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPost, "mlflow/"+method, bytes.NewReader(body), int64(len(body)), answer)
+	return c.do(ctx, http.MethodPost, "mlflow/"+method,
+		io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body))), answer)
 }
 
 // upload stores a local file as the artifact with the given escaped path.
@@ -107,11 +87,47 @@ func (c *client) upload(ctx context.Context, artifact, path string) error {
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPut, "mlflow-artifacts/artifacts"+artifact, file, info.Size(), nil)
+	return c.do(ctx, http.MethodPut, "mlflow-artifacts/artifacts"+artifact, io.NewSectionReader(file, 0, info.Size()), nil)
 }
 
-// do sends a request. It decodes the response into answer, unless that is nil.
-func (c *client) do(ctx context.Context, verb, path string, body io.Reader, size int64, answer any) error {
+// retried lists the statuses after which MLflow's own client tries again.
+var retried = []int{http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusInternalServerError,
+	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+
+// busyError is an answer with one of those statuses.
+type busyError struct {
+	error
+	after time.Duration // from Retry-After; 0 if the server didn't say
+}
+
+func (e busyError) Unwrap() error { return e.error }
+
+// do sends a request, and again while the server is busy. It decodes the response into answer, unless that is nil.
+func (c *client) do(ctx context.Context, verb, path string, body *io.SectionReader, answer any) error {
+	for try, backoff := 0, c.backoff; ; try, backoff = try+1, min(2*backoff, maxRetryWait) {
+		var err error
+		if body == nil {
+			err = c.send(ctx, verb, path, nil, 0, answer)
+		} else { // a reader of its own, since the last try's may still be in use
+			err = c.send(ctx, verb, path, io.NewSectionReader(body, 0, body.Size()), body.Size(), answer)
+		}
+		busy, ok := errors.AsType[busyError](err)
+		if !ok || try >= c.retries {
+			return err
+		}
+		wait := min(cmp.Or(busy.after, backoff), maxRetryWait)
+		if wait > quietWait && c.notice != nil {
+			c.notice(fmt.Sprintf("MLflow is busy, trying again in %v: %v", wait, err))
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (c *client) send(ctx context.Context, verb, path string, body io.Reader, size int64, answer any) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	wait := c.wait + time.Duration(size/storeRate)*time.Second
@@ -131,12 +147,19 @@ func (c *client) do(ctx context.Context, verb, path string, body io.Reader, size
 	if c.auth != "" {
 		request.Header.Set("Authorization", c.auth)
 	}
+	if c.workspace != "" {
+		request.Header.Set("X-MLFLOW-WORKSPACE", c.workspace)
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return fmt.Errorf("can't reach %s (%s): check the URL and the server", c.base, c.quote(errors.Unwrap(err).Error()))
 	}
 	defer response.Body.Close()
-	return c.decode(response, answer)
+	if err = c.decode(response, answer); err != nil && slices.Contains(retried, response.StatusCode) {
+		seconds, _ := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 16) // for a date, the backoff will do
+		return busyError{err, time.Duration(seconds) * time.Second}
+	}
+	return err
 }
 
 // watched is a reader that reports its progress.

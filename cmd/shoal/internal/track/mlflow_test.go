@@ -13,7 +13,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"shoal/report"
 )
 
 // server imitates MLflow. Unlike MLflow's database, it stores a repeated point twice.
@@ -160,5 +164,67 @@ func TestEnvironment(t *testing.T) {
 	_, err := Open(t.Context(), Config{MLflow: secure.URL + "/#/experiments/1?sort=name"})
 	if err != nil || s.experiment != "ships & crews" {
 		t.Errorf("created %q: %v", s.experiment, err)
+	}
+}
+
+// Whichever single request fails, the run ends with all its steps, its model and its status.
+func TestBusyServer(t *testing.T) {
+	model := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(model, "model.safetensors"), []byte("weights"), 0o600))
+	for failing, requests := 0, 1; failing < requests; failing++ {
+		s, seen := &server{files: map[string]string{}}, atomic.Int64{}
+		address := listen(t, func(w http.ResponseWriter, r *http.Request) {
+			if got := r.Header.Get("X-MLFLOW-WORKSPACE"); got != "team" {
+				t.Errorf("%s went to the workspace %q", r.URL.Path, got)
+			}
+			if int(seen.Add(1))-1 == failing {
+				io.Copy(io.Discard, r.Body)
+				w.WriteHeader(retried[failing%len(retried)])
+				return
+			}
+			s.ServeHTTP(w, r)
+		})
+		t.Setenv("MLFLOW_WORKSPACE", "team")
+		c, err := newClient(address, nil)
+		must(t, err)
+		c.backoff = time.Millisecond
+		m := &mlflow{client: c, ctx: t.Context()}
+		must(t, m.findExperiment(t.Context()))
+		f := newFeed("MLflow", m, func(string) {})
+		f.add(point{series: trainLoss, step: 1})
+		f.finish(&run{key: "k"}, Result{Report: &report.Report{StateHash: "h"}, Model: model})
+		if len(s.runs) != 1 || s.runs[0].status != "FINISHED" || len(s.runs[0].series[trainLoss]) != 1 ||
+			s.runs[0].pairs[tagPrefix+"state_hash"] != "h" || s.files["model.safetensors"] != "weights" {
+			t.Fatalf("request %d failed: runs %+v, files %v", failing, s.runs, s.files)
+		}
+		requests = int(seen.Load()) - 1
+	}
+}
+
+// A run that is deleted while training is made again, with all its steps.
+func TestDeletedRun(t *testing.T) {
+	s := new(server)
+	tracker, err := Open(t.Context(), Config{MLflow: listen(t, s.ServeHTTP), Notice: func(string) {}})
+	must(t, err)
+	f, r := tracker.feeds[0], &run{key: "k"}
+	f.add(point{series: trainLoss, step: 1})
+	must(t, f.flush(r))
+	s.runs[0].pairs[keyTag], f.logged = "deleted", nil // as after a write that has failed
+	f.add(point{series: trainLoss, step: 2})
+	must(t, f.flush(r))
+	if len(s.runs) != 2 || len(s.runs[1].series[trainLoss]) != 2 {
+		t.Errorf("%d runs, the last with %v", len(s.runs), s.runs[len(s.runs)-1].series)
+	}
+}
+
+func TestVariablesThatAreRefused(t *testing.T) {
+	for name, value := range map[string]string{"MLFLOW_RUN_ID": "7", "MLFLOW_TRACKING_AWS_SIGV4": "True",
+		"MLFLOW_TRACKING_AUTH": "kubernetes", "MLFLOW_TRACKING_INSECURE_TLS": "yes",
+		"MLFLOW_HTTP_REQUEST_MAX_RETRIES": "-1", "MLFLOW_TRACKING_CLIENT_CERT_PATH": "mlflow_test.go"} {
+		address := listen(t, new(server).ServeHTTP)
+		t.Setenv(name, value)
+		if _, err := Open(t.Context(), Config{MLflow: address}); !strings.Contains(fmt.Sprint(err), name) {
+			t.Errorf("%s=%s: %v", name, value, err)
+		}
 	}
 }

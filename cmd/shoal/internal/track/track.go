@@ -85,11 +85,12 @@ type Tracker struct {
 func Open(ctx context.Context, cfg Config) (*Tracker, error) {
 	t := &Tracker{cfg: cfg}
 	if cfg.MLflow != "" {
-		m, err := newMLflow(ctx, cfg.MLflow)
+		m, err := newMLflow(ctx, cfg.MLflow, cfg.Notice)
 		if err != nil {
 			return nil, setting.Invalid("mlflow", err)
 		}
-		t.feeds = append(t.feeds, newFeed("MLflow", m, cfg.Notice))
+		f := newFeed("MLflow", m, cfg.Notice)
+		f.keep, t.feeds = true, append(t.feeds, f)
 	}
 	if cfg.TensorBoard != "" {
 		b, err := newTensorBoard(cfg.TensorBoard)
