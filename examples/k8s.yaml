@@ -23,15 +23,19 @@ spec:
   completionMode: Indexed
   completions: 4
   parallelism: 4
+  backoffLimit: 1000 # counts the restarts of all pods together; the default of 6 would end the whole job
   template:
     spec:
       subdomain: shoal
       restartPolicy: OnFailure
+      terminationGracePeriodSeconds: 300 # a stopped peer saves a checkpoint first
       containers:
         - name: peer
           image: your-image-with-shoal
           command: [shoal, run, /run-file/run.yaml, --token-file, /secret/token, --peers, "4",
             --checkpoint, /out/checkpoints, --report, /out/report, --out, /out/model]
+          resources: # a peer offers 90% of its container's memory, or else of the whole node's
+            limits: {cpu: "4", memory: 8Gi} # for a GPU, add nvidia.com/gpu: 1
           volumeMounts:
             - {name: run-file, mountPath: /run-file}
             - {name: secret, mountPath: /secret}

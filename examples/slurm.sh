@@ -1,6 +1,6 @@
 #!/bin/bash
-# Trains one run on a Slurm allocation, with one peer for each task. If a task dies, the others continue. If the job is
-# requeued, it resumes from its newest checkpoint.
+# Trains one run on a Slurm allocation, with one peer for each task. If a task or a node dies, the others continue. If
+# the job is requeued, it resumes from its newest checkpoint.
 #
 #   sbatch --nodes=4 examples/slurm.sh examples/digits.yaml
 #
@@ -12,6 +12,7 @@
 #SBATCH --cpus-per-task=8
 #SBATCH --time=01:00:00
 #SBATCH --requeue
+#SBATCH --no-kill
 
 set -euo pipefail
 
@@ -21,5 +22,7 @@ umask 077 # anyone who can read the token can join the run
 mkdir -p "$out"
 [ -s "$out/token" ] || od -An -N16 -tx1 /dev/urandom | tr -d ' ' >"$out/token"
 
-srun --kill-on-bad-exit=0 "${SHOAL:-shoal}" run "$run" --token-file "$out/token" \
+# Some versions of srun don't inherit --cpus-per-task.
+srun --no-kill --kill-on-bad-exit=0 --cpus-per-task="${SLURM_CPUS_PER_TASK:-1}" \
+  "${SHOAL:-shoal}" run "$run" --token-file "$out/token" \
   --checkpoint "$out/checkpoints" --report "$out/report" --out "$out/model"
