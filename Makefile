@@ -115,10 +115,10 @@ bench-npm: install-needs
 CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
-PROCESSES := long-deaths long-recovery long-homes long-routers long-tabs long-runs
+PROCESSES := long-evenings long-deaths long-recovery long-homes long-routers long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 LIES  := long-lies long-lies-crowd
-LONG  := long-platforms check-cuda long-kernels long-schedules long-library long-race $(LIES) $(PROCESSES) \
+LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library long-race $(LIES) $(PROCESSES) \
 	long-page long-reference $(REAL_RUNS)
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
@@ -224,7 +224,7 @@ check-unit: wasm
 RACE := $(GOTEST) -race -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' \
 	-gcflags='shoal/kernel/cpu/internal/workers='
 # The packages in which goroutines meet.
-CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoint dataserve durable round \
+CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoint dataserve durable mirror round \
 	modeldir predict safetensors session source task testing/memnet wirebench) \
 	$(addprefix ./cmd/shoal/internal/,localapi metrics tab)
 check-race:
@@ -260,7 +260,10 @@ long-kernels:
 
 long-schedules:
 	$(call step,more schedules of the log,$(GOTEST) ./swarm/member -run '^TestSchedules$$' -schedules 1000)
-	$(call step,more schedules of rounds and each rule turned off,$(GOTEST) ./internal/round -seeds 200 -rules)
+	$(call step,more schedules of rounds,$(GOTEST) ./internal/round -seeds 200)
+
+long-rules:
+	$(call step,each rule of rounds turned off,$(GOTEST) ./internal/round -run '^TestEachRuleMatters$$' -rules)
 
 long-library:
 	$(call step,the bytes of all strategies,$(GOTEST) -run '(PlanOf|Received)Bytes' .)
@@ -278,6 +281,7 @@ $(LIES):
 	$(call step,every lie with 50 seeds among $(PEERS_$@) peers,$(GOTEST) . -run 'TestLies//$(PEERS_$@)_peers' -lies 50)
 
 # The tests with processes, by the files that they are in. long-runs takes the files that no other part names.
+FILES_long-evenings := evening
 FILES_long-deaths   := deaths faults starts starved survive
 FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux

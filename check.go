@@ -73,6 +73,15 @@ func (c *Config) Check() error {
 			}
 			return nil
 		}},
+		{"save-every", func() error {
+			switch {
+			case c.SaveEvery < 0:
+				return errors.New("give a time, as in 10m, or 0 for never")
+			case c.SaveEvery > 0 && c.session().Joins():
+				return errors.New("a peer that joins follows the run: only the peer that starts it sets the interval")
+			}
+			return nil
+		}},
 		{"lan", func() error {
 			if c.LAN == "" {
 				return nil

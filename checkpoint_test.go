@@ -149,9 +149,7 @@ func TestResumeAtAnySize(t *testing.T) {
 			if said.count(fmt.Sprintf("resuming from the checkpoint of step %d", c.step)) != 1 || len(said.lines) != 1 {
 				t.Errorf("said %q", said.lines)
 			}
-			if got := foldersIn(t, dir); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
-				t.Errorf("found %v at the end, want the newest two", got)
-			}
+			checkComplete(t, dir, 20, 30)
 		})
 	}
 
@@ -290,55 +288,31 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 	fails(t, third, "has checkpoints up to step 10, but the run starts from scratch")
 }
 
-// Peers that lack some or all of the checkpoint's files get their shards from the others after the first step. They
-// then save their shards in their own folders, where stale newer checkpoints have been set aside.
+// Peers that lack some or all of the checkpoint's files read them from the others. A file that is damaged in one folder
+// is read from another. All then save in their own folders.
 func TestResumeWithoutTheFiles(t *testing.T) {
 	skipIfShort(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
 	interrupted(t, 22, savingPeers(2, dir, nil))
-	if err := os.Truncate(savedFile(t, dir, 20, "manifest"), 100); err != nil { // so that the one before is used
+	short := copyFolder(t, dir)
+	if err := errors.Join(os.Remove(savedFile(t, short, 20, "unit-0002.rank-01")),
+		flip(savedFile(t, dir, 20, "unit-0001.rank-00"), -1)); err != nil {
 		t.Fatal(err)
 	}
-	short, stale := copyFolder(t, dir), t.TempDir()
-	if err := os.Remove(savedFile(t, short, 10, "unit-0002.rank-01")); err != nil {
-		t.Fatal(err)
-	}
-	interrupted(t, 22, savingPeers(1, stale, nil))
+	stale := t.TempDir()
+	interrupted(t, 12, savingPeers(1, stale, nil))
 	folders := []string{dir, short, stale, filepath.Join(t.TempDir(), "new")}
 	reports := runTogether(t, savingPeers(4, "", func(i int, c *shoal.Config) {
 		c.Checkpoint, c.Resume = folders[i], i == 0
 	})...)
 	for _, got := range reports {
 		sameRun(t, want, got)
-		if got.ResumedStep != 10 || len(got.Peers) != 4 || len(got.Views[0].Members) != 1 {
+		if got.ResumedStep != 20 || len(got.Peers) != 4 || len(got.Views[0].Members) != 4 {
 			t.Errorf("resumed at step %d, %d peers, views %+v", got.ResumedStep, len(got.Peers), got.Views)
 		}
 	}
-	// Together, the folders hold the complete checkpoint of step 30.
-	all := t.TempDir()
-	for _, from := range folders {
-		if got := foldersIn(t, from); !slices.Equal(got, []string{"step-000000020", "step-000000030"}) {
-			t.Errorf("%s has %v", from, got)
-		}
-		list, err := filepath.Glob(filepath.Join(from, "step-000000030", "*"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, path := range list {
-			b, err := os.ReadFile(path)
-			if err == nil {
-				err = os.MkdirAll(filepath.Join(all, "step-000000030"), 0o777)
-			}
-			if err == nil {
-				err = os.WriteFile(filepath.Join(all, "step-000000030", filepath.Base(path)), b, 0o666)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	checkComplete(t, all, 30)
+	resumeIn(t, want, 30, nil, folders[1:]...) // the backups make up for the starter's folder
 }
 
 // checkComplete checks that dir holds undamaged checkpoints of exactly these steps, with no stray files.

@@ -92,11 +92,21 @@ type Config struct {
 	SpareOut func(why error) (dir string, err error)
 
 	// Checkpoint is the folder where this peer saves its part of each checkpoint. Peers on one machine may share a
-	// folder. It is required if the run saves checkpoints periodically or resumes from one. If the run file's
-	// checkpoint.every is 0, a checkpoint is saved only by Live.Pause.
+	// folder. It or SpareCheckpoint is required if the run file has checkpoint.every.
 	Checkpoint string
-	// Resume starts the run from the newest good checkpoint in Checkpoint, which must then hold the files of all peers.
-	// If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
+	// SaveEvery makes the run save a checkpoint at this interval, or less often if saving would take over 5% of the
+	// time. Only the peer that starts the run sets it. These checkpoints are deleted when the run has finished.
+	SaveEvery time.Duration
+	// SpareCheckpoint names a folder for checkpoints if Checkpoint is empty, or can't take the checkpoint of a peer that
+	// is stopping. run is the same for every start of one run. why is nil at first. Run calls it again with the error
+	// until a folder works or SpareCheckpoint returns an error. A peer that has joined keeps only its newest checkpoint
+	// there, and takes at most half of the free space.
+	//
+	// Setting it also makes the peer save what it holds when Run's context is cancelled, unless the others take over.
+	// The peer that starts the run saves then in any case. Run returns a *PausedError.
+	SpareCheckpoint func(run string, why error) (dir string, err error)
+	// Resume starts the run from the newest good checkpoint that Checkpoint and the folders of the other Peers have
+	// between them. If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
 	Resume bool
 
 	// OnSelf is called once with this peer's id, before it contacts any other peer.
@@ -155,6 +165,7 @@ func (c *Config) session() *session.Config {
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
+		SaveEvery: c.SaveEvery, SpareCheckpoint: c.SpareCheckpoint,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
 		OnLost: c.OnLost, OnDeserted: c.OnDeserted, OnHistory: c.OnHistory,
 		Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,

@@ -48,9 +48,12 @@ func (l *Live) Last() bool { return l.live().Last() }
 
 // Pause stops the run on all members and saves a checkpoint to resume from. Run then returns a *PausedError.
 //
-// This peer saves its part in the first of dirs that works, or in Config.Checkpoint if dirs is empty. If the run has
-// several daemons, call Pause on each, with a folder that they share. A lone peer abandons its current step.
+// The current step is dropped. This peer saves its part in the first of dirs that works. If dirs is empty, it uses
+// Config.Checkpoint or Config.SpareCheckpoint, as the other members do. If the run is stuck, each saves by itself.
 func (l *Live) Pause(dirs ...string) { l.live().Pause(dirs...) }
+
+// CanPause fails if Pause would have no effect: before the run has begun, or on a peer that only computes.
+func (l *Live) CanPause() error { return l.live().CanPause() }
 
 // CheckPause checks in advance that a checkpoint of this run can be saved in dir.
 func (l *Live) CheckPause(dir string) error { return l.live().CheckPause(dir) }

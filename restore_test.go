@@ -76,8 +76,8 @@ func TestGoesBack(t *testing.T) {
 	}
 }
 
-// The run rolls back while two of its peers lack the checkpoint's files. These two stay members, wait until the others
-// have read it, and get their shards from them. All finish as if nothing had happened.
+// The run rolls back while two of its peers lack the checkpoint's files. These two stay members, and get the files or
+// their shards from the others. All finish as if nothing had happened.
 func TestGoesBackWithoutAllFiles(t *testing.T) {
 	skipIfShort(t)
 	run := tasktest.Small()
@@ -137,7 +137,7 @@ func TestGoesBackWithoutAllFiles(t *testing.T) {
 			t.Errorf("peer %d: the views are %+v, want %+v", i, got.Views, reports[0].Views)
 		}
 	}
-	if said.count("this peer doesn't have all of it, and will rejoin once the others have read it") != 2 {
+	if said.count("joining again") != 0 {
 		t.Errorf("the late ones said %q", said.lines)
 	}
 }

@@ -92,9 +92,12 @@ type Progress struct {
 // ErrEnded is wrapped in Run's error if this peer tried to join or rejoin a run that had already ended.
 var ErrEnded = session.ErrEnded
 
-// PausedError is returned by Run, along with a partial report, if the run was paused (see [Live.Pause]). Its fields:
+// PausedError is returned by Run if the run was paused (see [Live.Pause]), or if this peer has saved its state on the
+// way out (see [Config.SpareCheckpoint]). A pause that all members took part in also has a partial report. Its fields:
 //
 //	Step, Steps int    // steps completed and steps planned
 //	Dir         string // folder with the checkpoint of Step, for Config.Resume; empty if this peer has none
 //	Err         error  // why saving failed; nil if no step was completed or other peers saved it
+//	Part        bool   // Dir has only a part of the model, and other peers have the rest
+//	Left        bool   // the run was not paused, so the others may be training on
 type PausedError = session.PausedError

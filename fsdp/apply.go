@@ -63,7 +63,9 @@ func (e *Engine) decode(payload []byte) (*Outcome, error) {
 // applyOutcome applies the outcome of this member's attempt.
 func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 	if o.Saved != nil && e.cfg.Saver != nil {
+		began := e.now()
 		e.cfg.Saver.Finish(o.Saved)
+		e.finishing = e.now() - began
 	}
 	if h, ok := o.Hash(); ok && (o.Step == e.cfg.Hyper.Steps || e.hashDue(o.Step)) {
 		e.res.hashed(o.Step, h)
@@ -93,6 +95,7 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 		e.forgetFills()
 		return true, e.dev.Sync()
 	}
+	e.last = o
 	e.step, e.retries, _, _, e.exps = e.decider.next(o)
 	return false, nil
 }
@@ -177,6 +180,7 @@ func (e *Engine) measureAtRest() {
 // these are due. The next Ready reports the results. It runs again in a new view, since the owners have changed.
 func (e *Engine) describeState() error {
 	e.cover, e.audit, e.saved = nil, nil, nil
+	began := e.now()
 	resumed := e.cfg.Resume != nil && e.step == e.cfg.Resume.Step
 	save := e.saveDue() && !resumed
 	if save || resumed || !e.trains() || e.hashDue(e.step) {
@@ -192,6 +196,7 @@ func (e *Engine) describeState() error {
 	}
 	if save {
 		e.save()
+		e.saved.Took = e.now() - began + e.finishing
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	a.until = until
 	stop := context.AfterFunc(until, func() { a.cancel(context.Cause(until)) })
 	a.stop = stop
-	if e.cfg.Pause != nil && e.place.Size == 1 {
+	if e.cfg.Pause != nil && (e.place.Size == 1 || e.cfg.PauseAtOnce) {
 		drop := context.AfterFunc(e.cfg.Pause, func() { a.cancel(errPaused) })
 		a.stop = func() bool { drop(); return stop() }
 	}
@@ -136,7 +136,7 @@ func (a *attempt) runPass(kind EventKind, unit int, w *work, f func() error) err
 
 // check returns an error once the attempt is over.
 func (a *attempt) check() error {
-	if a.e.mustPause() {
+	if a.e.mustPause() || a.e.mustDrop() {
 		return interrupted{errPaused}
 	}
 	for _, ctx := range []context.Context{a.until, a.ctx} { // a.ctx ends a moment later

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"shoal/kernel"
 )
@@ -46,6 +47,7 @@ type savedPart struct {
 	_      struct{} `cbor:",toarray"`
 	Files  []SavedFile
 	Failed string // why there are no files
+	Took   time.Duration
 }
 
 // Saved describes a checkpoint whose parts are all written, or explains why it was abandoned.
@@ -55,6 +57,8 @@ type Saved struct {
 	Files    []SavedFile // every member's files
 	Manifest string      // hash of the checkpoint's manifest, see Decider.Manifest
 	Failed   string      // why the checkpoint was abandoned; if set, there is no manifest
+
+	Took time.Duration // for how long it kept the slowest member from training
 }
 
 // State selects one of the values that a checkpoint stores for each element.
@@ -147,7 +151,7 @@ func (p *Position) check(h *Hyper, n int) error {
 
 // saveDue reports whether a checkpoint of the current state is due.
 func (e *Engine) saveDue() bool {
-	return e.cfg.SaveEvery > 0 && e.step > 0 && e.step%e.cfg.SaveEvery == 0
+	return e.cfg.SaveEvery > 0 && e.step > 0 && e.step%e.cfg.SaveEvery == 0 || e.last != nil && e.last.Save
 }
 
 // save passes this member's part to the Saver. The next Ready reports the result.
@@ -176,11 +180,22 @@ func (e *Engine) save() {
 	}
 	e.at(PhaseCheckpoint, -1)
 	defer e.endSpan(e.startSpan(TraceSave, 0))
-	p := &Part{Step: e.step, Rank: e.rank, History: e.rank == first,
+	files, err := e.savePart(e.cfg.Saver.Save, e.rank == first, func(k int) bool { return e.place.saver(k) == e.rank })
+	if err != nil {
+		e.saved.Failed = truncate(err.Error())
+	} else {
+		e.saved.Files = files
+	}
+}
+
+// savePart passes save the ranges k for which has(k) is true. This member must hold them.
+func (e *Engine) savePart(save func(*Part) ([]SavedFile, error), history bool,
+	has func(k int) bool) ([]SavedFile, error) {
+	p := &Part{Step: e.step, Rank: e.rank, History: history,
 		Losses: e.res.Losses, StepHashes: e.res.StepHashes, Evaluations: e.res.Evaluations}
 	largest := 0
 	for i, u := range e.units {
-		part := e.unitPart(i, u)
+		part := e.unitPart(i, u, has)
 		for _, piece := range part.Pieces {
 			largest = max(largest, piece.N)
 		}
@@ -194,18 +209,13 @@ func (e *Engine) save() {
 	for i := range p.Units {
 		p.Units[i].chunk = chunk
 	}
-	files, err := e.cfg.Saver.Save(p)
-	if err != nil {
-		e.saved.Failed = truncate(err.Error())
-	} else {
-		e.saved.Files = files
-	}
+	return save(p)
 }
 
 // truncate limits the length of text that goes into the log.
 func truncate(s string) string { return s[:min(len(s), 500)] }
 
-func (e *Engine) unitPart(i int, u *unit) UnitPart {
+func (e *Engine) unitPart(i int, u *unit, has func(k int) bool) UnitPart {
 	part := UnitPart{Unit: i, dev: e.dev, progressed: e.peers.Untimed}
 	add := func(h *holding, s Span, off, n, at int) {
 		part.Pieces = append(part.Pieces, Piece{Name: s.Param.Name, First: off - s.Off, N: n, Frozen: s.Frozen})
@@ -215,17 +225,18 @@ func (e *Engine) unitPart(i int, u *unit) UnitPart {
 		}
 		part.at = append(part.at, b)
 	}
-	u.own.each(&u.UnitLayout, func(s Span, off, n, at int) { add(u.own, s, off, n, at) })
-	savesForOwner := func(k int) bool { return e.place.Owner[k] != e.rank && e.place.saver(k) == e.rank }
-	for _, r := range e.place.runs(i, savesForOwner) {
-		u.within(r.off, r.off+r.n, func(s Span, off, n int) {
-			for done := 0; done < n; {
-				at, have := u.backup.find(off + done)
-				have = min(have, n-done)
-				add(u.backup, s, off+done, have, at)
-				done += have
-			}
-		})
+	for _, h := range u.holdings() {
+		inHolding := func(k int) bool { return has(k) && (e.place.Owner[k] == e.rank) == (h == u.own) }
+		for _, r := range e.place.runs(i, inHolding) {
+			u.within(r.off, r.off+r.n, func(s Span, off, n int) {
+				for done := 0; done < n; {
+					at, have := h.find(off + done)
+					have = min(have, n-done)
+					add(h, s, off+done, have, at)
+					done += have
+				}
+			})
+		}
 	}
 	return part
 }
@@ -297,7 +308,7 @@ func (d *Decider) saved(p Position, members []ready) *Saved {
 		if part.Failed != "" && s.Failed == "" {
 			s.Failed = fmt.Sprintf("rank %d: %s", r, truncate(part.Failed))
 		}
-		s.Files = append(s.Files, part.Files...)
+		s.Files, s.Took = append(s.Files, part.Files...), max(s.Took, part.Took)
 	}
 	if !asked {
 		return nil

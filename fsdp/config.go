@@ -93,6 +93,12 @@ type Config struct {
 	// Pause may be nil. Cancelling it on any member makes the run save a checkpoint and stop between two steps. See
 	// Result.Paused.
 	Pause context.Context
+	// PauseAtOnce drops the current step instead of finishing it. Pause must then be cancelled on every member, or the
+	// others would wait for this one's gradients.
+	PauseAtOnce bool
+	// KeepState makes Run leave this member's state whole when its context ends, for SaveHeld. Run then returns after
+	// the current stage of a microbatch, not after the current op.
+	KeepState bool
 	// AuditEvery is the number of steps between audits, which compare the copies of each range. With 0, only
 	// checkpoints are audited.
 	AuditEvery int

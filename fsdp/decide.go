@@ -1,10 +1,12 @@
 package fsdp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -61,6 +63,8 @@ type Attempt struct {
 	Members []Member
 	Owner   []int   // by range
 	Backups [][]int // by range
+
+	Save bool // if the attempt is committed, the members save a checkpoint after it
 }
 
 // Member is what the leader knows about a member.
@@ -100,7 +104,7 @@ func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 	if err != nil {
 		return v, err
 	}
-	v.Kind = o.Kind
+	v.Kind, o.Save = o.Kind, a.Save && o.Kind == EntryCommit && o.MemberRows == nil
 	v.Work, v.Slow = d.nextWork(&a, prev, o, members)
 	v.Payload, err = cbor.Marshal(o)
 	return v, err
@@ -115,7 +119,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	o := &Outcome{Kind: EntryCommit}
 	var exps []int16
 	o.Step, o.Attempt, o.Updates, o.Bad, exps = d.next(prev)
-	sum, pauses := &ready{}, countPaused(members) > 0
+	sum, pauses := &ready{}, slices.ContainsFunc(members, func(m ready) bool { return m.idle() })
 	var err error
 	if !pauses {
 		if sum, err = d.sum(o.Step, d.trains(prev), members); err != nil {
@@ -138,7 +142,7 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 	}
 	position := Position{Step: o.Step, Updates: o.Updates, Bad: o.Bad, Exponents: exps, StateHash: o.StateHash,
 		Best: o.Best}
-	o.Saved = d.saved(position, members)
+	o.Saved = cmp.Or(d.saved(position, members), prev.savedAgain())
 	if pauses {
 		return d.pause(o, exps, members), nil
 	}

@@ -100,6 +100,7 @@ type Engine struct {
 	work    []int64  // what a microbatch costs each member, for Deal
 	fills   []Fill   // the fills that the log assigns to this attempt
 	attempt *attempt // the current attempt, or the one that just ended
+	last    *Outcome // the last that was applied; nil before the first
 	step    int
 	retries int     // Retry entries for this step so far; equals Outcome.Attempt
 	exps    []int16 // by tensor: the exponents for this attempt's sums, see fixed.go
@@ -109,7 +110,10 @@ type Engine struct {
 	cover      [][]Node
 	audit      []byte
 	saved      *savedPart
-	computed   int64 // samples of the last Ready
+	finishing  time.Duration // what Saver.Finish took last time
+	computed   int64         // samples of the last Ready
+
+	torn error // why applying an entry has failed, which may have changed a part of the state
 
 	checking bool // this attempt checks claims
 	pausing  bool // the log has announced a pause

@@ -93,9 +93,7 @@ func (d *Decider) evaluated(o *Outcome, exps []int16, sum *ready, members []read
 	if d.Hyper.KeepBest && v.Finite && v.Count > 0 && (o.Best == nil || v.Loss() < o.Best.Loss()) {
 		o.Best = v
 	}
-	if o.Saved == nil { // otherwise a pause would write to the checkpoint that others are still completing
-		o.MemberRows = d.pauseMarker(members)
-	}
+	o.MemberRows = d.pauseMarker(members)
 	return o
 }
 

@@ -74,7 +74,10 @@ func subtree(at, level, n int, data func(leaf int) []byte) [sha256.Size]byte {
 }
 
 // hashOwned returns, for each vector, the nodes that cover the ranges this member owns.
-func (e *Engine) hashOwned() ([][]Node, error) {
+func (e *Engine) hashOwned() ([][]Node, error) { return e.hashHeld(false) }
+
+// hashHeld is hashOwned, and may add the ranges that this member backs up.
+func (e *Engine) hashHeld(backups bool) ([][]Node, error) {
 	defer e.endSpan(e.startSpan(TraceHash, -1))
 	vectors, largest := e.layout.vectors(), 0
 	for _, v := range vectors {
@@ -82,18 +85,21 @@ func (e *Engine) hashOwned() ([][]Node, error) {
 	}
 	nodes := make([][]Node, len(vectors))
 	e.dev.Each(len(vectors), e.concurrency(largest), func(dev kernel.Device, i int) {
-		nodes[i] = e.hashVector(dev, vectors[i])
+		u := e.units[vectors[i].unit]
+		if nodes[i] = e.hashVector(dev, vectors[i], u.own); backups {
+			nodes[i] = append(nodes[i], e.hashVector(dev, vectors[i], u.backup)...)
+		}
 	})
 	return nodes, e.dev.Sync()
 }
 
-// hashVector returns the nodes that cover this member's part of v.
-func (e *Engine) hashVector(dev kernel.Device, v vector) (list []Node) {
-	own, at := e.units[v.unit].own, 0
-	for _, r := range own.runs {
+// hashVector returns the nodes that cover a holding's part of v.
+func (e *Engine) hashVector(dev kernel.Device, v vector, h *holding) (list []Node) {
+	at := 0
+	for _, r := range h.runs {
 		lo, hi := max(r.off, v.off), min(r.off+r.n, v.off+v.n)
 		if lo < hi {
-			list = append(list, e.hashRun(dev, own.p.Slice(at+lo-r.off, hi-lo), lo-v.off, leaves(v.n))...)
+			list = append(list, e.hashRun(dev, h.p.Slice(at+lo-r.off, hi-lo), lo-v.off, leaves(v.n))...)
 		}
 		at += r.n
 	}

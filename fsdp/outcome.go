@@ -33,6 +33,7 @@ type Outcome struct {
 	Updates    int    // updates applied so far, this one included
 	StateHash  string // hash of the parameters before this step, or of the final ones; empty if none was due
 	Saved      *Saved // the checkpoint before this step, if one was due
+	Save       bool   // a checkpoint is due after this step, whatever Config.SaveEvery says
 	EvalLoss   float64
 	EvalCount  int64
 	Correct    int64

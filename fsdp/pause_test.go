@@ -52,3 +52,29 @@ func TestPause(t *testing.T) {
 		})
 	}
 }
+
+// When all members pause at once, they drop the step. That also holds right after a checkpoint, which the pause takes
+// over.
+func TestPauseAtOnce(t *testing.T) {
+	want := base(t).mustRun(t)[0]
+	for _, every := range []int{0, 3} {
+		kept := newMemory()
+		s := base(t)
+		s.weights = []int64{1, 1, 2}
+		pause, now := context.WithCancel(t.Context())
+		s.change = func(rank int, cfg *Config) {
+			cfg.Saver, cfg.SaveEvery, cfg.Pause, cfg.PauseAtOnce = kept, every, pause, true
+			cfg.At = func(p Point) {
+				if rank == 0 && p == (Point{Step: 3, Phase: PhaseForward, Unit: 1}) {
+					now()
+				}
+			}
+		}
+		for _, got := range s.mustRun(t) {
+			if !got.Paused || got.Saved == nil || got.Saved.Position.Step != 3 || got.Saved.Failed != "" {
+				t.Fatalf("paused %v after %d steps, saved %+v; want it after 3", got.Paused, len(got.Losses), got.Saved)
+			}
+		}
+		same(t, want, base(t).from(kept.resume(3)).mustRun(t)[0])
+	}
+}

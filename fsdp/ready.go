@@ -99,7 +99,7 @@ func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 		if what != "" {
 			return nil, blame(r, "%s", what)
 		}
-		everybody = everybody || m.Saved != nil || m.Count == paused
+		everybody = everybody || m.Saved != nil || m.idle()
 	}
 	if everybody && missing {
 		return nil, ErrNotReady
@@ -128,9 +128,9 @@ func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
 		return fmt.Sprintf("sent %d bytes for the report; the limit is %d", len(m.Stats), maxRow)
 	case m.Saved != nil && (len(m.Saved.Files) > 3*len(d.Layout.Units)+1 || slices.ContainsFunc(m.Saved.Files, long)):
 		return "reports invalid checkpoint files"
-	case impossible(m.Cost) || !times(m.Arrived) || !times(m.Sent):
+	case impossible(m.Cost) || m.Saved != nil && m.Saved.Took < 0 || !times(m.Arrived) || !times(m.Sent):
 		return "reports impossible times"
-	case m.Count == paused:
+	case m.idle():
 		return ""
 	case m.Samples < 0 || m.Count < 0 || m.Correct < 0 || max(m.Count, m.Correct) > m.Samples*int64(d.Layout.labels):
 		return fmt.Sprintf("counts %d labels in %d samples", m.Count, m.Samples)
@@ -164,7 +164,7 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 		return "has paused although the run continues"
 	case m.Count != paused && pausing:
 		return "continues although the run is paused"
-	case m.Count == paused || !d.trains(prev):
+	case m.idle() || !d.trains(prev):
 		return ""
 	}
 	n, size := d.BatchSize(m.Step), d.Hyper.Microbatch

@@ -27,6 +27,7 @@ func (e *Engine) start() error {
 		}
 		e.res.RunSamples, e.res.Missed = last.Total, last.Total
 	}
+	e.last = last
 	e.loadHistory(last)
 	first, _, _, _, _ := e.decider.next(nil)
 	e.step, e.retries, _, _, e.exps = e.decider.next(last)

@@ -21,7 +21,9 @@ import (
 func (e *Engine) Run(ctx context.Context) (*Result, error) {
 	start := e.now()
 	e.startTiming(start)
-	defer context.AfterFunc(ctx, func() { e.dev.Cancel(context.Cause(ctx)) })()
+	if !e.cfg.KeepState {
+		defer context.AfterFunc(ctx, func() { e.dev.Cancel(context.Cause(ctx)) })()
+	}
 	for {
 		step, evaluates, began := e.step, e.evaluates(), e.now()
 		times := e.watch.total(began)
@@ -33,6 +35,7 @@ func (e *Engine) Run(ctx context.Context) (*Result, error) {
 			if errors.Is(err, ErrLeft) {
 				return e.res, err
 			}
+			e.torn = err
 			return nil, err
 		} else if done {
 			return e.res, nil
@@ -52,11 +55,10 @@ func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	if e.mustPause() {
-		a.end(errPaused)
-		return e.pause(ctx)
+	var report *ready
+	if err = a.check(); err == nil {
+		report, err = a.compute()
 	}
-	report, err := a.compute()
 	if err == nil {
 		err = e.sendReady(report)
 	}
@@ -67,6 +69,9 @@ func (e *Engine) runAttempt(ctx context.Context) (Entry, error) {
 		}
 		if e.mustPause() {
 			return e.pause(ctx)
+		}
+		if e.mustDrop() {
+			return e.drop(ctx)
 		}
 	}
 	entry, err := e.awaitDecision(ctx)

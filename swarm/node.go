@@ -171,7 +171,7 @@ type Node struct {
 	close      sync.Once
 	finished   chan struct{} // closed by the loop: everybody knows that the run is over
 	left       chan struct{} // closed by the loop: see Left
-	stays      chan struct{} // closed by the loop: see LeaveOrStay
+	stays      chan struct{} // closed by the loop: see Staying
 
 	known          atomic.Pointer[roster]
 	doing          atomic.Pointer[phase]
@@ -458,6 +458,12 @@ func (n *Node) LeaveOrStay(reason string) (stays <-chan struct{}) {
 	n.call(func() { n.core.LeaveOrStay(reason) })
 	return n.stays
 }
+
+// Stay tells all members that the run is about to pause.
+func (n *Node) Stay() { n.call(n.core.Stay) }
+
+// Staying returns a channel that is closed once any member has called Stay, or stays after LeaveOrStay.
+func (n *Node) Staying() <-chan struct{} { return n.stays }
 
 // Left returns a channel that is closed once this member has left and nothing depends on it.
 func (n *Node) Left() <-chan struct{} { return n.left }

@@ -25,7 +25,7 @@ type group struct {
 var commandGroups = []group{
 	{"Train", []string{"train", "up", "run", "testnet", "init", "plan"}},
 	{"Join", []string{"join", "doctor", "relay"}},
-	{"Watch and repair a run", []string{"status", "checkpoint", "check", "recover", "readmit"}},
+	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
 	{"Use a model", []string{"chat", "sample", "eval", "merge", "tokens"}},
 	{"Tools", []string{"devices", "bench", "completion", "version"}},
 }
@@ -37,7 +37,7 @@ var flagGroups = []group{
 	{"Peers", []string{"token-file", "peers", "rank", "at", "job", "wait", "here", "weights", "browsers", "workers",
 		"worker-speed"}},
 	{"Hardware", []string{"memory", "cores", "device", "kernel", "compute-only"}},
-	{"Output", []string{"out", "checkpoint", "checkpoint-every", "resume", "report", "plan", "json"}},
+	{"Output", []string{"out", "checkpoint", "save-every", "checkpoint-every", "resume", "report", "plan", "json"}},
 	{"Network", []string{"link", "latency", "lan", "via", "relay", "page", "listen", "announce", "no-port-mapping",
 		"carry", "identity"}},
 	{"Monitoring", []string{"tensorboard", "mlflow", "metrics"}},

@@ -29,19 +29,21 @@ func extendDeadline(ctx context.Context) {
 	}
 }
 
-// awaitForcedExit returns when the user interrupts again or the deadline passes.
-func awaitForcedExit(signals <-chan os.Signal, signs <-chan struct{}) {
+// awaitForcedExit returns when the user interrupts again or the deadline passes. It reports whether the process had
+// begun to save.
+func awaitForcedExit(signals <-chan os.Signal, signs <-chan struct{}) (saving bool) {
 	start, end := time.Now(), time.NewTimer(patience)
 	for {
 		select {
 		case s := <-signals: // ignore SIGHUP: a closing terminal sends it twice
 			if s == os.Interrupt || s == syscall.SIGTERM && time.Since(start) > sameSignal {
-				return
+				return saving
 			}
 		case <-signs:
+			saving = true
 			end.Reset(savePatience)
 		case <-end.C:
-			return
+			return saving
 		}
 	}
 }

@@ -163,8 +163,8 @@ func TestLostShards(t *testing.T) {
 		}
 		again := startProgram(t, "up", k.file, "--peers", "2", "--checkpoint", dir, "--resume", "--listen", "127.0.0.1:0")
 		link := again.line(t, "shoal:")
-		again.line(t, "resuming from the checkpoint of step ")
 		other := startProgram(t, "join", link, "--checkpoint", t.TempDir(), "--listen", "127.0.0.1:0")
+		again.line(t, "resuming from the checkpoint of step ")
 		ends(t, k.hash, again, other)
 	}
 }

@@ -54,7 +54,9 @@ func main() {
 	go func() {
 		<-signals
 		cancel(errInterrupted)
-		awaitForcedExit(signals, signs)
+		if saving := awaitForcedExit(signals, signs); saving {
+			fmt.Fprintln(os.Stderr, "\nshoal: quit before a checkpoint was saved: only earlier ones can be resumed from")
+		}
 		os.Exit(exitInterrupted)
 	}()
 	signal.Ignore(syscall.SIGPIPE) // keep training when a reader such as head exits
@@ -152,7 +154,7 @@ func (a *app) root() *cobra.Command {
 		a.relayCommand(), a.doctorCommand(), a.testnetCommand(),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.checkCommand(), a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
-		a.benchCommand(), a.tabCommand(), &cobra.Command{
+		a.pauseCommand(), a.benchCommand(), a.tabCommand(), &cobra.Command{
 			Use:   "version",
 			Short: "Print the version",
 			Args:  takes(0, ""),

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -68,7 +67,7 @@ func (s *spare) next(why error) (dir string, err error) {
 		s.dir = s.heir
 		return s.dir, os.MkdirAll(s.dir, 0o777)
 	}
-	err = errors.New("there is no other folder for it")
+	err = errNoOtherFolder
 	for len(s.left) > 0 {
 		place := s.left[0]
 		s.left = s.left[1:]

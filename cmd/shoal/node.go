@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,8 @@ type nodeFlags struct {
 	noPortMapping    bool
 	report, out      string
 	checkpoint       string
+	saveEvery        time.Duration
+	pausesAll        bool // an interrupt pauses the run for everybody
 	metrics          string
 	track            trackFlags
 	page             string
@@ -46,10 +49,6 @@ const kernelUsage = "CPU code `path`: avx512, avx2, neon (arm64) or generic (def
 // deviceUsage is the help text of --device.
 const deviceUsage = "device to compute on: cpu, cuda, cuda:1 for one of several GPUs, or auto " +
 	"(default: auto, which picks a suitable GPU if there is one)"
-
-// checkpointUsage ends the help text of --checkpoint.
-const checkpointUsage = ", saved every checkpoint.every steps and when the run is stopped " +
-	"(default: none; a stopped run is saved to a new folder)"
 
 func (n *nodeFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -73,7 +72,12 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
-	f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for this peer's part of each checkpoint"+checkpointUsage)
+	if cmd.Name() == "join" {
+		f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for checkpoints (default: the newest one, in the cache)")
+	} else {
+		f.StringVar(&n.checkpoint, "checkpoint", "", "`folder` for checkpoints (default: a new folder named after the run)")
+		f.DurationVar(&n.saveEvery, "save-every", 10*time.Minute, "`time` between checkpoints, or 0 for none by the clock")
+	}
 	f.StringVar(&n.metrics, "metrics", "",
 		"`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
 	n.track.add(cmd)
@@ -94,7 +98,7 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 		Memory: int64(n.memory), Cores: n.cores, Kernel: n.kernel, Device: n.device,
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
 		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: string(n.relay), Carry: float64(n.carry.bitRate),
-		Log: a.log,
+		SaveEvery: n.saveEvery, Log: a.log,
 	}, nil
 }
 
@@ -118,6 +122,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		cfg.Out = ""
 	}
 	if n.child {
+		cfg.SaveEvery = 0 // a testnet saves only when it is asked to
 		return a.child(ctx, n, cfg)
 	}
 	d := newDisplay(a.progressTo(n.json))
@@ -159,14 +164,16 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if n.out != noOut {
 		kept = spareModel(&cfg, obs, heir)
 	}
-	running, end := pausable(ctx, &cfg, obs, d.Notice)
+	folders := newSpareCheckpoints(&cfg, obs)
+	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
 	r, err := shoal.Run(running, cfg)
 	end()
+	folders.tidy(r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
 	var stopped *shoal.PausedError
 	if errors.As(err, &stopped) {
-		err = a.endPaused(paused{stopped, n.checkpoint, n.report, n.resumeCommand}, r, n.json)
+		err = a.endPaused(paused{stopped, cmp.Or(n.checkpoint, folders.current()), n.report, n.resumeCommand}, r, n.json)
 	}
 	if r == nil {
 		undo()

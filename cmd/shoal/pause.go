@@ -6,78 +6,92 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
 	"shoal/internal/text"
 )
 
 const (
-	pausing    = "stopping: saving a checkpoint first (press Ctrl-C again to quit without saving)"
-	allPausing = "the other peers are stopping too, so each saves its part of a checkpoint; " +
-		"to resume, all parts must be in one folder"
-	allSitesPausing = "the other sites are stopping too, so each saves a whole checkpoint; any of them can resume the run"
+	pausing = "stopping: saving a checkpoint first (press Ctrl-C again to quit without saving)"
+	leaving = "stopping only this peer; `shoal pause` stops a run for everybody"
 )
 
-// pausable makes the last peer of a run save a checkpoint when it is interrupted. If other peers remain, they take over
-// instead; if all stop at once, all save. If there is nowhere to save, training continues. Pass the returned context to
-// shoal.Run.
-func pausable(ctx context.Context, cfg *shoal.Config, obs *observers,
-	notice func(string)) (running context.Context, end func()) {
+func (a *app) pauseCommand() *cobra.Command {
+	var c selector
+	cmd := &cobra.Command{
+		Use:        "pause [RUN-ID]",
+		SuggestFor: []string{"stop", "halt", "suspend", "down"},
+		Short:      "Stop a run for everybody, with a checkpoint to go on from",
+		Long: "Stop a run on all its peers. They drop the current step, save a checkpoint and\n" +
+			"exit, and the peer that started the run prints how to go on. Run this on any\n" +
+			"member's machine; on islands, on a site's.",
+		Example: "  shoal pause\n" +
+			"  shoal pause --pid 4242",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p, err := c.findRun(args)
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), answerTime)
+			defer cancel()
+			st, err := p.Pause(ctx)
+			if err != nil {
+				return fmt.Errorf("not paused: %w", err)
+			}
+			_, err = fmt.Fprintf(a.stdout, "pausing %s after step %d of %d: each peer says when it has saved, and where\n",
+				text.Line(st.Name), st.Step, st.Steps)
+			return unlessGone(err)
+		},
+	}
+	c.add(cmd)
+	return cmd
+}
+
+// pausable decides what an interrupt does. The last daemon of a run pauses it, or trains on if there is nowhere to
+// save. Any other peer leaves, or with forAll pauses the run too. Pass the returned context to shoal.Run.
+func pausable(ctx context.Context, cfg *shoal.Config, spare *spareCheckpoints, forAll bool) (running context.Context,
+	end func()) {
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	var saving atomic.Bool
-	live, progress, dir := &obs.live, cfg.Progress, cfg.Checkpoint
+	progress, notice, given := cfg.Progress, cfg.OnNotice, cfg.Checkpoint
 	cfg.Progress = func(p shoal.Progress) {
-		if saving.Load() {
+		if ctx.Err() != nil {
 			extendDeadline(ctx)
 		}
 		progress(p)
 	}
 	var folders pauseFolders
-	cfg.OnDeserted = func() []string {
-		saving.Store(true)
-		extendDeadline(ctx)
-		status := live.Load().Status()
-		if status.Islands == nil {
-			notice(allPausing)
-		} else {
-			notice(allSitesPausing)
-		}
-		folders.find(dir, status.Name, live.Load().CheckPause)
-		return folders.list
-	}
 	decided := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(decided)
-		l := live.Load()
-		if l == nil || !l.Last() && l.Status().Stuck == "" {
+		l := spare.obs.live.Load()
+		if l == nil || l.CanPause() != nil {
 			cancel(context.Cause(ctx))
 			return
 		}
-		saving.Store(true)
 		extendDeadline(ctx)
-		if folders.find(dir, l.Status().Name, l.CheckPause); len(folders.list) == 0 && l.Status().Step > 0 {
-			notice(folders.none())
-			go keepAlive(ctx, running)
-			return
-		}
-		switch {
-		case l.Last():
+		switch st := l.Status(); {
+		case l.Last() || st.Stuck != "" && len(st.Members) <= 2: // there is nobody to train on
+			if folders.find(cmp.Or(given, spare.visible()), st.Name, l.CheckPause); len(folders.list) == 0 && l.Last() &&
+				st.Step > 0 {
+				notice(folders.none())
+				go keepAlive(ctx, running)
+				return
+			}
+			fallthrough
+		case forAll:
 			notice(pausing)
-		case !recoverAlone(ctx, l, dir, notice):
-			cancel(context.Cause(ctx))
-			return
+			l.Pause(folders.list...)
+		case cfg.Cluster == nil:
+			notice(leaving)
 		}
-		l.Pause(folders.list...)
+		cancel(context.Cause(ctx))
 	})
 	return running, func() {
 		if !stop() {
@@ -101,98 +115,10 @@ func keepAlive(ctx, running context.Context) {
 	}
 }
 
-// pauseFolders holds the candidate folders for the checkpoint of a stopped run.
-type pauseFolders struct {
-	list []string // in order of preference
-	new  []string // the folders in list that find created
-	err  error    // the first reason why a folder was rejected
-}
-
-// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the
-// fallbackDirs.
-func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
-	if given != "" {
-		if p.err = fits(given); p.err == nil {
-			p.list = append(p.list, given)
-		}
-	}
-	for _, place := range fallbackDirs() {
-		dir, err := durable.NewFolder(filepath.Join(place, folderName(run)+"-checkpoint"))
-		if err == nil {
-			if err = fits(dir); err != nil {
-				os.Remove(dir)
-			}
-		}
-		if err != nil {
-			p.err = cmp.Or(p.err, err)
-			continue
-		}
-		p.list, p.new = append(p.list, dir), append(p.new, dir)
-	}
-}
-
-// none returns the notice for the case that no folder was found.
-func (p *pauseFolders) none() string {
-	return fmt.Sprintf("nothing can be saved now, so training continues: %v. Press Ctrl-C again to quit without saving",
-		p.err)
-}
-
-// tidy removes the new folders that got no checkpoint.
-func (p *pauseFolders) tidy() {
-	for _, dir := range p.new {
-		if list, err := shoal.Checkpoints(dir); err == nil && len(list) == 0 {
-			os.RemoveAll(dir)
-		}
-	}
-}
-
-// recoverAlone recovers a stuck run so that l becomes its last peer, and reports whether that worked. It works only if
-// l holds the whole model. Otherwise it tells the user about the newest checkpoint.
-func recoverAlone(ctx context.Context, l *shoal.Live, checkpoints string, notice func(string)) bool {
-	if l.Status().Stuck == "" {
-		return false
-	}
-	notice("stopping: the others don't answer, so saving a checkpoint here (press Ctrl-C again to quit without saving)")
-	limited, end := context.WithTimeout(context.WithoutCancel(ctx), recoverWait)
-	defer end()
-	err := l.Recover(limited)
-	look := time.NewTicker(100 * time.Millisecond)
-	defer look.Stop()
-	for err == nil && !l.Last() {
-		select {
-		case <-look.C:
-		case <-limited.Done():
-			err = limited.Err()
-		}
-	}
-	if err == nil {
-		return true
-	}
-	text := fmt.Sprintf("this peer can't save a checkpoint on its own: %v", err)
-	if c := newest(checkpoints); c != nil {
-		text += fmt.Sprintf("; the newest checkpoint is from step %d, in %s", c.Step, checkpoints)
-	}
-	notice(text)
-	return false
-}
-
-// recoverWait is how long the others may take to answer before this peer saves what it holds.
-const recoverWait = 15 * time.Second
-
-// newest returns the newest usable checkpoint in dir, or nil.
-func newest(dir string) *shoal.Checkpoint {
-	list, _ := shoal.Checkpoints(dir)
-	list = slices.DeleteFunc(list, func(c shoal.Checkpoint) bool { return c.Err != nil })
-	if len(list) == 0 {
-		return nil
-	}
-	return &list[len(list)-1]
-}
-
 // paused describes where an interrupted run was saved and how to resume it.
 type paused struct {
 	*shoal.PausedError
-	checkpoint string // the --checkpoint folder
+	checkpoint string // the folder of earlier checkpoints, or empty
 	report     string // the report's folder, or empty
 	again      func(dir string) string
 }
@@ -209,13 +135,19 @@ func (p paused) tell(w io.Writer) {
 		fmt.Fprintf(w, "step %d of %d could not be saved: %s\n", p.Step, p.Steps, text.Line(p.Err.Error()))
 		c := newest(p.checkpoint)
 		if c == nil {
-			fmt.Fprintln(w, "there is no checkpoint to resume from")
+			fmt.Fprintln(w, "nothing was saved, so there is no checkpoint to resume from here")
 			return
 		}
 		fmt.Fprintf(w, "the newest checkpoint is from step %d, in %s\n", c.Step, p.checkpoint)
 		p.Dir = p.checkpoint
+	case p.Part:
+		fmt.Fprintf(w, "saved       a part of step %d of %d, in %s\n", p.Step, p.Steps, p.Dir)
+		fmt.Fprintln(w, "            other peers have the rest, and bring it when they join the resumed run")
 	default:
 		fmt.Fprintf(w, "saved       step %d of %d, in %s\n", p.Step, p.Steps, p.Dir)
+	}
+	if p.Left {
+		fmt.Fprintln(w, "            the others may be training on: resume from here only if they have stopped")
 	}
 	if p.report != "" {
 		fmt.Fprintf(w, "report      %s\n", filepath.Join(p.report, "report.html"))
@@ -256,15 +188,15 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 		}
 		var inputs []string
 		if up != cmd || len(args) == 1 && args[0] == "-" {
-			c := newest(dir)
-			if c == nil {
+			stored := checkpoint.OwnerOf(dir).RunFile
+			if stored == "" {
 				return resumeLine(cmd, up, nil, dir)
 			}
 			files = []string{filepath.Join(dir, "run.yaml")}
-			if err := durable.Write(files[0], []byte(c.RunFile), 0o666); err != nil {
+			if err := durable.Write(files[0], []byte(stored), 0o666); err != nil {
 				return err.Error()
 			}
-			inputs = inputFlags(cmd, run, c.RunFile)
+			inputs = inputFlags(cmd, run, stored)
 		}
 		for i := range files {
 			files[i] = absolute(files[i])
@@ -293,40 +225,4 @@ func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []
 		}
 	}
 	return flags
-}
-
-// checkResume catches a mistyped --checkpoint folder. It fails if dir is missing but the run's checkpoints are in a
-// folder with a similar name, or in one with the same name next to the run file. Otherwise a missing folder is fine,
-// because a script may pass --resume even on its first start.
-func checkResume(dir, file string, run *shoal.RunFile) error {
-	if _, err := os.Stat(dir); dir == "" || !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	dir = absolute(dir)
-	name, parent := filepath.Base(dir), filepath.Dir(dir)
-	likely := []string{filepath.Join(filepath.Dir(absolute(file)), name)}
-	entries, _ := os.ReadDir(parent)
-	for _, e := range entries {
-		// Names that differ only in their digits belong to other runs.
-		if e.IsDir() && text.Near(name, []string{e.Name()}, 2) != "" && withoutDigits(name) != withoutDigits(e.Name()) {
-			likely = append(likely, filepath.Join(parent, e.Name()))
-		}
-	}
-	for _, there := range likely {
-		if c := newest(there); c != nil && c.Name == run.Name {
-			return wrongInput{fmt.Errorf(
-				"--resume: there is no folder %s, but %s has checkpoints of this run up to step %d: "+
-					"use that one, or create the missing folder to start over", dir, there, c.Step)}
-		}
-	}
-	return nil
-}
-
-func withoutDigits(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r >= '0' && r <= '9' {
-			return -1
-		}
-		return r
-	}, s)
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,14 +23,11 @@ func (a *app) readmitCommand() *cobra.Command {
 		Example: "  shoal readmit s4mi2gPk\n" +
 			"  shoal readmit s4mi2gPk --pid 4242",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := c.find(nil)
+			p, err := c.findRun(nil)
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(list, func(p localapi.Process) bool { return p.RunID != list[0].RunID }) {
-				return severalError(list)
-			}
-			return a.readmit(cmd.Context(), &list[0], args[0])
+			return a.readmit(cmd.Context(), p, args[0])
 		},
 	}
 	c.add(cmd)

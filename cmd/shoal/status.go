@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -31,6 +32,18 @@ func (c *selector) find(args []string) ([]localapi.Process, error) {
 		return nil, err
 	}
 	return localapi.Pick(list, c.pid, strings.Join(args, ""))
+}
+
+// findRun returns one of the matching processes, which must all be in the same run.
+func (c *selector) findRun(args []string) (*localapi.Process, error) {
+	list, err := c.find(args)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(list, func(p localapi.Process) bool { return p.RunID != list[0].RunID }) {
+		return nil, severalError(list)
+	}
+	return &list[0], nil
 }
 
 func (a *app) statusCommand() *cobra.Command {

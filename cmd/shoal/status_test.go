@@ -35,6 +35,9 @@ func (r *aRun) Readmit(_ context.Context, peer string) error {
 	return nil
 }
 
+func (r *aRun) CanPause() error { return nil }
+func (r *aRun) Pause(...string) { r.st.Stuck = "paused" }
+
 // ownCache gives the test an empty cache folder, so that `shoal status` sees no other processes.
 func ownCache(t *testing.T) {
 	dir := t.TempDir()

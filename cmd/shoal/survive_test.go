@@ -51,7 +51,8 @@ func TestKilledCreator(t *testing.T) {
 	ends(t, hash, first, second)
 }
 
-// On Ctrl-C a peer hands over its shards, even if it is the only voter. The other peer continues alone.
+// On Ctrl-C a peer hands over its shards, even if it is the only voter. The other peer continues alone. The starter
+// keeps what it held.
 func TestCtrlC(t *testing.T) {
 	speed.Mark(t)
 	skipShort(t)
@@ -62,7 +63,8 @@ func TestCtrlC(t *testing.T) {
 	up.line(t, "step ")
 	up.cmd.Process.Signal(os.Interrupt)
 	up.line(t, "left the run after ")
-	if code := up.endsWithin(t, 5*time.Second); code != exitInterrupted || up.stderr.String() != "shoal: interrupted\n" {
+	up.line(t, "saved       step ")
+	if code := up.endsWithin(t, 5*time.Second); code != exitInterrupted || up.stderr.Len() > 0 {
 		t.Errorf("exit code %d, stderr %q", code, up.stderr)
 	}
 	join.says(t, "left")

@@ -50,7 +50,8 @@ func (a *app) testnetCommand() *cobra.Command {
 	f.StringVar(&file, "run", "", "run `file` (default: the one that shoal init prints)")
 	f.StringVar(&report, "report", "shoal-report", "`folder` for the report")
 	out := f.String("out", "", outUsage+", or none (default: a new folder named after the run)")
-	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for all peers' checkpoints"+checkpointUsage)
+	f.StringVar(&cfg.Checkpoint, "checkpoint", "", "`folder` for all peers' checkpoints, saved every "+
+		"checkpoint.every steps and when the run is stopped (default: none; a stopped run is saved to a new folder)")
 	f.BoolVar(&cfg.Resume, "resume", false, "resume from the newest checkpoint in the --checkpoint folder")
 	f.BoolVar(&asJSON, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.DurationVar(&cfg.Timeout, "timeout", 0, "give up after this `time`, as in 90s or 10m (default: never)")

@@ -24,7 +24,7 @@ import (
 )
 
 func (a *app) trainCommand() *cobra.Command {
-	var n nodeFlags
+	n := nodeFlags{pausesAll: true}
 	var peers int
 	o := &overrides{}
 	cmd := &cobra.Command{
@@ -33,7 +33,8 @@ func (a *app) trainCommand() *cobra.Command {
 		Short:      "Start here: train on your files, with settings chosen for you",
 		Long: "Look at the files, choose a model and the number of steps, say how long it will\n" +
 			"take, train, and end at a prompt. The choices are saved as a run file, which you\n" +
-			"can edit and start with `shoal up`. Others can help through the printed link.",
+			"can edit and start with `shoal up`. Others can help through the printed link.\n" +
+			"Ctrl-C pauses the run for everybody, and the same command goes on from there.",
 		Example: "  shoal train my-notes.txt\n" +
 			"  shoal train my-texts/ --steps 10000\n" +
 			"  shoal train my-chats.jsonl --from smol --lora --out tuned/",
@@ -76,30 +77,88 @@ func takesData(cmd *cobra.Command, args []string) error {
 
 func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 	ctx, out := o.cmd.Context(), a.progressTo(n.json)
-	r, err := chooseRecipe(ctx, o)
-	if err != nil {
-		return err
-	}
-	cfg.RunFile = &r.Run
-	if err := cfg.Check(); err != nil {
-		return err
-	}
-	if err := printForecast(ctx, out, r, &cfg); err != nil {
-		return err
-	}
-	path, err := saveRunFile(&r.Run)
-	if err != nil {
-		return wrongInput{fmt.Errorf("save the run file: %w: run this command in a folder that you can write to", err)}
+	header := trainHeader(o)
+	path, run, dir, step := goOnFrom(header, n.checkpoint)
+	if cfg.RunFile = run; run != nil {
+		cfg.Checkpoint, cfg.Resume = dir, true
+		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, delete %s\n",
+			step, run.Train.Steps, text.Line(dir))
+	} else {
+		var err error
+		if path, err = chooseRun(o, out, header, &cfg); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and this link:\n", text.Line(path))
 	n.resumeCommand = func(dir string) string {
-		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir)
+		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir) +
+			"\n            or run the same `shoal train` again, in this folder"
 	}
-	if err := a.node(ctx, n, cfg); err != nil || n.json || n.model.dir == "" || !writesText(n.model) {
+	err := a.node(ctx, n, cfg)
+	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 { // nobody has asked for that folder
+		os.RemoveAll(dir)
+	}
+	if err != nil || n.json || n.model.dir == "" || !writesText(n.model) {
 		return err
 	}
 	fmt.Fprintln(out)
 	return a.promptLoop(ctx, n.model)
+}
+
+// trainHeader returns the first line of the run file that this command writes. It has all that decides the run, so the
+// same command finds that file again.
+func trainHeader(o *overrides) string {
+	words := []string{"shoal", "train"}
+	for _, name := range []string{"from", "lora", "qlora", "steps", "seed"} {
+		if f := o.cmd.Flags().Lookup(name); f.Changed {
+			words = append(words, "--"+name+"="+fromAnywhere(name, f.Value.String()))
+		}
+	}
+	for _, path := range *o.data {
+		words = append(words, fromAnywhere("data", path))
+	}
+	return "# Chosen by: " + text.Line(commandLine(words...)) + "\n"
+}
+
+// goOnFrom looks in the current folder for a run file that begins with header, and whose run has a checkpoint. run is
+// nil if there is none. given is the --checkpoint folder.
+func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string, step int) {
+	files, _ := filepath.Glob("*.yaml") // the pattern is valid
+	for _, file := range files {
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || info.Size() > runfile.MaxBytes {
+			continue
+		}
+		content, err := os.ReadFile(file)
+		if err != nil || !bytes.HasPrefix(content, []byte(header)) {
+			continue
+		}
+		if r, err := runfile.Parse(content); err == nil {
+			if there, at := stoppedRun(&r, given); at > step {
+				path, run, dir, step = file, &r, there, at
+			}
+		}
+	}
+	return path, run, dir, step
+}
+
+// chooseRun sets cfg.RunFile for a new run, says how long it will take, and returns the file in which it is stored.
+func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (path string, err error) {
+	ctx := o.cmd.Context()
+	r, err := chooseRecipe(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	cfg.RunFile = &r.Run
+	if err := cfg.Check(); err != nil {
+		return "", err
+	}
+	if err := printForecast(ctx, out, r, cfg); err != nil {
+		return "", err
+	}
+	if path, err = saveRunFile(header, &r.Run); err != nil {
+		return "", wrongInput{fmt.Errorf("save the run file: %w: run this command in a folder that you can write to", err)}
+	}
+	return path, nil
 }
 
 func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
@@ -153,8 +212,8 @@ func roughly(d time.Duration) string {
 }
 
 // saveRunFile writes r to the current folder. It never replaces a file, because the user may have edited it.
-func saveRunFile(r *shoal.RunFile) (path string, err error) {
-	content, name := runfile.Marshal(*r), folderName(r.Name)
+func saveRunFile(header string, r *shoal.RunFile) (path string, err error) {
+	content, name := append([]byte(header), runfile.Marshal(*r)...), folderName(r.Name)
 	path = name + ".yaml"
 	for i := 2; ; i++ {
 		old, err := os.ReadFile(path)

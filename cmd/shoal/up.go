@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/text"
 )
 
 func (a *app) upCommand() *cobra.Command {
@@ -52,6 +53,10 @@ func (a *app) upCommand() *cobra.Command {
 				}
 			}
 			n.resumeCommand = resumeCommand(cmd, args, cfg.RunFile)
+			if dir, step := stoppedRun(cfg.RunFile, ""); dir != "" && !resume && !n.child {
+				fmt.Fprintf(a.progressTo(n.json), "starting afresh, although %s has step %d of this run\n"+
+					"to go on from there instead, press Ctrl-C and run: %s\n", text.Line(dir), step, n.resumeCommand(dir))
+			}
 			return a.node(cmd.Context(), &n, cfg)
 		},
 	}
@@ -64,8 +69,7 @@ func (a *app) upCommand() *cobra.Command {
 		"`address` of a peer, in any run, through which others can find this run")
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` that lets anyone on the local network find and join this run")
 	cmd.Flags().BoolVar(&resume, "resume", false,
-		"resume from the newest checkpoint in the --checkpoint folder, which must hold all peers' files "+
-			"(on islands, any one site's)")
+		"resume from the newest checkpoint in the --checkpoint folder, or in those of the --peers that join")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
 	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
 	cmd.Flags().StringVar(&plan, "plan", "",

@@ -12,8 +12,8 @@
 //
 // A run on islands has one file with all the parameters and one with the last update instead; see islands.go.
 //
-// A checkpoint without a manifest is partial. It is never read, and Sweep removes it. Peers may share one DIR or have
-// one each, but resuming needs the files of all owners in one DIR.
+// A member may also save all that it holds by itself; see part.go. A step with neither a manifest nor such a part is
+// never read, and Sweep removes it. Peers may share one DIR or have one each; see spread.go.
 //
 // Every file is written under a temporary name, synced and renamed. The name of each safetensors file includes a random
 // tag (k7qxw2ma above) that identifies the writer. If the view changes during a save, other members save the same step

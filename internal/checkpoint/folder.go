@@ -23,10 +23,14 @@ const (
 	historyName  = "history"
 	runFile      = "run.json"
 	damaged      = ".damaged" // suffix of a checkpoint that was set aside
+	unaskedFile  = "unasked"  // marks a checkpoint that only the clock has called for
 )
 
 // ErrPartial marks a checkpoint that was never finished.
 var ErrPartial = errors.New("it was not finished")
+
+// ErrParts marks a step of which only some members' files are at hand.
+var ErrParts = errors.New("it lacks files that other peers may have")
 
 // OtherRunError says that a folder has the checkpoints of another run.
 type OtherRunError struct {
@@ -106,7 +110,7 @@ type Entry struct {
 	Path     string
 	Manifest *Manifest // nil if Err is set
 	Hash     string    // hash of the manifest
-	Err      error     // why the manifest can't be used; ErrPartial if it is missing
+	Err      error     // why the manifest can't be used; ErrPartial or ErrParts if it is missing
 }
 
 var stepName = regexp.MustCompile(`^step-([0-9]{9,10})$`)
@@ -133,6 +137,9 @@ func List(dir string) ([]Entry, error) {
 		}
 		e := Entry{Step: step, Path: filepath.Join(dir, f.Name())}
 		e.Manifest, e.Hash, e.Err = readManifest(e.Path, step)
+		if errors.Is(e.Err, ErrPartial) && len(readParts(e.Path, step)) > 0 {
+			e.Err = ErrParts
+		}
 		entries = append(entries, e)
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return a.Step - b.Step })
@@ -196,7 +203,7 @@ func Sweep(dir string) (steps []int, err error) {
 // tidy removes the files that a checkpoint's manifest doesn't list. They come from saves that were interrupted.
 func tidy(path string, m *Manifest) error {
 	list, err := os.ReadDir(path)
-	if err != nil {
+	if err != nil || marked(path, partsFile) {
 		return err
 	}
 	keep := map[string]bool{manifestFile: true}
@@ -223,28 +230,49 @@ func SetAside(e Entry) error {
 	return durable.Rename(e.Path, e.Path+damaged)
 }
 
-// prune removes old checkpoints, leaving the given number of recent ones, which it tidies. It ignores checkpoints after
-// the given step. Other peers may prune the same folder at the same time.
+// prune removes old checkpoints, and tidies the rest. It leaves the newest keep that were asked for, and the newest
+// that is whole. Of those that are newer than that, it leaves two, since the other peers may still lack the last.
+// It ignores steps after the given one. Other peers may prune the same folder at the same time.
 func prune(dir string, step, keep int) error {
 	entries, err := List(dir)
 	if err != nil {
 		return err
 	}
 	var errs []error
+	sealed, whole := 0, false // among the newer ones
 	for _, e := range slices.Backward(entries) {
-		if e.Step > step {
-			continue
-		}
-		if e.Err == nil && keep > 0 {
-			keep--
-			errs = append(errs, tidy(e.Path, e.Manifest))
-			continue
-		}
-		if e.Err == nil || errors.Is(e.Err, ErrPartial) {
+		switch {
+		case e.Step > step, e.Step == step && errors.Is(e.Err, ErrParts):
+		case e.Err == nil:
+			asked, first := keep > 0 && !marked(e.Path, unaskedFile), !whole && e.Whole()
+			if asked {
+				keep--
+			}
+			if asked || first || !whole && sealed < 2 {
+				errs = append(errs, tidy(e.Path, e.Manifest))
+			} else {
+				errs = append(errs, remove(e.Path))
+			}
+			sealed, whole = sealed+1, whole || first
+		case e.Unsealed():
 			errs = append(errs, remove(e.Path))
 		}
 	}
 	return errors.Join(append(errs, pruneDamaged(dir, step))...)
+}
+
+// Unsealed reports whether the checkpoint has no manifest.
+func (e *Entry) Unsealed() bool { return errors.Is(e.Err, ErrPartial) || errors.Is(e.Err, ErrParts) }
+
+// RemoveUnasked removes the checkpoints that only the clock has called for.
+func RemoveUnasked(dir string) error {
+	entries, err := List(dir)
+	for _, e := range entries {
+		if marked(e.Path, unaskedFile) {
+			err = errors.Join(err, remove(e.Path))
+		}
+	}
+	return err
 }
 
 // pruneDamaged removes the checkpoints up to step that were set aside.

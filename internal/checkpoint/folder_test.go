@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +25,12 @@ func put(t *testing.T, dir, task string, step int) string {
 	}
 	m := sample()
 	m.Task, m.Step, m.Updates = task, step, step
+	for i := range m.Files {
+		m.Files[i].Bytes = 0
+		if err := writeFile(filepath.Join(path, m.Files[i].Name), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
 	text, _, err := m.encode()
 	if err == nil {
 		err = writeFile(filepath.Join(path, manifestFile), text)
@@ -122,6 +129,42 @@ func TestSweepAndPrune(t *testing.T) {
 		t.Error(err)
 	}
 	want("step-000000050")
+}
+
+// Whatever the order of checkpoints, those by the clock never evict one that was asked for, or the last whole one.
+func TestPruneKeeps(t *testing.T) {
+	for seed := range uint64(8) {
+		rng, dir := rand.New(rand.NewPCG(seed, 0)), t.TempDir()
+		var asked []int
+		whole := 0
+		for step := 1; step <= 8; step++ {
+			path := put(t, dir, "mine", step)
+			var err error
+			if rng.IntN(3) == 0 {
+				asked = append(asked, step)
+			} else {
+				err = writeFile(filepath.Join(path, unaskedFile), nil)
+			}
+			if rng.IntN(2) == 0 {
+				whole = step
+			} else {
+				err = errors.Join(err, os.Remove(filepath.Join(path, sample().Files[0].Name)))
+			}
+			if err = errors.Join(err, prune(dir, step, 2)); err != nil {
+				t.Fatal(err)
+			}
+			want := append([]int{whole, step, max(whole, step-1)}, asked[max(0, len(asked)-2):]...)
+			var got []int
+			entries, _ := List(dir)
+			for _, e := range entries {
+				got = append(got, e.Step)
+			}
+			slices.Sort(want)
+			if want = slices.DeleteFunc(slices.Compact(want), func(s int) bool { return s == 0 }); !slices.Equal(got, want) {
+				t.Fatalf("seed %d: steps %v are there, want %v", seed, got, want)
+			}
+		}
+	}
 }
 
 func TestListNamesDamagedManifests(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,9 +32,7 @@ func (s *Saver) SaveStart(r *island.Run, start *island.Start, p *fsdp.Part) erro
 	if err := s.writeStart(r, start, p); err != nil && !s.has(start) {
 		return err
 	}
-	if err := prune(s.Dir, start.Position.Step, s.Keep); err != nil {
-		s.Notice("an old checkpoint was not removed: " + err.Error())
-	}
+	s.tidyUp(start.Position.Step)
 	return nil
 }
 
@@ -48,8 +45,11 @@ func (s *Saver) has(start *island.Start) bool {
 }
 
 func (s *Saver) writeStart(r *island.Run, start *island.Start, p *fsdp.Part) error {
+	if err := checkRoom(s.Dir, r.StartSize()); s.Frugal && err != nil {
+		return err
+	}
 	dir := stepFolder(s.Dir, start.Position.Step)
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := s.begin(start.Position.Step); err != nil {
 		return err
 	}
 	saved := &fsdp.Saved{Position: start.Position}

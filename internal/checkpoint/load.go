@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,9 +23,10 @@ import (
 // Checkpoint is a complete checkpoint, open for reading. It is not safe for concurrent use.
 type Checkpoint struct {
 	Entry
-	pieces  map[string][]piece // by prefixed name of the tensor, ascending
-	checked map[string]bool    // files whose hash has been verified
-	name    string             // name of the open file
+	pieces  map[string][]piece     // by prefixed name of the tensor, ascending
+	checked map[string]bool        // files whose hash has been verified
+	remote  map[string]*remoteFile // the files that are read from other peers
+	name    string                 // name of the open file
 	file    *safetensors.File
 }
 
@@ -46,7 +46,11 @@ func Open(e Entry) (*Checkpoint, error) {
 	if err := e.present(); err != nil {
 		return nil, err
 	}
-	c := &Checkpoint{Entry: e, pieces: map[string][]piece{}, checked: map[string]bool{}}
+	return open(e, map[string]bool{}, nil)
+}
+
+func open(e Entry, checked map[string]bool, remote map[string]*remoteFile) (*Checkpoint, error) {
+	c := &Checkpoint{Entry: e, pieces: map[string][]piece{}, checked: checked, remote: remote}
 	for _, f := range e.Manifest.Files {
 		if err := c.index(f.Name); err != nil {
 			c.Close()
@@ -59,7 +63,10 @@ func Open(e Entry) (*Checkpoint, error) {
 	return c, nil
 }
 
-// Newest returns the hash of the newest checkpoint e in dir that satisfies fits(e) and has all its files, or "" if
+// Spread reports whether some of c's files are read from other peers.
+func (c *Checkpoint) Spread() bool { return len(c.remote) > 0 }
+
+// Newest returns the Name of the newest checkpoint e in dir that satisfies fits(e) and has all its files, or "" if
 // there is none. It doesn't verify the files.
 func Newest(dir string, fits func(e Entry) bool) string {
 	entries, err := List(dir)
@@ -72,7 +79,7 @@ func Newest(dir string, fits func(e Entry) bool) string {
 		}
 		if c, err := Open(e); err == nil {
 			c.Close()
-			return e.Hash
+			return Name(e.Manifest.Position)
 		}
 	}
 	return ""
@@ -94,7 +101,7 @@ func Find(path string) (*Entry, error) {
 	}
 	entries, _ := List(dir) // what can't be listed has no checkpoints
 	for _, e := range slices.Backward(entries) {
-		if e.Path != path && (dir != path || errors.Is(e.Err, ErrPartial)) {
+		if e.Path != path && (dir != path || e.Unsealed()) {
 			continue
 		}
 		if e.Err != nil {
@@ -123,25 +130,24 @@ func (e *Entry) present() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	more := ""
-	if len(missing) > 3 {
-		more = fmt.Sprintf(" and %d more", len(missing)-3)
-	}
 	advice := "copy the files of all peers into one folder"
 	if e.Manifest.Version == withIslands {
 		advice = "copy that checkpoint from another site"
 	}
-	return fmt.Errorf("%s lacks %s%s, which other peers may have: %s",
-		e.Path, strings.Join(missing[:min(3, len(missing))], ", "), more, advice)
+	return fmt.Errorf("%s lacks %s, which other peers may have: %s", e.Path, someOf(missing), advice)
 }
 
-func (c *Checkpoint) open(name string) error {
+func (c *Checkpoint) open(name string) (err error) {
 	if c.name == name && c.file != nil {
 		return nil
 	}
 	c.Close()
-	f, err := safetensors.Open(filepath.Join(c.Path, name))
-	c.name, c.file = name, f
+	if r := c.remote[name]; r != nil {
+		c.file, err = safetensors.NewFile(name, r, r.file.Bytes)
+	} else {
+		c.file, err = safetensors.Open(filepath.Join(c.Path, name))
+	}
+	c.name = name
 	return err
 }
 
@@ -188,12 +194,11 @@ func (c *Checkpoint) Verify(ctx context.Context) error {
 }
 
 func (c *Checkpoint) verify(ctx context.Context, f File) error {
-	got, err := hashFile(ctx, filepath.Join(c.Path, f.Name))
-	if err != nil {
-		return err
+	if c.remote[f.Name] != nil { // its peer checks it
+		return nil
 	}
-	if hash := hex.EncodeToString(got.SHA256[:]); hash != f.SHA256 {
-		return fmt.Errorf("%s is damaged: its SHA-256 is %.12s, want %.12s", filepath.Join(c.Path, f.Name), hash, f.SHA256)
+	if err := f.Check(ctx, filepath.Join(c.Path, f.Name)); err != nil {
+		return err
 	}
 	c.checked[f.Name] = true
 	return nil

@@ -61,11 +61,14 @@ type sealed struct {
 }
 
 func newManifest(run Run, s *fsdp.Saved) *Manifest {
-	m := &Manifest{Version: version, Run: run, Position: s.Position}
-	for _, f := range s.Files {
-		m.Files = append(m.Files, File{f.Name, f.Bytes, hex.EncodeToString(f.SHA256[:])})
+	return &Manifest{Version: version, Run: run, Position: s.Position, Files: listOf(s.Files)}
+}
+
+func listOf(saved []fsdp.SavedFile) (files []File) {
+	for _, f := range saved {
+		files = append(files, File{f.Name, f.Bytes, hex.EncodeToString(f.SHA256[:])})
 	}
-	return m
+	return files
 }
 
 // encode returns the manifest's file and its hash. Equal manifests give equal bytes.
@@ -73,7 +76,12 @@ func (m *Manifest) encode() (file []byte, hash string, err error) {
 	if err := m.check(); err != nil {
 		return nil, "", err
 	}
-	text, err := json.Marshal(m)
+	return seal(m)
+}
+
+// seal returns a file that holds v and its hash.
+func seal(v any) (file []byte, hash string, err error) {
+	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, "", fmt.Errorf("manifest: %w", err)
 	}
@@ -92,21 +100,26 @@ func hashOf(b []byte) string {
 
 // Decode reads a manifest's file and returns its hash too.
 func Decode(file []byte) (m *Manifest, hash string, err error) {
+	m = &Manifest{}
+	if hash, err = unseal(file, m); err != nil {
+		return nil, "", err
+	}
+	return m, hash, m.check()
+}
+
+// unseal is the inverse of seal.
+func unseal(file []byte, v any) (hash string, err error) {
 	if len(file) > maxManifest {
-		return nil, "", fmt.Errorf("manifest of %d bytes, at most %d", len(file), maxManifest)
+		return "", fmt.Errorf("manifest of %d bytes, at most %d", len(file), maxManifest)
 	}
 	var s sealed
 	if err := strict(file, &s); err != nil {
-		return nil, "", err
+		return "", err
 	}
 	if got := hashOf(s.Manifest); got != s.SHA256 {
-		return nil, "", fmt.Errorf("manifest is damaged: its SHA-256 is %.12s, it says %.12q", got, s.SHA256)
+		return "", fmt.Errorf("manifest is damaged: its SHA-256 is %.12s, it says %.12q", got, s.SHA256)
 	}
-	m = &Manifest{}
-	if err := strict(s.Manifest, m); err != nil {
-		return nil, "", err
-	}
-	return m, s.SHA256, m.check()
+	return s.SHA256, strict(s.Manifest, v)
 }
 
 // strict decodes text, and refuses unknown keys and trailing data.
@@ -169,3 +182,10 @@ func (m *Manifest) check() error {
 func (m *Manifest) history() string {
 	return m.Files[slices.IndexFunc(m.Files, func(f File) bool { return isHistory(f.Name) })].Name
 }
+
+// Name identifies the state at a position. Checkpoints of one run with the same name can stand in for each other,
+// whoever wrote them and however they are cut into files.
+func Name(p fsdp.Position) string { return fmt.Sprintf("%d-%s", p.Step, p.StateHash) }
+
+// Is reports whether e has the state at p.
+func (e *Entry) Is(p fsdp.Position) bool { return e.Err == nil && Name(e.Manifest.Position) == Name(p) }

@@ -17,15 +17,24 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/durable"
 	"shoal/internal/safetensors"
+	"shoal/internal/sysinfo"
+	"shoal/report"
 )
 
 // Saver writes one member's part of each checkpoint to a folder. Only the engine's goroutine may use it.
 type Saver struct {
 	Dir    string
 	Run    Run
-	Keep   int               // how many checkpoints to keep
+	Layout *fsdp.Layout      // for SaveHeld and Finish
+	Keep   int               // how many of the checkpoints that were asked for to keep
+	Frugal bool              // never take more than half of the disk's free space
 	Notice func(text string) // warns the user; of several failures in a row, only the first is reported
 	Wrote  func()            // called for each piece written; may be nil
+
+	// Unasked reports whether only the clock calls for the checkpoint of a step. It may be nil.
+	Unasked func(step int) bool
+	// Holder, if set, lets Finish add this member's backups to a checkpoint whose other files are elsewhere.
+	Holder Holder
 
 	tag     string // identifies this member in its file names
 	failing bool
@@ -56,26 +65,60 @@ func (s *Saver) Save(p *fsdp.Part) ([]fsdp.SavedFile, error) {
 	if s.tag == "" {
 		s.tag = newTag()
 	}
-	dir := stepFolder(s.Dir, p.Step)
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := s.begin(p.Step); err != nil {
 		return nil, err
 	}
+	return s.write(p, s.tag)
+}
+
+// begin creates a step's folder, and marks it if nobody has asked for it.
+func (s *Saver) begin(step int) error {
+	dir := stepFolder(s.Dir, step)
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	if s.Unasked != nil && s.Unasked(step) {
+		return writeFile(filepath.Join(dir, unaskedFile), nil)
+	}
+	return nil
+}
+
+func (s *Saver) write(p *fsdp.Part, tag string) ([]fsdp.SavedFile, error) {
+	var size int64
+	for i := range p.Units {
+		for j, piece := range p.Units[i].Pieces {
+			size += 4 * int64(piece.N) * int64(len(p.Units[i].States(j)))
+		}
+	}
+	if err := checkRoom(s.Dir, size); s.Frugal && err != nil {
+		return nil, err
+	}
+	dir := stepFolder(s.Dir, p.Step)
 	var files []fsdp.SavedFile
 	add := func(name string, write func(path string) error) error { return addFile(&files, dir, name, write) }
 	for i := range p.Units {
 		u := &p.Units[i]
-		name := fmt.Sprintf("unit-%04d.rank-%02d.%s.safetensors", u.Unit, p.Rank, s.tag)
+		name := fmt.Sprintf("unit-%04d.rank-%02d.%s.safetensors", u.Unit, p.Rank, tag)
 		err := add(name, func(path string) error { return s.writeUnit(path, u) })
 		if err != nil {
 			return nil, err
 		}
 	}
 	if p.History {
-		if err := add("history."+s.tag+".safetensors", func(path string) error { return writeHistory(path, p) }); err != nil {
+		if err := add("history."+tag+".safetensors", func(path string) error { return writeHistory(path, p) }); err != nil {
 			return nil, err
 		}
 	}
 	return files, durable.SyncFolder(s.Dir)
+}
+
+// checkRoom returns an error if size bytes would take more than half of the free space in dir.
+func checkRoom(dir string, size int64) error {
+	if free, ok := sysinfo.FreeBytes(dir); ok && size > free/2 {
+		return fmt.Errorf("it needs %s, which is more than half of the %s that are free in %s",
+			report.Bytes(size), report.Bytes(free), dir)
+	}
+	return nil
 }
 
 // addFile writes a file in dir, and adds its length and hash to files.
@@ -199,23 +242,42 @@ func ManifestHash(run Run, saved *fsdp.Saved) (string, error) {
 }
 
 // Finish completes a checkpoint by writing its manifest, and removes older ones. If the checkpoint failed, it removes
-// the files instead.
+// the files instead. A Holder that has the whole state ends up with a whole checkpoint either way.
 func (s *Saver) Finish(saved *fsdp.Saved) {
 	s.tag = "" // a pause may save this step again after its evaluation, and must not overwrite these files
 	step := saved.Position.Step
 	if saved.Failed != "" {
-		if err := forget(s.Dir, step); err != nil {
-			s.tell(step, saved.Failed+"; what is left of it in "+s.Dir+" can't be removed: "+err.Error())
-			return
-		}
-		s.tell(step, saved.Failed)
+		s.abandon(step, saved.Failed)
 		return
 	}
-	if err := s.seal(saved); err != nil {
+	err := s.seal(saved)
+	if err == nil && s.Holder != nil {
+		_, err = s.savePart(s.Holder, true)
+	}
+	if err != nil {
 		s.tell(step, err.Error()) // the next checkpoint or the next start removes the partial one
 		return
 	}
 	s.failing = false
+	s.tidyUp(step)
+}
+
+func (s *Saver) abandon(step int, why string) {
+	if s.Holder != nil {
+		if _, all := s.Holder.Holds(); all {
+			if whole, _ := s.SaveHeld(s.Holder); whole { // if not, the first failure says enough
+				s.tidyUp(step)
+				return
+			}
+		}
+	}
+	if err := forget(s.Dir, step); err != nil {
+		why += "; what is left of it in " + s.Dir + " can't be removed: " + err.Error()
+	}
+	s.tell(step, why)
+}
+
+func (s *Saver) tidyUp(step int) {
 	if err := prune(s.Dir, step, s.Keep); err != nil {
 		s.Notice("an old checkpoint was not removed: " + err.Error())
 	}
@@ -239,14 +301,24 @@ func (s *Saver) seal(saved *fsdp.Saved) error {
 	if hash != saved.Manifest {
 		return fmt.Errorf("its manifest has hash %.12s, the log says %.12s (another version of shoal?)", hash, saved.Manifest)
 	}
-	return writeFile(filepath.Join(stepFolder(s.Dir, saved.Position.Step), manifestFile), text)
+	dir := stepFolder(s.Dir, saved.Position.Step)
+	if marked(dir, partsFile) && isWhole(dir, saved.Position.Step) { // this manifest may list files that are elsewhere
+		return nil
+	}
+	if err := s.begin(saved.Position.Step); err != nil { // this member may have had nothing to save
+		return err
+	}
+	return writeFile(filepath.Join(dir, manifestFile), text)
 }
 
-// forget removes a checkpoint unless it is complete. Other members may have finished it in another view.
+// forget removes a checkpoint unless it is complete or has parts. Other members may have finished it in another view.
 func forget(dir string, step int) error {
 	path := stepFolder(dir, step)
 	if m, _, err := readManifest(path, step); err == nil {
 		return tidy(path, m)
+	}
+	if len(readParts(path, step)) > 0 {
+		return nil
 	}
 	return os.RemoveAll(path)
 }

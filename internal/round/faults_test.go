@@ -417,3 +417,13 @@ func TestWorkerNoticesThatTheRunIsGone(t *testing.T) {
 		}
 	})
 }
+
+// A site that is only silent may be asleep, so its worker waits, and goes on when it wakes.
+func TestWorkerWaitsForASleepingSite(t *testing.T) {
+	simulate(t, setup{islands: 2, rounds: 8}, func(m *sim) {
+		site, _ := m.add(AsSite), m.add(AsWorker)
+		m.untilRound(1)
+		site.freeze(5 * time.Minute)
+		m.finish()
+	})
+}

@@ -21,6 +21,8 @@ type Outcome struct {
 	Losses    []float64 // of the last round's steps
 	Results   []Hash    // of its islands
 	Samples   int64     // since the run began or resumed
+	Bad       int       // steps that every island has skipped at the end of its round, in rounds in a row
+	Save      bool      // a checkpoint of the last round is due, by the leader's clock
 
 	Evaluation *fsdp.Evaluation // the latest; may be nil
 	Devices    []Device
@@ -64,7 +66,7 @@ type ready struct {
 	Start, StateHash Hash // where the site is
 
 	Round *ending          // nil unless it has made the next start
-	Eval  *fsdp.Evaluation // its part of the sums, if the attempt is an evaluation
+	Eval  *fsdp.Evaluation // its part of the sums, if the attempt is an evaluation and no pause cut it short
 	Row   []byte           // its row of the report, in the last attempt
 
 	Pause   bool
@@ -97,6 +99,8 @@ const (
 type Judge struct {
 	Rules   *island.Run
 	HeldOut bool // there are samples to evaluate on
+
+	SaveDue func() bool // asked at the end of each round; may be nil
 }
 
 // phase returns what the attempt after o does.
@@ -125,7 +129,7 @@ func blame(what string, ranks ...int) swarm.Decision {
 	return swarm.Decision{Blame: &swarm.Blame{Ranks: ranks, What: what}}
 }
 
-// Decide is the log's swarm.Config.Judge. It is a pure function.
+// Decide is the log's swarm.Config.Judge. It is a pure function, apart from SaveDue.
 func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 	sites := make([]ready, len(a.Readies))
 	for rank, b := range a.Readies {
@@ -144,7 +148,7 @@ func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 	}
 	now := j.phase(o)
 	for rank, r := range sites {
-		if r.Start != o.Start || now == evaluating && r.Eval == nil {
+		if r.Start != o.Start || now == evaluating && r.Eval == nil && !r.Pause {
 			return blame(fmt.Sprintf("isn't where the run is, after step %d", o.Step), rank)
 		}
 		if why := whyOut(sites[0].Out, a.View.Members[rank].Peer); why != "" {
@@ -161,7 +165,9 @@ func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 			return failure
 		}
 	case evaluating:
-		o.Evaluation = sumOf(o, sites)
+		if o.Pausing = slices.ContainsFunc(sites, func(r ready) bool { return r.Eval == nil }); !o.Pausing {
+			o.Evaluation = sumOf(o, sites)
+		}
 	default:
 		kind = swarm.EntryDone
 		for _, r := range sites {
@@ -197,9 +203,14 @@ func (j Judge) commit(o *Outcome, sites []ready) (failure swarm.Decision, failed
 	if len(e.Losses) != end-o.Step {
 		return blame("reports losses for the wrong number of steps", 0), true
 	}
-	if e.Bad >= fsdp.MaxBadSteps {
-		return stop(fmt.Sprintf("%d steps in a row up to step %d, on every island: %v", e.Bad, end, fsdp.ErrNotFinite)), true
+	// A round drops the island's optimizer state, so even a run that has diverged begins each with a few finite steps.
+	if o.Bad += min(e.Bad, end-o.Step); e.Bad == 0 {
+		o.Bad = 0
 	}
+	if bad := max(o.Bad, e.Bad); bad >= fsdp.MaxBadSteps {
+		return stop(fmt.Sprintf("%d steps up to step %d, on every island: %v", bad, end, fsdp.ErrNotFinite)), true
+	}
+	o.Save = j.SaveDue != nil && j.SaveDue()
 	for ; o.Step < end; o.Step++ {
 		o.Samples += j.Rules.Samples(o.Step)
 	}

@@ -252,7 +252,7 @@ func (a *actor) beSite(ctx context.Context) (err error) {
 	m := a.sim
 	cfg := swarm.Config{Transport: a.peer.Transport, RunID: "run", Secret: "member", GuestSecret: "guest", Peers: 1,
 		Offer: a.peer.Offer, Ranges: []place.Range{{Size: 1}}, Backups: place.All, Run: []byte("run"),
-		Judge: Judge{m.rules, true}.Decide}
+		Judge: Judge{Rules: m.rules, HeldOut: true}.Decide}
 	var start *island.Start
 	if a.name == "site0" {
 		if start, err = m.rules.First(nil); err != nil {

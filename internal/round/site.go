@@ -77,7 +77,7 @@ type Site struct {
 
 // NewSite returns a site that serves its start at once. The caller must call Close.
 func (p *Peer) NewSite(cfg SiteConfig) *Site {
-	s := &Site{Peer: p, cfg: cfg, judge: Judge{p.Rules, cfg.Engine.Eval != nil}, start: cfg.Start,
+	s := &Site{Peer: p, cfg: cfg, judge: Judge{Rules: p.Rules, HeldOut: cfg.Engine.Eval != nil}, start: cfg.Start,
 		self:    identity{p.Transport.Self(), p.Offer.Kind, AsSite},
 		serving: newGroup(context.Background()), uploads: make(chan struct{}, maxUploads), guests: map[string]*guest{},
 		board: &board{islands: p.Rules.Islands, checked: cfg.Checked, secret: p.Secret, want: cfg.Want,
@@ -223,8 +223,14 @@ func (s *Site) prepare(ctx context.Context, now phase, r *ready) (err error) {
 	case evaluating:
 		s.device.turn <- struct{}{}
 		defer func() { <-s.device.turn }()
+		ctx, drop := context.WithCancel(ctx)
+		defer drop()
+		defer context.AfterFunc(s.cfg.Pause, drop)()
 		s.cfg.OnEvaluate(ctx)
 		r.Eval, err = s.Rules.Evaluate(ctx, s.device.Engine, s.Start(), s.view.Rank, len(s.view.Members))
+		if err != nil && s.cfg.Pause.Err() != nil { // the resumed run evaluates again
+			r.Eval, err = nil, nil
+		}
 	case finishing, pausing:
 		r.Row, err = s.cfg.Finish(s.Start(), now == pausing)
 	}

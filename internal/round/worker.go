@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	patience     = 2 * time.Minute // for finding a site again
-	gonePatience = 3 * time.Second // the same, if all of them are known to have ended
+	gonePatience = 3 * time.Second  // for finding a site again, if all of them are known to have ended
+	longestPause = 15 * time.Second // between two tries while they are only silent, which they may be all night
 	statusEvery  = 2 * time.Second
 )
 
@@ -89,8 +89,9 @@ func (w *worker) listen(ctx context.Context) error {
 func (w *worker) stayAttached(ctx context.Context) error {
 	for lost := time.Now(); ; {
 		var err error
-		gone := true
-		for _, site := range w.cfg.Sites() {
+		sites := w.cfg.Sites()
+		gone := len(sites) > 0
+		for _, site := range sites {
 			var c *stream
 			if c, err = w.ask(ctx, site, forWork, nil, nil); err == nil {
 				err, lost = w.attend(ctx, c, site), time.Now()
@@ -102,10 +103,11 @@ func (w *worker) stayAttached(ctx context.Context) error {
 				break
 			}
 		}
-		if waited := time.Since(lost); waited > patience || gone && waited > gonePatience {
+		waited := time.Since(lost)
+		if gone && waited > gonePatience {
 			return fmt.Errorf("no member of the run answers: %w", err)
 		}
-		if !pause(ctx) {
+		if !wait(ctx, min(max(retryPause, waited/8), longestPause)) {
 			return nil
 		}
 	}

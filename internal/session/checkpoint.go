@@ -5,65 +5,117 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
 )
 
-// checkpoints is this peer's folder of checkpoints, Config.Checkpoint.
+// checkpoints is this peer's folder of checkpoints.
 type checkpoints struct {
 	s       *session
+	clock   saveClock
+	life    context.Context        // ends with the session
+	dir     atomic.Pointer[string] // see folder
+	private bool                   // the folder is the spare one of a peer that has joined
 	lock    *durable.Lock          // nil if there is no folder
-	resume  *checkpoint.Checkpoint // to resume from; nil if the run starts from scratch
-	missing error                  // why this peer lacks that checkpoint; it then joins after the start
+	resume  *checkpoint.Checkpoint // to resume from; nil until it is opened
 }
 
-// open claims the folder, and opens the checkpoint that this peer resumes from.
+// folder returns Config.Checkpoint or a spare folder, or "" while there is none.
+func (k *checkpoints) folder() string { return *cmp.Or(k.dir.Load(), new("")) }
+
+// entries returns the checkpoints in the folder. If there is no folder or it can't be read, there are none.
+func (k *checkpoints) entries() (list []checkpoint.Entry) {
+	if kind == "daemon" {
+		list, _ = checkpoint.List(k.folder())
+	}
+	return list
+}
+
+// open claims the folder, and looks at what is in it.
 func (k *checkpoints) open(ctx context.Context) error {
 	s := k.s
+	if kind != "daemon" { // the peers that back up a browser's shards save them
+		return nil
+	}
 	if err := k.check(); err != nil {
 		return err
 	}
-	if s.cfg.Checkpoint == "" {
-		if s.task.Resume != nil && s.mode.splitsCheckpoints() {
-			k.missing = errNoFolder
-		}
-		return nil
-	}
-	if err := k.claim(s.cfg.Checkpoint); err != nil {
+	if k.life = ctx; s.cfg.Checkpoint == "" {
+		k.reopenSpare()
+	} else if err := k.moveTo(s.cfg.Checkpoint, false); err != nil {
 		return err
 	}
-	if s.cfg.Joins() {
+	switch {
+	case k.folder() == "" || s.task.Gathering:
+		return nil
+	case s.cfg.Joins():
 		return k.follow()
 	}
 	return k.lead(ctx)
 }
 
-// check requires a folder if the run saves or resumes from checkpoints. A browser needs no folder, because the peers
-// that back up its shards save them. Neither does a peer that joins, if each checkpoint is whole.
+// firstID returns the id of the run's first start, which stays the same when the run resumes.
+func (k *checkpoints) firstID() string { return cmp.Or(k.s.task.FirstID, k.s.runID) }
+
+// reopenSpare gives a peer that joins a resumed run the folder in which it has saved before, if there is one.
+func (k *checkpoints) reopenSpare() {
+	s := k.s
+	if !s.cfg.Joins() || s.task.FirstID == "" || s.cfg.SpareCheckpoint == nil {
+		return
+	}
+	dir, err := s.cfg.SpareCheckpoint(k.firstID(), nil)
+	if err == nil && checkpoint.FirstID(dir) != "" {
+		err = k.moveTo(dir, true)
+	}
+	if err != nil {
+		s.cfg.Log.Warn("this peer's earlier checkpoints can't be used", "err", err)
+	}
+}
+
+// moveTo makes dir this peer's folder. If that fails, the folder stays what it was.
+func (k *checkpoints) moveTo(dir string, spare bool) error {
+	if dir == k.folder() {
+		return nil
+	}
+	before := k.lock
+	k.lock = nil
+	if err := k.claim(dir); err != nil {
+		k.lock.Close()
+		k.lock = before
+		return err
+	}
+	before.Close()
+	k.dir.Store(&dir)
+	k.private = spare && k.s.cfg.Joins()
+	return nil
+}
+
+// check requires a folder if the run saves checkpoints. A peer that joins needs none if each checkpoint is whole.
 func (k *checkpoints) check() error {
 	s := k.s
-	every, point := s.task.Run.Checkpoint.Every, s.task.Resume
-	switch {
-	case s.cfg.Checkpoint == "" && (kind != "daemon" || s.cfg.Joins() && !s.mode.splitsCheckpoints()):
-		return nil
-	case s.cfg.Checkpoint != "" && every == 0 && !s.cfg.Resume && point == nil:
-		s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every is 0 in the run file")
-	case s.cfg.Checkpoint == "" && every > 0:
+	switch every := s.task.Run.Checkpoint.Every; {
+	case s.cfg.Checkpoint != "":
+		if every == 0 && s.task.SaveEvery == 0 && !s.cfg.Resume && s.task.FirstID == "" {
+			s.notice("a checkpoint is saved only when the run is stopped, since checkpoint.every is 0 in the run file")
+		}
+	case s.cfg.SpareCheckpoint != nil || s.cfg.Joins() && !s.mode.splitsCheckpoints():
+	case every > 0:
 		return setting.Invalid("checkpoint", fmt.Errorf(
 			"the run saves its state every %d steps (checkpoint.every in its run file): give a folder", every))
-	case s.cfg.Checkpoint == "" && point != nil:
-		return setting.Invalid("checkpoint", fmt.Errorf(
-			"the run resumes from the checkpoint of step %d: give the folder that contains it", point.Position.Step))
+	case s.cfg.SaveEvery > 0:
+		return setting.Invalid("checkpoint", fmt.Errorf("the run saves its state every %v: give a folder", s.cfg.SaveEvery))
 	}
 	return nil
 }
 
 // lead looks at the folder of the peer that starts the run. With Config.Resume, it chooses the checkpoint to resume
-// from. The other peers learn that choice from the run's description.
+// from, unless it has to wait for the other peers and their checkpoints first; see gather.
 func (k *checkpoints) lead(ctx context.Context) error {
-	s, dir := k.s, k.s.cfg.Checkpoint
+	s, dir := k.s, k.folder()
 	swept, err := checkpoint.Sweep(dir)
 	if err != nil {
 		return setting.Invalid("checkpoint", err)
@@ -72,52 +124,46 @@ func (k *checkpoints) lead(ctx context.Context) error {
 		s.notice("the checkpoint of step %d in %s was not finished and has been removed", step, dir)
 	}
 	entries, err := checkpoint.List(dir)
-	if err != nil {
-		return setting.Invalid("checkpoint", err)
-	}
 	switch {
-	case len(entries) == 0 && s.cfg.Resume:
-		s.task.FirstID = checkpoint.FirstID(dir) // an earlier start may have died before its first checkpoint
-		s.notice("there is no checkpoint in %s: the run starts from scratch", dir)
-		return nil
-	case len(entries) == 0:
-		return nil
-	case !s.cfg.Resume:
+	case err != nil:
+		return setting.Invalid("checkpoint", err)
+	case !s.cfg.Resume && len(entries) > 0:
 		return setting.Invalid("checkpoint", fmt.Errorf(
 			"%s has checkpoints of this run up to step %d: %s, or give another folder",
 			dir, entries[len(entries)-1].Step, setting.Resume))
+	case !s.cfg.Resume:
+		return nil
 	}
-	return k.choose(ctx, entries)
+	s.task.FirstID = checkpoint.FirstID(dir) // an earlier start may have died before its first checkpoint
+	if s.task.Gathering = s.cfg.Peers > 1 && (len(entries) > 0 || s.task.FirstID != s.runID); s.task.Gathering {
+		return nil
+	}
+	return k.choose(ctx, nil)
 }
-
-var errNoFolder = errors.New("this peer has no folder for checkpoints")
 
 // follow is the counterpart of lead for a peer that joins.
 func (k *checkpoints) follow() error {
 	s := k.s
-	entries, err := checkpoint.List(s.cfg.Checkpoint)
-	if err != nil {
-		return setting.Invalid("checkpoint", err)
-	}
-	point := s.task.Resume
-	for _, e := range entries {
-		switch {
-		case errors.Is(e.Err, checkpoint.ErrPartial) || e.Manifest != nil && e.Manifest.ID == s.runID:
-		// It belongs to this run, which may still be writing it.
-		case point == nil && e.Err == nil:
-			return setting.Invalid("checkpoint", fmt.Errorf(
-				"%s has checkpoints up to step %d, but the run starts from scratch: give another folder",
-				s.cfg.Checkpoint, entries[len(entries)-1].Step))
-		case point != nil && e.Step > point.Position.Step: // the run will save that step again
-			if err := checkpoint.SetAside(e); err != nil {
-				return setting.Invalid("checkpoint", err)
-			}
-		}
-	}
-	if point != nil && s.mode.splitsCheckpoints() {
-		k.find(entries, point)
+	entries := k.entries()
+	earlier := func(e checkpoint.Entry) bool { return e.Whole() && e.Manifest.ID != s.runID }
+	if s.task.Resume == nil && !k.private && slices.ContainsFunc(entries, earlier) {
+		return setting.Invalid("checkpoint", fmt.Errorf(
+			"%s has checkpoints up to step %d, but the run starts from scratch: give another folder",
+			k.folder(), entries[len(entries)-1].Step))
 	}
 	return nil
+}
+
+// tellNewer tells the user if this peer has a checkpoint that is ahead of the run, which is at the given step.
+func (k *checkpoints) tellNewer(step int) {
+	entries := k.entries()
+	for _, e := range slices.Backward(entries) {
+		if e.Step > step && e.Whole() && e.Manifest.ID != k.s.runID {
+			k.s.notice("the run is at step %d, but %s has step %d: to spare the steps between, stop the run and resume from "+
+				"that folder", step, k.folder(), e.Step)
+			return
+		}
+	}
 }
 
 // claim reserves dir for this run. No other run can use it while a process of this run is alive.

@@ -67,6 +67,23 @@ func (c *Cluster) wait() time.Duration { return cmp.Or(c.Wait, defaultWait) }
 type job struct {
 	s        *session
 	expected *runfile.Run // the run file of a peer that joins
+	until    time.Time    // when the first peer stops waiting for the others; zero until it begins to
+}
+
+// left returns for how much longer the first peer waits for the others. It is always positive.
+func (j *job) left() time.Duration {
+	if j.until.IsZero() {
+		j.until = time.Now().Add(j.s.cfg.Cluster.wait())
+	}
+	return max(time.Until(j.until), 1)
+}
+
+// limit returns a channel that signals the end of that wait.
+func (j *job) limit() <-chan time.Time {
+	if j == nil {
+		return nil
+	}
+	return time.After(j.left())
 }
 
 // find looks for the cluster's run. If it is there, the session becomes one that joins it.
@@ -211,7 +228,7 @@ func (j *job) firstView(ctx context.Context, node *swarm.Node) (swarm.Entry, err
 		c := j.s.cfg.Cluster
 		wait := c.wait()
 		var cancel func()
-		ctx, cancel = context.WithTimeoutCause(ctx, wait, fmt.Errorf("not all of the %d peers have come after %v: "+
+		ctx, cancel = context.WithTimeoutCause(ctx, j.left(), fmt.Errorf("not all of the %d peers have come after %v: "+
 			"check that they can reach %s, and have the same token and job", j.s.cfg.Peers, wait, c.At))
 		defer cancel()
 	}

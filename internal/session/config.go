@@ -39,6 +39,8 @@ type Config struct {
 	Out, Checkpoint string
 	SpareOut        func(why error) (dir string, err error)
 	Resume          bool
+	SaveEvery       time.Duration
+	SpareCheckpoint func(run string, why error) (dir string, err error)
 
 	OnSelf, OnLink, OnOwnLink, OnNotice, OnLost func(string)
 

@@ -13,7 +13,8 @@
 //	cluster.go     finding or starting the run of a cluster
 //	find.go        finding a run, and making it discoverable
 //	join.go        starting or joining the run's log
-//	membership.go  one membership: its views, and leaving
+//	membership.go  one membership and its views
+//	stop.go        leaving the run, or pausing it
 //	progress.go    announcing steps and evaluations
 //	report.go      the final report
 //
@@ -35,7 +36,9 @@
 //	checkpoint.go  claiming the checkpoint folder
 //	resume.go      choosing the checkpoint to resume from
 //	save.go        saving checkpoints
-//	pause.go       stopping with a checkpoint
+//	copies.go      copying their files between peers
+//	clock.go       when a checkpoint is due by the clock
+//	pause.go       what a peer saves when it stops
 //	keep.go        which peer keeps the trained model
 //	chunks.go      serving and fetching the training data
 //	parent.go      serving and fetching the model that the run starts from

@@ -81,7 +81,8 @@ func (r *islands) prepareEntry(ctx context.Context, start entry, log *swarm.Conf
 	// The log tracks one thing, the start of a round, and every site holds it. So a loss needs no checkpoint.
 	log.Ranges, log.Backups, log.Room = []place.Range{{Size: 1}}, place.All, func(int64, int64) bool { return true }
 	// The board waits for Config.Peers, because workers count too, and they aren't in the log.
-	log.Peers, log.Judge = 1, round.Judge{Rules: r.rules, HeldOut: r.s.task.Eval != nil}.Decide
+	judge := round.Judge{Rules: r.rules, HeldOut: r.s.task.Eval != nil, SaveDue: r.s.checkpoints.clock.due}
+	log.Peers, log.Judge = 1, judge.Decide
 	return r.getStart(ctx, start.Contacts)
 }
 

@@ -32,15 +32,20 @@ type site struct {
 	missed                  int64         // samples that the run had before this membership
 	first, wall, evaluating time.Duration // as in a report
 
-	saver  *saver
-	saving sync.WaitGroup
-	saved  error // how saving the pause's checkpoint went
+	saver   *saver
+	saving  sync.WaitGroup
+	writing atomic.Bool // saving has a goroutine
+	failing bool        // the last checkpoint was not saved
+	saved   error       // how saving the pause's checkpoint went
 }
 
 // train is a site's part.
 func (r *islands) train(ctx context.Context, first swarm.Entry) (rep *report.Report, err error) {
+	if kind != "daemon" {
+		return nil, errors.New("a browser can't be a site")
+	}
 	s := r.s
-	k := &site{islands: r, saver: s.newSaver(), out: map[string]bool{}}
+	k := &site{islands: r, saver: s.checkpoints.newSaver(r.asksFor), out: map[string]bool{}}
 	defer k.saving.Wait()
 	if err := k.loadHistory(ctx, first); err != nil {
 		return nil, err
@@ -52,8 +57,8 @@ func (r *islands) train(ctx context.Context, first swarm.Entry) (rep *report.Rep
 	if k.at = cfg.Engine.At; first.Payload == nil {
 		cfg.Want = s.cfg.Peers
 	}
-	if c := s.cfg.Cluster; c != nil { // nobody is watching, and islands can do without a peer
-		cfg.WantFor = c.wait()
+	if s.job != nil { // nobody is watching, and islands can do without a peer
+		cfg.WantFor = s.job.left()
 	}
 	own := r.roundPeer().NewSite(cfg)
 	r.site.Store(own)
@@ -64,12 +69,12 @@ func (r *islands) train(ctx context.Context, first swarm.Entry) (rep *report.Rep
 		r.start = own.Start()
 	}()
 	var last *round.Outcome
-	err = s.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
+	err = s.stop.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
 		last, err = own.Run(ctx, first)
 		return err == nil && last.Pausing, err
 	})
 	if err != nil {
-		return nil, s.cause(ctx, task.ExplainMemory(err))
+		return nil, k.saver.saveOnTheWayOut(s.cause(ctx, task.ExplainMemory(err)), k.ownState(own.Start()))
 	}
 	rep = k.report(last)
 	end = &round.End{Paused: last.Pausing}
@@ -80,6 +85,24 @@ func (r *islands) train(ctx context.Context, first swarm.Entry) (rep *report.Rep
 		return k.paused(rep)
 	}
 	return rep, s.finish(rep)
+}
+
+// asksFor reports whether the run file asks for the checkpoint of a round that ends with this step. It does for the
+// last one, so that `shoal check` can reach the trained model.
+func (r *islands) asksFor(step int) bool {
+	every := r.s.task.Run.Checkpoint.Every
+	return every > 0 && step == r.rules.Hyper.Steps || r.rules.Due(every, step)
+}
+
+// ownState returns the start that this site has, as something to save.
+func (k *site) ownState(start *island.Start) ownState {
+	step := start.Position.Step
+	history := k.history()
+	current := len(history.Losses) == step // a newcomer's start may be from an earlier round
+	return ownState{step: step, some: current, all: current, save: func() (bool, error) {
+		k.saving.Wait()
+		return true, k.saver.SaveStart(k.rules, start, history)
+	}}
 }
 
 func (k *site) loadHistory(ctx context.Context, first swarm.Entry) error {
@@ -107,7 +130,7 @@ func (k *site) config() round.SiteConfig {
 	s := k.s
 	checked, _ := s.task.Run.Trust.Checked()
 	return round.SiteConfig{Computer: k.computer(), Node: s.node, Start: k.start, GuestSecret: s.guestSecret(),
-		Checked: checked, Pause: s.pause, OnEntry: k.onEntry, OnDevices: k.onDevices, Finish: k.finish,
+		Checked: checked, Pause: s.stop.pause, OnEntry: k.onEntry, OnDevices: k.onDevices, Finish: k.finish,
 		OnEvaluate: func(ctx context.Context) {
 			s.task.BeginAttempt(ctx)
 			k.evaluates = time.Now()
@@ -162,6 +185,7 @@ func (k *site) onEntry(e swarm.Entry, o *round.Outcome, start *island.Start) {
 		}
 		k.out[d.Peer] = d.Out != ""
 	}
+	s.stop.agreed.Store(o.Pausing)
 	if k.last = *o; e.View != nil {
 		s.enterView(e.View, o.Step)
 	}
@@ -179,21 +203,39 @@ func (k *site) onRound(o *round.Outcome, start *island.Start) {
 	k.wall = time.Since(began) - k.evaluating
 	s.history.addSteps(o.Losses, fsdp.StepHash{Step: o.Step, Hash: o.StateHash}, o.Samples)
 	k.tellRound(p, o.Step, o.Losses, o.Samples)
-	every := s.task.Run.Checkpoint.Every
-	last := every > 0 && o.Step == k.rules.Hyper.Steps // so that `shoal check` can reach the trained model
-	if start == nil || k.saver.Dir == "" || !last && !k.rules.Due(every, o.Step) {
+	if o.Save {
+		s.checkpoints.clock.called()
+	}
+	if start != nil && (k.asksFor(o.Step) || o.Save && !k.writing.Load()) {
+		k.saveMeanwhile(start)
+	}
+}
+
+// saveMeanwhile saves a start while the next islands are computed.
+func (k *site) saveMeanwhile(start *island.Start) {
+	s, step := k.s, start.Position.Step
+	k.saving.Wait()
+	tell := func(err error) {
+		if err != nil && !errors.Is(err, errNoCheckpoints) && !k.failing {
+			s.notice("the checkpoint of step %d was not saved, but training continues: %v", step, err)
+		}
+		k.failing = err != nil
+	}
+	if err := k.saver.inFolder(step, func() error { return nil }); err != nil {
+		tell(err)
 		return
 	}
-	k.saving.Wait()
 	if k.at != nil {
-		k.at(fsdp.Point{Step: o.Step - 1, Phase: fsdp.PhaseCheckpoint, Unit: -1})
+		k.at(fsdp.Point{Step: step - 1, Phase: fsdp.PhaseCheckpoint, Unit: -1})
 	}
 	history, saver := k.history(), k.saver.Saver
 	saver.Wrote = nil
-	k.saving.Go(func() { // islands are computed meanwhile
-		if err := saver.SaveStart(k.rules, start, history); err != nil {
-			s.notice("the checkpoint of step %d was not saved, but training continues: %v", o.Step, err)
-		}
+	k.writing.Store(true)
+	k.saving.Go(func() {
+		defer k.writing.Store(false)
+		began := time.Now()
+		tell(saver.SaveStart(k.rules, start, history))
+		s.checkpoints.clock.took(time.Since(began))
 	})
 }
 
@@ -208,7 +250,7 @@ func (k *site) finish(start *island.Start, paused bool) (row []byte, err error) 
 	k.saving.Wait()
 	switch step := start.Position.Step; {
 	case paused && step > 0:
-		k.saver.Wrote = func() { s.node.Untimed(); s.onSaveProgress() }
+		k.saver.Wrote = func() { s.node.Untimed(); s.stop.onSaveProgress() }
 		k.saved = k.saver.inFolder(step, func() error { return k.saver.SaveStart(k.rules, start, k.history()) })
 	case !paused && s.out != nil && s.keepsModel():
 		err = k.rules.EachTensor(start, func(p model.Param, values []float32) error {
@@ -250,8 +292,8 @@ func (k *site) paused(rep *report.Report) (*report.Report, error) {
 	switch {
 	case e.Step == 0:
 		return nil, &PausedError{Steps: e.Steps}
-	case errors.Is(e.Err, errNoCheckpoints) && k.s.pause.Err() == nil: // the site that asked for the pause has saved it
-		e.Err = nil
+	case errors.Is(e.Err, errNoCheckpoints) && k.s.stop.dirs.Load() == nil:
+		e.Err = nil // the site that asked for the pause has saved it
 	case e.Err != nil:
 		e.Dir = ""
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/internal/checkpoint"
 	"shoal/internal/setting"
 	"shoal/internal/version"
 	"shoal/peer"
@@ -23,7 +22,17 @@ type entry struct {
 
 // enter starts the run, or asks its members to admit this peer.
 func (s *session) enter(ctx context.Context, start entry) (err error) {
+	gathered := kind == "daemon" && s.task.Gathering
+	if gathered {
+		if start.Run, err = s.checkpoints.gather(ctx, start); err != nil {
+			return err
+		}
+	}
 	cfg := s.swarmConfig()
+	if warning := report.Warning(s.task.Run.Precision.Reduce, s.task.Run.Precision.Exact); warning != "" {
+		s.cfg.Log.Warn(warning)
+		s.notice("%s", warning)
+	}
 	if err := s.mode.prepareEntry(ctx, start, &cfg); err != nil {
 		return err
 	}
@@ -35,10 +44,18 @@ func (s *session) enter(ctx context.Context, start entry) (err error) {
 	if err != nil {
 		return err
 	}
-	again := s.chunks.node.Swap(s.node) != nil
-	if again {
+	if gathered {
+		s.copies.server.Begin(start.Run)
+	}
+	return s.entered(ctx, s.node)
+}
+
+// entered begins a membership. With the first, this peer begins to serve the others and to show its link.
+func (s *session) entered(ctx context.Context, node *swarm.Node) error {
+	s.node = node
+	if again := s.chunks.node.Swap(node) != nil; again {
 		s.live.attach(s)
-		s.live.entered(s.node)
+		s.live.entered(node)
 		return nil
 	}
 	s.serveChunks(s.link)
@@ -67,12 +84,8 @@ func (s *session) swarmConfig() swarm.Config {
 	cfg.Exact, cfg.History, cfg.OnStuck, cfg.OnStalled = true, s.history.encode, s.onStuck, s.onStalled
 	cfg.Offer, cfg.GuestSecret = s.offer(), s.guestSecret()
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
-	if s.task.Run.Checkpoint.Every > 0 {
+	if s.task.Run.Checkpoint.Every > 0 || s.task.SaveEvery > 0 {
 		cfg.LastResort = setting.ResumeFromLast
-	}
-	if warning := report.Warning(s.task.Run.Precision.Reduce, s.task.Run.Precision.Exact); warning != "" {
-		s.cfg.Log.Warn(warning)
-		s.notice("%s", warning)
 	}
 	return cfg
 }
@@ -80,7 +93,7 @@ func (s *session) swarmConfig() swarm.Config {
 func (s *session) offer() swarm.Offer {
 	return swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
 		Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
-		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.checkpoints.missing != nil, Data: s.hasFiles(),
+		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.task.Resume != nil && kind != "daemon", Data: s.hasFiles(),
 		Rate: peer.CipherRate()}
 }
 
@@ -177,12 +190,10 @@ func (s *session) explainEnded(err error) error {
 	}
 	steps := len(s.history.copy().Losses)
 	text := fmt.Sprintf("took part up to step %d of %d and has no result", steps, s.task.Run.Train.Steps)
-	if list, err := checkpoint.List(s.cfg.Checkpoint); s.cfg.Checkpoint != "" && err == nil {
-		for _, e := range slices.Backward(list) {
-			if e.Err == nil {
-				text += fmt.Sprintf("; the checkpoint of step %d is in %s", e.Step, s.cfg.Checkpoint)
-				break
-			}
+	for _, e := range slices.Backward(s.checkpoints.entries()) {
+		if e.Err == nil {
+			text += fmt.Sprintf("; the checkpoint of step %d is in %s", e.Step, s.checkpoints.folder())
+			break
 		}
 	}
 	return fmt.Errorf("%w without this peer, which %s", ErrEnded, text)

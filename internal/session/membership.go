@@ -4,24 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"sync"
-	"time"
 
+	"shoal/fsdp"
 	"shoal/report"
 	"shoal/swarm"
 )
 
-const (
-	leaveWait  = 3500 * time.Millisecond // how long a leaving peer waits for the others to take over its shards
-	enterTries = 3                       // how often a peer tries to rejoin
-)
-
-// A newPart is why a peer leaves the log but stays in the run, in a part that needs no membership. The other peers see
-// it as the reason.
-type newPart string
-
-func (p newPart) Error() string { return string(p) }
+// enterTries is how often a peer tries to rejoin.
+const enterTries = 3
 
 // isMember reports whether peer is a known member of the run.
 func (s *session) isMember(peer string) bool {
@@ -50,77 +42,31 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 	return s.mode.train(ctx, first)
 }
 
+// diverged returns an error if the trained model is of no use. The log ends a run only after ten bad steps, which a run
+// that diverges late doesn't reach.
+func diverged(rep *report.Report) error {
+	finite := func(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
+	if n := len(rep.Loss); n == 0 || finite(rep.Loss[n-1]) || rep.Eval == nil || finite(float64(rep.Eval.Loss)) ||
+		rep.Kept != nil {
+		return nil
+	}
+	return fmt.Errorf("the run has diverged, in the last step and on the held-out samples: %w", fsdp.ErrNotFinite)
+}
+
 // finish completes the trained model's folder, if this peer keeps the model.
 func (s *session) finish(rep *report.Report) error {
 	s.job.markFinished(rep)
-	if s.out == nil || !s.keepsModel() {
-		return nil
+	keeps := s.out != nil && s.keepsModel()
+	if keeps {
+		if err := s.out.Finish(s.runID, rep.ModelHash()); err != nil {
+			return err
+		}
 	}
-	err := s.out.Finish(s.runID, rep.ModelHash())
-	if err != nil || s.out.Moved == nil || s.cfg.Out == "" {
-		return err
+	s.checkpoints.removeUnasked()
+	if !keeps || s.out.Moved == nil || s.cfg.Out == "" {
+		return diverged(rep)
 	}
 	return fmt.Errorf("the trained model is in %s, since %s can't take it: %w", s.out.Dir, s.cfg.Out, s.out.Moved)
-}
-
-// trainUntilOut calls train, which returns swarm.ErrLeft if the others go on without this peer. When ctx is cancelled,
-// train keeps running briefly while the others take over.
-func (s *session) trainUntilOut(ctx context.Context, train func(context.Context) (paused bool, err error)) error {
-	training, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
-	defer context.AfterFunc(s.node.Context(), func() { cancel(context.Cause(s.node.Context())) })()
-	leaving, halted, returned := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
-		defer close(leaving)
-		if stays := s.leave(context.Cause(ctx), halted); stays {
-			s.pauseDeserted(returned)
-		}
-		cancel(context.Cause(ctx))
-	})
-	paused, err := train(training)
-	if paused || err != nil && !errors.Is(err, swarm.ErrLeft) {
-		close(halted)
-	}
-	close(returned)
-	if !stop() {
-		<-leaving
-	}
-	return err
-}
-
-// leave hands over this peer's shards. It returns when the peer is out of the run, on a timeout, or if the engine
-// fails or pauses. It returns true if the peer stays instead; see Config.OnDeserted.
-func (s *session) leave(why error, halted <-chan struct{}) (stays bool) {
-	others := len(s.view.Load().Members) > 1
-	s.mode.leave()
-	start := time.Now()
-	var staying <-chan struct{}
-	if s.cfg.OnDeserted != nil {
-		dirs := sync.OnceValue(s.cfg.OnDeserted)
-		s.desertedDirs.Store(&dirs)
-		staying = s.node.LeaveOrStay(why.Error())
-	} else {
-		s.node.Leave(why.Error())
-	}
-	timer := time.NewTimer(leaveWait)
-	defer timer.Stop()
-	select {
-	case <-staying:
-		return true
-	case <-s.node.Left():
-		switch {
-		case s.node.Deserted() && others:
-			s.notice("left the run, and so have all other peers: the run is over")
-		case others && !errors.As(why, new(newPart)):
-			s.notice("left the run after %.1f s; the others continue", time.Since(start).Seconds())
-			s.tellHeir()
-		}
-	case <-s.node.Context().Done():
-	case <-halted:
-	case <-timer.C:
-		s.notice("left the run before the handover was complete: the others continue with the shards they hold")
-	}
-	return false
 }
 
 // enterView records a view whose first step is step.

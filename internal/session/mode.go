@@ -15,8 +15,8 @@ import (
 type mode interface {
 	// check refuses a peer that can't play its part. The device is open, and the peer has not asked to be admitted.
 	check() error
-	// splitsCheckpoints reports whether each member writes and reads its own part of a checkpoint. If not, a peer that
-	// joins needs no folder, and gets the state of a resumed run from the others.
+	// splitsCheckpoints reports whether each member writes its own part of a checkpoint. If not, a peer that joins needs
+	// no folder.
 	splitsCheckpoints() bool
 
 	// run takes part in the run until it ends. A peer that belongs in the log does that by calling session.beMember.

@@ -97,6 +97,7 @@ func (s *session) watchNetwork() (wait func()) {
 	if kind == "daemon" {
 		watching.Go(func() { s.tellCarried(node) })
 		watching.Go(func() { s.tellCutOff(node) })
+		watching.Go(func() { s.copies.watchStuck(node) })
 	}
 	if s.job != nil {
 		watching.Go(func() { s.job.recoverFromDeaths(node) })

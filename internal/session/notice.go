@@ -19,7 +19,7 @@ func (s *session) say(line string) { s.notice("%s", line) }
 
 // onStuck tells the user why the run is stuck. An empty reason means that it continues.
 func (s *session) onStuck(reason string) {
-	if reason == "" {
+	if s.stop.stuck.Store(reason != ""); reason == "" {
 		s.notice("the run continues")
 		return
 	}
@@ -28,7 +28,7 @@ func (s *session) onStuck(reason string) {
 
 // onStalled tells the user what is holding up a run that isn't stuck.
 func (s *session) onStalled(reason string) {
-	if s.pause.Err() == nil { // a pause reports its own progress
+	if !s.stop.begun() { // stopping reports its own progress
 		s.notice("%s", reason)
 	}
 }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"math"
 	"time"
 
@@ -27,14 +26,15 @@ func (s *session) newProgress(hyper fsdp.Hyper) *progress {
 	if p.now.Step > 0 {
 		p.now.Loss = past.Losses[p.now.Step-1]
 	}
-	s.tellPausing = func() { p.tell(Pausing) }
+	s.checkpoints.tellNewer(p.now.Step)
+	s.stop.tellPausing = func() { p.tell(Pausing) }
 	if s.out != nil {
 		s.out.OnStart = func() { p.tell(Saving) }
 	}
 	evals := stepEvals(past.Evaluations)
 	s.live.resetEvals(evals)
 	if s.cfg.OnHistory != nil {
-		h := report.History{RunID: s.runID, FirstRunID: cmp.Or(s.task.FirstID, s.runID), Samples: past.Samples,
+		h := report.History{RunID: s.runID, FirstRunID: s.checkpoints.firstID(), Samples: past.Samples,
 			RunFile: string(runfile.Marshal(s.task.Run.WithoutPaths())), Loss: past.Losses, Evals: evals}
 		for step := range past.Losses {
 			h.LR = append(h.LR, hyper.LearningRate(step))

@@ -7,68 +7,188 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 
 	"shoal/internal/checkpoint"
+	"shoal/internal/place"
 	"shoal/internal/setting"
 	"shoal/internal/task"
+	"shoal/report"
 	"shoal/swarm"
+	"shoal/swarm/member"
 )
 
-// choose opens the newest complete, undamaged checkpoint, and sets the newer ones aside.
-func (k *checkpoints) choose(ctx context.Context, entries []checkpoint.Entry) error {
+// sourceWait is how long a peer that is known to be there may take to list its checkpoints.
+const sourceWait = 30 * time.Second
+
+// choose opens the newest complete, undamaged checkpoint that this peer and the given ones have between them. It sets
+// newer ones aside if they are damaged. If none can be used, the error wraps the newest one's.
+func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error {
 	s := k.s
-	var failed []error
-	for i, e := range slices.Backward(entries) {
-		c, err := checkpoint.Open(e)
-		if err == nil {
-			if err = c.Verify(ctx); ctx.Err() != nil {
-				c.Close()
-				return context.Cause(ctx)
+	all := s.copies.spread(k.life, others, sourceWait, k.readProgress())
+	var newest error
+	var damaged []int
+	steps := all.Steps()
+	for _, step := range steps {
+		c, err := all.Open(ctx, step, "")
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err != nil {
+			s.notice("the checkpoint of step %d can't be used: %v", step, err)
+			if newest = cmp.Or(newest, err); !errors.Is(err, checkpoint.ErrParts) {
+				damaged = append(damaged, step)
 			}
+			continue
 		}
-		if err == nil {
-			for _, bad := range entries[i+1:] {
-				if err := checkpoint.SetAside(bad); err != nil {
-					c.Close()
-					return setting.Invalid("checkpoint", err)
-				}
-			}
-			k.resume, s.task.Resume = c, &task.ResumePoint{Manifest: c.Hash, Position: c.Manifest.Position}
-			s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
-			s.notice("resuming from the checkpoint of step %d in %s", c.Step, s.cfg.Checkpoint)
-			return nil
+		k.resume, s.task.Resume = c, &task.ResumePoint{Position: c.Manifest.Position}
+		s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
+		if c.Spread() {
+			s.notice("resuming from the checkpoint of step %d, with files that other peers have", step)
+		} else {
+			s.notice("resuming from the checkpoint of step %d in %s", step, k.folder())
 		}
-		if c != nil {
-			c.Close()
+		if err := k.setAside(func(e checkpoint.Entry) bool { return slices.Contains(damaged, e.Step) }); err != nil {
+			return err
 		}
-		s.notice("the checkpoint of step %d can't be used: %v", e.Step, err)
-		failed = append(failed, err)
+		return s.job.checkSameJob()
+	}
+	// In a cluster nobody is watching, and the rest of a part would never come.
+	if steps == nil || s.job != nil && damaged == nil {
+		s.notice("there is no checkpoint in %s: the run starts from scratch", k.folder())
+		return nil
+	}
+	if errors.Is(newest, checkpoint.ErrParts) && others == nil {
+		newest = fmt.Errorf("%w; %s", newest, setting.WaitForPeers)
 	}
 	return setting.Invalid("checkpoint",
-		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", s.cfg.Checkpoint, failed[0]))
+		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", k.folder(), newest))
 }
 
-// find opens the checkpoint that the run resumes from. A peer that lacks it stays out of the first view, and
-// gets its shards from the others like any late joiner.
-func (k *checkpoints) find(entries []checkpoint.Entry, point *task.ResumePoint) {
-	s := k.s
-	err := fmt.Errorf("%s does not have it", s.cfg.Checkpoint)
-	k.missing = nil
+// setAside renames the checkpoints in this peer's folder that bad accepts.
+func (k *checkpoints) setAside(bad func(checkpoint.Entry) bool) error {
+	entries := k.entries()
 	for _, e := range entries {
-		if e.Hash == point.Manifest {
-			if k.resume, err = checkpoint.Open(e); err == nil {
-				return
-			}
+		if !bad(e) {
+			continue
+		}
+		// ErrNotExist means that another peer on this machine has already moved it.
+		if err := checkpoint.SetAside(e); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return setting.Invalid("checkpoint", err)
 		}
 	}
-	k.resume = nil
-	k.missing = fmt.Errorf("the run resumes from the checkpoint of step %d: %w", point.Position.Step, err)
+	return nil
 }
 
-// followRollback opens the checkpoint that the run has rolled back to, if any. A peer that starts from that checkpoint
+// gather waits for the other peers before the run resumes, and chooses among all their checkpoints. Meanwhile a log
+// that never begins describes the run to them. gather returns the description of the run that does begin.
+func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err error) {
+	s := k.s
+	lobby := s.swarmConfig()
+	lobby.Run, lobby.Peers, lobby.Ranges = start.Run, member.MaxMembers, []place.Range{{Size: 1}}
+	lobby.Judge = func(swarm.Attempt) swarm.Decision { return swarm.Decision{Wait: true} }
+	node, err := swarm.Start(ctx, lobby)
+	if err != nil {
+		return nil, err
+	}
+	defer node.Close()
+	if err := s.entered(ctx, node); err != nil {
+		return nil, err
+	}
+	for limit, late := s.job.limit(), false; ; {
+		arrivals, changed := s.copies.server.Arrivals()
+		if have := 1 + len(arrivals); have < s.cfg.Peers && !late {
+			if s.cfg.OnWait != nil {
+				s.cfg.OnWait(have, s.cfg.Peers)
+			}
+		} else {
+			others := []swarm.Contact{}
+			for _, a := range arrivals {
+				if a.Member {
+					others = append(others, swarm.Contact{Peer: a.Peer, Addrs: a.Addrs})
+				}
+			}
+			if err = k.choose(ctx, others); !errors.Is(err, checkpoint.ErrParts) || s.job != nil {
+				s.cfg.Peers = min(max(s.cfg.Peers, 1+len(others)), member.MaxMembers) // any of them may have files
+				break
+			}
+			s.notice("waiting for another peer of the earlier start, which has the missing files ...")
+		}
+		select {
+		case <-changed:
+		case <-limit:
+			late = true
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	if s.task.Gathering = false; err != nil {
+		return nil, err
+	}
+	return s.task.Describe(s.task.Resume)
+}
+
+// arrive is the counterpart of gather for a peer that joins. It returns when the run has chosen where it resumes.
+func (k *checkpoints) arrive(ctx context.Context) error {
+	s := k.s
+	if !s.task.Gathering {
+		return nil
+	}
+	s.notice("the run is about to resume: waiting for its other peers ...")
+	starter := s.copies.client(ctx, swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs})
+	defer starter.Close()
+	run, err := starter.Arrive(s.host.Addrs())
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	} else if err != nil {
+		return fmt.Errorf("peer %s has gone before the run resumed: %w", swarm.Short(s.link.Peer), err)
+	}
+	s.task.Gathering = false
+	if s.task.Resume, err = task.ResumeOf(run); err != nil {
+		return err
+	}
+	return k.follow()
+}
+
+// resumed returns the checkpoint that the run resumes from, or nil if it starts from scratch. What this peer's folder
+// lacks is read from the other members.
+func (k *checkpoints) resumed(ctx context.Context) (c *checkpoint.Checkpoint, err error) {
+	s := k.s
+	if k.resume != nil || s.task.Resume == nil {
+		return k.resume, nil
+	}
+	at := s.task.Resume.Position
+	entries := k.entries()
+	if i := slices.IndexFunc(entries, func(e checkpoint.Entry) bool { return e.Is(at) && e.Whole() }); i >= 0 {
+		k.resume, err = checkpoint.Open(entries[i])
+	}
+	if k.resume == nil {
+		all := s.copies.spread(k.life, s.otherDaemons(), sourceWait, k.readProgress())
+		k.resume, err = all.Open(ctx, at.Step, checkpoint.Name(at))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the run resumes from the checkpoint of step %d: %w", at.Step, err)
+	}
+	return k.resume, nil
+}
+
+// readProgress returns a callback that shows how much of a checkpoint has come from other peers.
+func (k *checkpoints) readProgress() func(bytes int) {
+	told, total := time.Now(), int64(0)
+	return func(bytes int) {
+		if node := k.s.chunks.node.Load(); node != nil {
+			node.Untimed()
+		}
+		if total += int64(bytes); time.Since(told) >= transferEvery {
+			told = time.Now()
+			k.s.notice("reading the checkpoint from other peers: %s so far", report.Bytes(total))
+		}
+	}
+}
+
+// followRollback notes the checkpoint that the run has rolled back to, if any. A peer that starts from that checkpoint
 // sets newer ones aside, because the run will save those steps again.
 func (k *checkpoints) followRollback(e swarm.Entry) error {
-	s := k.s
 	if e.Restored == 0 {
 		return nil
 	}
@@ -78,27 +198,11 @@ func (k *checkpoints) followRollback(e swarm.Entry) error {
 	}
 	if k.resume != nil {
 		k.resume.Close()
-		k.resume = nil
 	}
-	s.task.Resume = point
-	if s.cfg.Checkpoint == "" {
-		k.missing = errNoFolder
-		return nil
-	}
-	entries, err := checkpoint.List(s.cfg.Checkpoint)
-	if err != nil {
-		return setting.Invalid("checkpoint", err)
-	}
-	k.find(entries, point)
-	for _, newer := range entries {
-		if e.Payload == nil && newer.Err == nil && newer.Step > point.Position.Step {
-			// ErrNotExist means that another peer on this machine has already moved it.
-			if err := checkpoint.SetAside(newer); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return setting.Invalid("checkpoint", err)
-			}
-		}
-	}
-	return nil
+	k.resume, k.s.task.Resume = nil, point
+	return k.setAside(func(newer checkpoint.Entry) bool {
+		return e.Payload == nil && newer.Err == nil && newer.Step > point.Position.Step
+	})
 }
 
 // firstStep returns the step at which this run starts or resumes.

@@ -8,20 +8,36 @@ import (
 	"shoal/internal/checkpoint"
 )
 
-func (s *session) newSaver() *saver {
-	return &saver{session: s, Saver: checkpoint.Saver{Dir: s.cfg.Checkpoint, Run: s.task.CheckpointRun(s.runID),
-		Keep: max(1, s.task.Run.Checkpoint.Keep), Wrote: s.onSaveProgress, Notice: func(text string) {
+// newSaver returns a saver, and starts the clock. asked reports whether the run file asks for a step's checkpoint.
+func (k *checkpoints) newSaver(asked func(step int) bool) *saver {
+	s := k.s
+	k.clock.start(s.task.SaveEvery, s.say)
+	w := &saver{session: s, Saver: checkpoint.Saver{Run: s.task.CheckpointRun(s.runID), Layout: s.task.Layout(),
+		Unasked: func(step int) bool { return !asked(step) && s.stop.pause.Err() == nil },
+		Wrote:   s.stop.onSaveProgress, Notice: func(text string) {
 			s.cfg.Log.Warn(text)
-			if s.pause.Err() == nil { // during a pause, the PausedError reports it
-				s.notice("%s", text)
+			if !s.stop.begun() { // or else the PausedError reports it
+				s.say(text)
 			}
 		}}}
+	w.follow()
+	return w
 }
 
-// saver is an fsdp.Saver that also tells the other members which checkpoint this peer could restore.
+// saver is an fsdp.Saver that finds a folder when it needs one, and tells the other members which checkpoint this peer
+// could restore.
 type saver struct {
 	checkpoint.Saver
 	session *session
+}
+
+// follow makes k save to the session's current folder.
+func (k *saver) follow() {
+	own := &k.session.checkpoints
+	k.Dir, k.Frugal, k.Keep = own.folder(), own.private, max(1, k.session.task.Run.Checkpoint.Keep)
+	if own.private {
+		k.Keep = 1
+	}
 }
 
 // Save implements fsdp.Saver.
@@ -35,63 +51,72 @@ func (k *saver) Save(p *fsdp.Part) (files []fsdp.SavedFile, err error) {
 
 var errNoCheckpoints = errors.New("it has no folder for checkpoints")
 
-// inFolder calls save with k.Dir set. During a pause, it tries the folders given to Live.Pause, if there are any.
+// inFolder calls save with k.Dir set. A peer that is stopping tries one folder after another.
 func (k *saver) inFolder(step int, save func() error) (err error) {
-	dirs := k.session.pauseDirs.Load()
-	if find := k.session.desertedDirs.Load(); dirs == nil && k.Dir == "" && find != nil {
-		dirs = new((*find)()) // another member's pause has arrived before this peer asked for one
-	}
-	if dirs == nil || len(*dirs) == 0 {
-		if k.Dir == "" {
-			return errNoCheckpoints
-		}
-		return save()
-	}
-	for _, dir := range *dirs {
-		failed := k.moveTo(dir)
+	s := k.session
+	try := func(dir string, spare bool) bool {
+		failed := s.checkpoints.moveTo(dir, spare)
 		if failed == nil {
-			if failed = save(); failed == nil {
-				return nil
+			k.follow()
+			if failed = save(); failed != nil && s.stop.begun() {
+				k.Forget(step)
 			}
-			k.Forget(step)
 		}
 		err = cmp.Or(err, failed)
+		return failed == nil
 	}
-	return err
-}
-
-// moveTo claims dir, if earlier checkpoints went elsewhere.
-func (k *saver) moveTo(dir string) error {
-	if dir == k.Dir {
-		return nil
+	dirs := s.stop.dirs.Load()
+	if find := s.stop.deserted.Load(); dirs == nil && k.Dir == "" && find != nil && s.stop.agreed.Load() {
+		dirs = new((*find)()) // the log has announced the pause before this peer heard of it
 	}
-	folder := &k.session.checkpoints
-	folder.lock.Close()
-	folder.lock = nil
-	if err := folder.claim(dir); err != nil {
+	if dirs != nil && len(*dirs) > 0 {
+		for _, dir := range *dirs {
+			if try(dir, false) {
+				return nil
+			}
+		}
 		return err
 	}
-	k.Dir, k.session.cfg.Checkpoint = dir, dir
-	return nil
+	if k.Dir != "" && try(k.Dir, false) {
+		return nil
+	}
+	for s.cfg.SpareCheckpoint != nil && (k.Dir == "" || s.stop.begun()) {
+		dir, none := s.cfg.SpareCheckpoint(s.checkpoints.firstID(), err)
+		if none != nil {
+			return cmp.Or(err, none)
+		}
+		if try(dir, true) {
+			if !s.stop.begun() && !s.checkpoints.private {
+				s.notice("checkpoints go to %s", dir)
+			}
+			return nil
+		}
+	}
+	return cmp.Or(err, errNoCheckpoints)
 }
 
 // Finish implements fsdp.Saver.
-func (k *saver) Finish(s *fsdp.Saved) {
+func (k *saver) Finish(saved *fsdp.Saved) {
+	s, complete := k.session, saved.Failed == ""
+	if complete {
+		s.copies.record(saved.Position)
+	}
 	if k.Dir == "" {
 		return
 	}
-	k.Saver.Finish(s)
-	k.session.checkpoints.tellReadable()
+	k.Saver.Finish(saved)
+	if s.copies.tellReadable(s.node); complete {
+		s.copies.fetch(k.Saver, saved)
+	}
 }
 
-// tellReadable finds this run's newest complete checkpoint in Config.Checkpoint, and announces it to the other members.
-func (k *checkpoints) tellReadable() {
-	s := k.s
-	if s.cfg.Checkpoint == "" {
+// removeUnasked removes the checkpoints that nobody asked for. Call it once the trained model is safe.
+func (k *checkpoints) removeUnasked() {
+	if kind != "daemon" || k.folder() == "" {
 		return
 	}
-	point := s.task.Resume
-	s.node.SetSaved(checkpoint.Newest(s.cfg.Checkpoint, func(e checkpoint.Entry) bool {
-		return e.Manifest.ID == s.runID || point != nil && e.Hash == point.Manifest
-	}))
+	k.s.copies.end()
+	if err := checkpoint.RemoveUnasked(k.folder()); err != nil {
+		k.s.notice("an old checkpoint was not removed: %v", err)
+	}
 }

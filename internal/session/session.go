@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"shoal/internal/device"
 	"shoal/internal/modeldir"
@@ -33,17 +32,11 @@ type session struct {
 	undo        func() // removes the folders created for Config.Out if they are empty; may be nil
 	chunks      chunkService
 	checkpoints checkpoints
+	copies      copies
 	history     history
 	live        *Live
 	noticing    sync.Mutex // held during Config.OnNotice
-
-	pause       context.Context // cancelled to request a pause
-	pauseNow    func()
-	pauseDirs   atomic.Pointer[[]string] // folders to try, in order, for the pause's checkpoint
-	tellPausing func()                   // reports the Pausing phase to Config.Progress
-	toldPausing time.Time
-
-	desertedDirs atomic.Pointer[func() []string] // calls Config.OnDeserted once; set when this peer starts to leave
+	stop        stop
 
 	// The current membership. A peer that was removed by mistake rejoins as a new member.
 	node *swarm.Node
@@ -57,9 +50,9 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 		defer sysinfo.SpareProcs(1)()
 	}
 	s := &session{cfg: cfg}
-	s.checkpoints.s = s
-	s.pause, s.pauseNow = context.WithCancel(context.Background())
-	defer s.pauseNow()
+	s.checkpoints.s, s.copies.s, s.stop.s = s, s, s
+	s.stop.pause, s.stop.pauseNow = context.WithCancel(context.Background())
+	defer s.stop.pauseNow()
 	defer func() {
 		var paused *PausedError
 		if s.undo != nil && (rep == nil || errors.As(err, &paused)) {
@@ -125,6 +118,8 @@ func (s *session) fillDefaults() {
 
 // close releases whatever the session has opened so far.
 func (s *session) close() {
+	s.copies.end()
+	s.copies.server.Close()
 	if s.chunks.server != nil {
 		s.chunks.server.Close()
 	}

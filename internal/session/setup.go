@@ -27,7 +27,11 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 		if start, err = s.fetchTask(ctx); err != nil {
 			return start, err
 		}
-		return start, s.setUp(ctx)
+		if err := s.setUp(ctx); err != nil {
+			return start, err
+		}
+		s.copies.serve()
+		return start, s.checkpoints.arrive(ctx)
 	}
 	if err := s.setUp(ctx); err != nil {
 		return start, setting.Wrap(ctx, err)
@@ -59,7 +63,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
 		return err
 	}
-	s.task.Kept = cfg.Out != "" || cfg.SpareOut != nil
+	s.task.Kept, s.task.SaveEvery = cfg.Out != "" || cfg.SpareOut != nil, cfg.SaveEvery
 	s.runID = cmp.Or(s.link.Run, s.task.NewRunID()) // a cluster has chosen one already
 	return nil
 }
@@ -102,9 +106,6 @@ func (s *session) setUp(ctx context.Context) error {
 	if err := s.checkpoints.open(ctx); err != nil {
 		return err
 	}
-	if err := s.job.checkSameJob(); err != nil {
-		return err
-	}
 	if err := s.checkOut(); err != nil {
 		return err
 	}
@@ -135,6 +136,7 @@ func (s *session) offerTask(ctx context.Context) (start entry, err error) {
 	if err := s.meet(ctx); err != nil {
 		return start, err
 	}
+	s.copies.serve()
 	start.Run, err = s.task.Describe(s.task.Resume)
 	return start, err
 }

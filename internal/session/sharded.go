@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"shoal/fsdp"
+	"shoal/internal/checkpoint"
 	"shoal/internal/dataserve"
 	"shoal/internal/setting"
 	"shoal/internal/task"
@@ -16,8 +17,9 @@ import (
 
 // sharded is the mode in which all members take each step together, each with an fsdp.Engine.
 type sharded struct {
-	s    *session
-	comm *comm // the current engine's view of the log
+	s     *session
+	comm  *comm  // the current engine's view of the log
+	saver *saver // nil in a browser
 }
 
 func (m *sharded) check() error {
@@ -48,12 +50,13 @@ func (m *sharded) prepareEntry(_ context.Context, start entry, log *swarm.Config
 		}
 	}
 	if start.Run != nil && t.Resume != nil { // what the run rolls back to if shards are lost
-		log.Saved = &swarm.Saved{Name: t.Resume.Manifest, Step: t.Resume.Position.Step, Run: start.Run}
+		log.Saved = &swarm.Saved{Name: checkpoint.Name(t.Resume.Position), Step: t.Resume.Position.Step, Run: start.Run}
 	}
 	return nil
 }
 
 func (m *sharded) train(ctx context.Context, first swarm.Entry) (*report.Report, error) {
+	defer func() { m.saver = nil }() // or the engine's memory would outlast the membership
 	res, err := m.trainFrom(ctx, first)
 	for errors.Is(err, fsdp.ErrRestored) || errors.Is(err, fsdp.ErrBehind) {
 		if first, err = m.prepareRestart(ctx); err == nil {
@@ -61,13 +64,25 @@ func (m *sharded) train(ctx context.Context, first swarm.Entry) (*report.Report,
 		}
 	}
 	if err != nil {
-		return nil, m.s.cause(ctx, task.ExplainMemory(asLogError(err)))
+		err = m.s.cause(ctx, task.ExplainMemory(asLogError(err)))
+		if kind == "daemon" && m.saver != nil && m.saver.Holder != nil {
+			err = m.saver.saveOnTheWayOut(err, m.ownState())
+		}
+		return nil, err
 	}
 	if res.Paused {
 		return m.paused(res)
 	}
 	rep := m.report(res)
 	return rep, m.s.finish(rep)
+}
+
+// ownState returns what the engine holds.
+func (m *sharded) ownState() ownState {
+	engine := m.saver.Holder
+	own := ownState{step: engine.Step(), save: func() (bool, error) { return m.saver.SaveHeld(engine) }}
+	own.some, own.all = engine.Holds()
+	return own
 }
 
 // asLogError replaces the engine's word for being out of the run by the log's, which all modes share.
@@ -89,7 +104,13 @@ func (m *sharded) trainFrom(ctx context.Context, first swarm.Entry) (res *fsdp.R
 	if err != nil {
 		return nil, err
 	}
-	err = m.s.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
+	if kind == "daemon" {
+		m.saver.Holder = engine
+	}
+	err = m.s.stop.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
+		if m.s.cfg.SpareCheckpoint != nil {
+			defer m.comm.outlast(ctx, lateDecision)()
+		}
 		res, err = engine.Run(ctx)
 		return err == nil && res.Paused, asLogError(err)
 	})
@@ -100,6 +121,7 @@ func (m *sharded) trainFrom(ctx context.Context, first swarm.Entry) (res *fsdp.R
 // entry to continue from. A peer that can't read the checkpoint waits until the others admit it again.
 func (m *sharded) prepareRestart(ctx context.Context) (first swarm.Entry, err error) {
 	s := m.s
+	m.saver = nil // the engine's state is obsolete
 	if err := s.openDevice(); err != nil {
 		return first, err
 	}

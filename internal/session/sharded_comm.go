@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,6 +18,8 @@ type comm struct {
 
 	enter func(v *swarm.View, payload []byte) // called with each new view before the engine sees it
 	begun func(ctx context.Context)           // called with each attempt, which ends with ctx
+
+	waits context.Context // if set, Next uses it instead of its own context; see outlast
 
 	restored uint64      // log index of the last Restore
 	last     swarm.Entry // the last entry that Next read
@@ -52,7 +55,7 @@ func (c *comm) InFlight() []time.Duration { return c.node.InFlight() }
 func (c *comm) Ready(payload []byte) error { return c.node.Ready(payload) }
 
 func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
-	e, err := c.next(c.node, ctx)
+	e, err := c.next(c.node, cmp.Or(c.waits, ctx))
 	if errors.Is(err, swarm.ErrLeft) {
 		err = fsdp.ErrLeft
 	}
@@ -66,6 +69,13 @@ func (c *comm) Next(ctx context.Context) (fsdp.Entry, error) {
 		c.enter(e.View, e.Payload)
 	}
 	return engineEntry(e), nil
+}
+
+// outlast lets Next wait for a while longer once ctx has ended. The caller must call end.
+func (c *comm) outlast(ctx context.Context, by time.Duration) (end func() bool) {
+	waits, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	c.waits = waits
+	return context.AfterFunc(ctx, func() { time.AfterFunc(by, func() { cancel(context.Cause(ctx)) }) })
 }
 
 var giveKinds = map[fsdp.Kind]swarm.Kind{

@@ -6,7 +6,6 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/pretrained"
-	"shoal/internal/setting"
 	"shoal/report"
 	"shoal/swarm"
 )
@@ -30,7 +29,7 @@ func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	}
 	cfg.Backups = s.task.Backups()
 	cfg.Trace, cfg.Stats = s.cfg.Trace, m.reportRow
-	if err := m.configureSaving(&cfg, first.Payload != nil); err != nil {
+	if err := m.configureSaving(ctx, &cfg, first.Payload != nil); err != nil {
 		return nil, err
 	}
 	if err := m.loadHistory(ctx, &cfg, first); err != nil {
@@ -69,21 +68,24 @@ func (m *sharded) loadHistory(ctx context.Context, cfg *fsdp.Config, first swarm
 
 // configureSaving adds the settings for saving and resuming to the engine's configuration. A late joiner reads no
 // checkpoint: it gets its shards from the other members.
-func (m *sharded) configureSaving(cfg *fsdp.Config, late bool) (err error) {
+func (m *sharded) configureSaving(ctx context.Context, cfg *fsdp.Config, late bool) (err error) {
 	s := m.s
-	cfg.SaveEvery, cfg.Pause = s.task.Run.Checkpoint.Every, s.pause
-	if kind == "daemon" {
-		cfg.Saver = s.newSaver()
+	every := s.task.Run.Checkpoint.Every
+	cfg.SaveEvery, cfg.Pause, cfg.PauseAtOnce = every, s.stop.pause, true
+	if kind != "daemon" { // the log keeps a browser out of the views that begin with a checkpoint
+		return nil
 	}
-	s.checkpoints.tellReadable()
-	c := s.checkpoints.resume
-	switch {
-	case late:
+	m.saver = s.checkpoints.newSaver(func(step int) bool { return every > 0 && step%every == 0 })
+	cfg.Saver, cfg.KeepState = m.saver, true
+	if s.task.Resume != nil {
+		s.copies.record(s.task.Resume.Position)
+	}
+	if s.copies.tellReadable(s.node); late || s.task.Resume == nil {
 		return nil
-	case s.checkpoints.missing != nil: // not expected: the log keeps such a peer out of the first view
-		return setting.Invalid("checkpoint", s.checkpoints.missing)
-	case c == nil:
-		return nil
+	}
+	c, err := s.checkpoints.resumed(ctx)
+	if err != nil {
+		return err
 	}
 	cfg.Resume, err = c.Resume()
 	return err
@@ -94,7 +96,7 @@ func (m *sharded) configureSaving(cfg *fsdp.Config, late bool) (err error) {
 // step waits until all members have their weights. Adapters don't start from the parent; see loadBase.
 func (m *sharded) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
 	s := m.s
-	if s.task.Seeded() || cfg.Resume != nil {
+	if s.task.Seeded() && cfg.Resume == nil {
 		return fsdp.NewEngine(cfg)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -140,9 +142,7 @@ func (m *sharded) downloadProgress() func(done, total int64) {
 
 // at is called by the engine at each fsdp.Point of a step. It announces the start of an evaluation.
 func (p *progress) at(point fsdp.Point) {
-	if p.evaluating {
-		p.s.onSaveProgress() // a pause waits for the evaluation, which may take many times as long as a step
-	} else if point.Phase == fsdp.PhaseEvaluate && p.s.task.Eval != nil {
+	if !p.evaluating && point.Phase == fsdp.PhaseEvaluate && p.s.task.Eval != nil {
 		p.evaluating = true
 		p.tell(Evaluating)
 	}
@@ -154,10 +154,17 @@ func (p *progress) at(point fsdp.Point) {
 // decided is called by the engine with the outcome of an attempt.
 func (m *sharded) decided(p *progress, o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
 	s := m.s
+	if o.Save {
+		s.checkpoints.clock.called()
+	}
+	if o.Saved != nil && !s.stop.begun() {
+		s.checkpoints.clock.took(o.Saved.Took)
+	}
+	s.stop.agreed.Store(o.MemberRows != nil)
 	switch {
 	case o.Evaluated():
 		p.evaluated(o.Evaluation)
-	case o.Kind == fsdp.EntryRetry:
+	case o.Kind == fsdp.EntryRetry && o.MemberRows == nil:
 		s.live.retried()
 	case o.Kind == fsdp.EntryCommit:
 		if o.Skipped {

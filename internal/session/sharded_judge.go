@@ -17,7 +17,7 @@ func (m *sharded) judge() func(swarm.Attempt) swarm.Decision {
 	saved := t.CheckpointRun(m.s.runID)
 	d.Manifest = func(parts *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, parts) }
 	return func(a swarm.Attempt) swarm.Decision {
-		to, err := decide(t, d, a)
+		to, err := decide(t, d, a, m.s.checkpoints.clock.due())
 		var blame *fsdp.Blame
 		switch {
 		case errors.Is(err, fsdp.ErrNotReady):
@@ -31,20 +31,21 @@ func (m *sharded) judge() func(swarm.Attempt) swarm.Decision {
 	}
 }
 
-func decide(t *task.Task, d *fsdp.Decider, a swarm.Attempt) (to swarm.Decision, err error) {
+func decide(t *task.Task, d *fsdp.Decider, a swarm.Attempt, save bool) (to swarm.Decision, err error) {
 	if a.Prev == nil {
 		if d.Start, err = startOf(a.Run); err != nil {
 			return to, err
 		}
 	}
 	at := a.View.Place
-	tried := fsdp.Attempt{Prev: a.Prev, Work: a.Work, Readies: a.Readies, Owner: at.Owner, Backups: at.Backups}
+	tried := fsdp.Attempt{Prev: a.Prev, Work: a.Work, Readies: a.Readies, Owner: at.Owner, Backups: at.Backups,
+		Save: save}
 	for r, p := range a.View.Members {
 		tried.Members = append(tried.Members, fsdp.Member{ID: p.ID, Slow: a.Slow[r], Rate: p.Offer.Rate,
 			Lag: time.Duration(a.Lag[r]) * swarm.Tick})
 	}
 	v, err := d.Judge(tried)
-	if err == nil && t.Run.Checkpoint.Every > 0 {
+	if err == nil && (t.Run.Checkpoint.Every > 0 || t.SaveEvery > 0) {
 		to.Saved, err = completedCheckpoint(t, v.Payload)
 	}
 	to.Kind, to.Payload, to.Work, to.Slow = decisions[v.Kind], v.Payload, v.Work, v.Slow
@@ -69,11 +70,7 @@ func completedCheckpoint(t *task.Task, payload []byte) (*swarm.Saved, error) {
 	if err != nil || o.Saved == nil || o.Saved.Failed != "" {
 		return nil, err
 	}
-	return logRecord(t, &task.ResumePoint{Manifest: o.Saved.Manifest, Position: o.Saved.Position})
-}
-
-// logRecord returns the log's record of a checkpoint.
-func logRecord(t *task.Task, p *task.ResumePoint) (*swarm.Saved, error) {
-	run, err := t.Describe(p)
-	return &swarm.Saved{Name: p.Manifest, Step: p.Position.Step, Run: run}, err
+	at := o.Saved.Position
+	run, err := t.Describe(&task.ResumePoint{Position: at})
+	return &swarm.Saved{Name: checkpoint.Name(at), Step: at.Step, Run: run}, err
 }

@@ -55,17 +55,22 @@ func (m *sharded) paused(res *fsdp.Result) (*report.Report, error) {
 		return nil, e
 	}
 	e.Step = saved.Position.Step
-	entries, err := checkpoint.List(s.cfg.Checkpoint)
+	s.copies.finishForPause()
+	entries := s.checkpoints.entries()
+	i := slices.IndexFunc(entries, func(c checkpoint.Entry) bool { return c.Is(saved.Position) })
 	switch {
+	case i >= 0:
+		e.Dir, e.Part = s.checkpoints.folder(), !entries[i].Whole()
 	case saved.Failed != "":
 		e.Err = errors.New(saved.Failed)
-	case s.cfg.Checkpoint == "": // others have it
-	case err != nil:
-		e.Err = err
-	case !slices.ContainsFunc(entries, func(c checkpoint.Entry) bool { return c.Hash == saved.Manifest }):
+	case s.checkpoints.folder() != "":
 		e.Err = errors.New("its manifest was not written")
-	default:
-		e.Dir = s.cfg.Checkpoint
+	}
+	if e.Err != nil && kind == "daemon" { // the backups may make up for the member that has failed
+		own := *e
+		if m.saver.saveOwn(&own, m.ownState()); own.Err == nil {
+			e = &own
+		}
 	}
 	return m.report(res), e
 }

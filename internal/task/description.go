@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/data"
@@ -20,6 +21,9 @@ type description struct {
 	Resume  *ResumePoint   `json:"resume,omitempty"`
 	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
 	FirstID string         `json:"first_run_id,omitempty"`
+
+	SaveEvery time.Duration `json:"save_every,omitempty"`
+	Gathering bool          `json:"gathering,omitempty"`
 
 	Parent *sharedParent `json:"parent,omitempty"`
 }
@@ -39,7 +43,7 @@ func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
 		parent = &sharedParent{*t.Origin, t.ParentChunks.Manifest().Identity}
 	}
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
-		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID})
+		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID, SaveEvery: t.SaveEvery, Gathering: t.Gathering})
 }
 
 // ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
@@ -72,7 +76,8 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 		return nil, errors.New("this program builds a different model or data set than the peer that started the run: " +
 			"use the same program and version")
 	}
-	t.Resume, t.Kept, t.FirstID = d.Resume, d.Kept, d.FirstID
+	t.Resume, t.Kept, t.FirstID, t.SaveEvery = d.Resume, d.Kept, d.FirstID, d.SaveEvery
+	t.Gathering = d.Gathering
 	return t, nil
 }
 
@@ -89,7 +94,6 @@ func NameOf(b []byte) string {
 
 // ResumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.
 type ResumePoint struct {
-	Manifest string        `json:"manifest"` // hash
 	Position fsdp.Position `json:"position"`
 }
 

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/base"
@@ -37,6 +38,8 @@ type Task struct {
 	Resume      *ResumePoint           // nil if the run starts from scratch
 	FirstID     string                 // if the run was started before: its id at the first start
 	Kept        bool                   // the peer that started the run wants the model to be kept
+	SaveEvery   time.Duration          // the time between checkpoints that it wants; 0 for none by the clock
+	Gathering   bool                   // Resume will be chosen when all peers are there
 
 	// The model that the run starts from. All are zero without one, except as set by Inputs.Parent.
 	Origin        *data.Parent // identifies it

@@ -154,7 +154,6 @@ type peer struct {
 	waits    waits  // from its heartbeats
 	untimed  uint64 // from its heartbeats; see SetUntimed
 	leaving  string // why it is leaving, or ""
-	stays    bool   // from its heartbeats; see Core.Stays
 	saved    string // from its heartbeats: the newest checkpoint that it can read
 	fence    uint64 // the attempt that its latest Ready belongs to
 	ready    []byte
@@ -284,9 +283,12 @@ func (c *Core) stepBeat(p *peer, m *Message) {
 	if m.Untimed != p.untimed {
 		p.untimed, c.pace.untimed = m.Untimed, c.tick
 	}
-	if p.stays = m.Stays; m.Reason != "" || m.Stays {
+	if m.Reason != "" || m.Stays {
 		p.leaving = m.Reason
 		c.stayIfLast()
+	}
+	if m.Stays {
+		c.stay()
 	}
 	if m.Have && m.From == c.Leader() && m.Fence == c.own.fence {
 		c.own.known = true

@@ -19,25 +19,42 @@ func (c *Core) Leave(reason string) {
 // LeaveOrStay is like Leave, unless all the other daemons turn out to be leaving too. Nobody could take over then, so
 // this member stays after all, and the caller can save the run (docs/protocol.md, rule 36).
 func (c *Core) LeaveOrStay(reason string) {
-	c.mayStay = true
-	c.Leave(reason)
+	if c.mayStay = true; !c.stays {
+		c.Leave(reason)
+	}
 }
 
-// Stays reports whether this member has called LeaveOrStay, and stays.
+// Stay tells all members that the run is about to pause. They pass that on, and none of them leaves after LeaveOrStay.
+func (c *Core) Stay() {
+	defer c.catchPanic()
+	c.stay()
+	c.settle()
+}
+
+func (c *Core) stay() {
+	if c.stays || c.over {
+		return
+	}
+	if c.stays = true; c.mayStay {
+		c.leaving = ""
+	}
+	c.beat()
+}
+
+// Stays reports whether the run is about to pause: a member has called Stay, or stays after LeaveOrStay.
 func (c *Core) Stays() bool { return c.stays }
 
-// stayIfLast takes back this member's leaving if every other daemon is leaving, or stays for the same reason.
+// stayIfLast takes back this member's leaving if every other daemon is leaving or dead.
 func (c *Core) stayIfLast() {
 	if !c.mayStay || c.leaving == "" || c.over || c.st.rank(c.cfg.ID) < 0 {
 		return
 	}
 	for _, m := range c.st.Members {
-		if p := c.peers[m.ID]; p != nil && m.Offer.Kind == "daemon" && p.leaving == "" && !p.stays {
+		if p := c.peers[m.ID]; p != nil && m.Offer.Kind == "daemon" && p.leaving == "" && !p.dead {
 			return
 		}
 	}
-	c.leaving, c.stays = "", true
-	c.beat()
+	c.stay()
 }
 
 // leaveIfAlone lets a leaving member go at once if nobody stays to take over.

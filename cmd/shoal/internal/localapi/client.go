@@ -65,6 +65,11 @@ func (p *Process) Recover(ctx context.Context) (status.Status, error) {
 	return p.ask(ctx, http.MethodPost, recoverPath)
 }
 
+// Pause tells the process to pause its run. It doesn't wait for that.
+func (p *Process) Pause(ctx context.Context) (status.Status, error) {
+	return p.ask(ctx, http.MethodPost, pausePath)
+}
+
 // Readmit tells the process to lift the ban on a peer.
 func (p *Process) Readmit(ctx context.Context, peer string) error {
 	_, err := p.ask(ctx, http.MethodPost, readmitPath+url.PathEscape(peer))

@@ -24,6 +24,8 @@ type Source interface {
 	Status() status.Status
 	Recover(ctx context.Context) error
 	Readmit(ctx context.Context, peer string) error
+	CanPause() error
+	Pause(dirs ...string)
 }
 
 // Dir returns the folder that holds one file per process. The folder may not exist.

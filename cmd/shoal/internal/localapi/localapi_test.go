@@ -322,3 +322,6 @@ func TestPick(t *testing.T) {
 		t.Errorf("Pick() with no processes: error = %v; want ErrNone", err)
 	}
 }
+
+func (f *fake) CanPause() error { return errors.New("only computes") }
+func (f *fake) Pause(...string) { panic("paused although it can't") }

@@ -16,6 +16,7 @@ import (
 const (
 	statusPath  = "/status"
 	recoverPath = "/recover"
+	pausePath   = "/pause"
 	readmitPath = "/readmit/" // followed by the peer id
 
 	headerTime = 5 * time.Second // for a client to send its request
@@ -134,6 +135,13 @@ func (s *Server) handler() http.Handler {
 	mux.HandleFunc("POST "+recoverPath, func(w http.ResponseWriter, _ *http.Request) {
 		// Don't use the request's context: a recovery must finish even if the client disconnects.
 		done(w, s.source.Recover(s.ctx))
+	})
+	mux.HandleFunc("POST "+pausePath, func(w http.ResponseWriter, _ *http.Request) {
+		err := s.source.CanPause()
+		if err == nil {
+			s.source.Pause()
+		}
+		done(w, err)
 	})
 	mux.HandleFunc("POST "+readmitPath+"{peer}", func(w http.ResponseWriter, r *http.Request) {
 		done(w, s.source.Readmit(s.ctx, r.PathValue("peer")))

@@ -1,0 +1,253 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"shoal"
+	"shoal/internal/durable"
+	"shoal/internal/text"
+	"shoal/runfile"
+)
+
+// keepPrivate is how long the checkpoint of an unfinished run stays in the cache of a peer that had joined it.
+const keepPrivate = 30 * 24 * time.Hour
+
+// spareCheckpoints finds a folder for checkpoints when the user has named none. See shoal.Config.SpareCheckpoint. The
+// peer that starts a run gets a folder named after it, and the others save in their caches.
+type spareCheckpoints struct {
+	obs     *observers
+	private bool
+	cache   string // Config.Cache
+
+	mu   sync.Mutex
+	left []string // places not yet tried
+	made []string
+}
+
+// newSpareCheckpoints sets cfg.SpareCheckpoint. The caller must call tidy when the run has ended.
+func newSpareCheckpoints(cfg *shoal.Config, obs *observers) *spareCheckpoints {
+	s := &spareCheckpoints{obs: obs, private: cfg.RunFile == nil || cfg.Cluster != nil && !cfg.Cluster.First,
+		cache: cfg.Cache}
+	cfg.SpareCheckpoint = s.next
+	return s
+}
+
+func (s *spareCheckpoints) next(run string, why error) (dir string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch l := s.obs.live.Load(); {
+	case s.private && why == nil:
+		dir, err = s.inCache(run)
+	case s.private || l == nil:
+		err = errNoOtherFolder
+	default:
+		if why == nil {
+			s.left = fallbackDirs()
+		}
+		for err = errNoOtherFolder; err != nil && len(s.left) > 0; s.left = s.left[1:] {
+			dir, err = newCheckpointFolder(s.left[0], l.Status().Name, l.CheckPause)
+		}
+	}
+	if err == nil {
+		s.made = append(s.made, dir)
+	}
+	return dir, err
+}
+
+var errNoOtherFolder = errors.New("there is no other folder for it")
+
+// inCache returns a run's folder in the cache, and removes those of runs that were given up.
+func (s *spareCheckpoints) inCache(run string) (string, error) {
+	root := s.cache
+	switch root {
+	case "none":
+		return "", errors.New("this peer has no cache, and no --checkpoint folder")
+	case "":
+		user, err := os.UserCacheDir()
+		if err != nil {
+			return "", err
+		}
+		root = filepath.Join(user, "shoal")
+	}
+	root = filepath.Join(root, "checkpoints")
+	if err := os.MkdirAll(root, 0o700); err != nil {
+		return "", err
+	}
+	own := "run-" + folderName(run) // the id comes from another peer
+	runs, _ := os.ReadDir(root)
+	for _, e := range runs {
+		info, err := e.Info()
+		if err == nil && strings.HasPrefix(e.Name(), "run-") && e.Name() != own && time.Since(info.ModTime()) > keepPrivate {
+			os.RemoveAll(filepath.Join(root, e.Name()))
+		}
+	}
+	return filepath.Join(root, own), nil
+}
+
+// current returns the folder that was handed out last, or "".
+func (s *spareCheckpoints) current() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.made) == 0 {
+		return ""
+	}
+	return s.made[len(s.made)-1]
+}
+
+// visible is like current, but never returns a folder in the cache.
+func (s *spareCheckpoints) visible() string {
+	if s.private {
+		return ""
+	}
+	return s.current()
+}
+
+// tidy removes the folders that have no checkpoints, and those in the cache if the run has finished.
+func (s *spareCheckpoints) tidy(finished bool) {
+	for _, dir := range s.made {
+		if !s.private {
+			removeIfUnused(dir)
+		} else if finished { // until then, another peer on this machine may be using it
+			os.RemoveAll(dir)
+			os.Remove(filepath.Dir(dir))
+		}
+	}
+}
+
+// newCheckpointFolder creates a folder in place that is named after the run, if fits accepts it.
+func newCheckpointFolder(place, run string, fits func(dir string) error) (string, error) {
+	dir, err := durable.NewFolder(filepath.Join(place, folderName(run)+"-checkpoint"))
+	if err != nil {
+		return "", err
+	}
+	if err := fits(dir); err != nil {
+		os.Remove(dir)
+		return "", err
+	}
+	return dir, nil
+}
+
+func removeIfUnused(dir string) {
+	if list, err := shoal.Checkpoints(dir); err == nil && len(list) == 0 {
+		os.RemoveAll(dir)
+	}
+}
+
+// stoppedRun finds the newest checkpoint of run in given, or else in the folders that a stopped run gets by default.
+func stoppedRun(run *shoal.RunFile, given string) (dir string, step int) {
+	dirs := []string{given}
+	if given == "" {
+		dirs = nil
+		defaultName := regexp.MustCompile(`^` + regexp.QuoteMeta(folderName(run.Name)) + `-checkpoint(-[0-9]+)?$`)
+		for _, place := range fallbackDirs() {
+			entries, _ := os.ReadDir(cmp.Or(place, "."))
+			for _, e := range entries {
+				if defaultName.MatchString(e.Name()) {
+					dirs = append(dirs, filepath.Join(place, e.Name()))
+				}
+			}
+		}
+	}
+	for _, there := range dirs {
+		if c := newest(there); c != nil && c.Step > step {
+			if saved, err := runfile.Parse([]byte(c.RunFile)); err == nil && slices.Equal(saved.Result(), run.Result()) {
+				dir, step = there, c.Step
+			}
+		}
+	}
+	return dir, step
+}
+
+// pauseFolders holds the candidate folders for the checkpoint of a stopped run.
+type pauseFolders struct {
+	list []string // in order of preference
+	new  []string // the folders in list that find created
+	err  error    // the first reason why a folder was rejected
+}
+
+// find collects folders with enough space: the --checkpoint folder, if given, then a new one in each of the
+// fallbackDirs.
+func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
+	if given != "" {
+		if p.err = fits(given); p.err == nil {
+			p.list = append(p.list, given)
+		}
+	}
+	for _, place := range fallbackDirs() {
+		dir, err := newCheckpointFolder(place, run, fits)
+		if err != nil {
+			p.err = cmp.Or(p.err, err)
+			continue
+		}
+		p.list, p.new = append(p.list, dir), append(p.new, dir)
+	}
+}
+
+// none returns the notice for the case that no folder was found.
+func (p *pauseFolders) none() string {
+	return fmt.Sprintf("nothing can be saved now, so training continues: %v. Press Ctrl-C again to quit without saving",
+		p.err)
+}
+
+// tidy removes the new folders that got no checkpoint.
+func (p *pauseFolders) tidy() {
+	for _, dir := range p.new {
+		removeIfUnused(dir)
+	}
+}
+
+// newest returns the newest usable checkpoint in dir, or nil.
+func newest(dir string) *shoal.Checkpoint {
+	list, _ := shoal.Checkpoints(dir)
+	list = slices.DeleteFunc(list, func(c shoal.Checkpoint) bool { return c.Err != nil })
+	if len(list) == 0 {
+		return nil
+	}
+	return &list[len(list)-1]
+}
+
+// checkResume catches a mistyped --checkpoint folder. It fails if dir is missing but the run's checkpoints are in a
+// folder with a similar name, or in one with the same name next to the run file. Otherwise a missing folder is fine,
+// because a script may pass --resume even on its first start.
+func checkResume(dir, file string, run *shoal.RunFile) error {
+	if _, err := os.Stat(dir); dir == "" || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	dir = absolute(dir)
+	name, parent := filepath.Base(dir), filepath.Dir(dir)
+	likely := []string{filepath.Join(filepath.Dir(absolute(file)), name)}
+	entries, _ := os.ReadDir(parent)
+	for _, e := range entries {
+		// Names that differ only in their digits belong to other runs.
+		if e.IsDir() && text.Near(name, []string{e.Name()}, 2) != "" && withoutDigits(name) != withoutDigits(e.Name()) {
+			likely = append(likely, filepath.Join(parent, e.Name()))
+		}
+	}
+	for _, there := range likely {
+		if c := newest(there); c != nil && c.Name == run.Name {
+			return wrongInput{fmt.Errorf(
+				"--resume: there is no folder %s, but %s has checkpoints of this run up to step %d: "+
+					"use that one, or create the missing folder to start over", dir, there, c.Step)}
+		}
+	}
+	return nil
+}
+
+func withoutDigits(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= '0' && r <= '9' {
+			return -1
+		}
+		return r
+	}, s)
+}

@@ -1,0 +1,117 @@
+// Package mirror lets the members of a run read each other's checkpoint files. Before a run resumes, it also lets the
+// peers that want to join tell the starting peer that they are there, so that their files count.
+//
+// The client opens a stream of Protocol and sends a hello. It then sends requests one at a time, and each gets a reply.
+// Each of these is a length (u32, little endian) and that much JSON. The reply to a read is followed by the bytes.
+package mirror
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"shoal/internal/checkpoint"
+)
+
+// Protocol is the protocol id of these streams.
+const Protocol = "/shoal/1/checkpoints"
+
+const (
+	maxRequest = 16 << 10  // bytes
+	maxReply   = 256 << 20 // bytes; a listing has whole manifests
+	maxRead    = 1 << 20   // bytes
+
+	// silence is how long a stream may move nothing. A server that is checking a large file says so more often.
+	silence = 30 * time.Second
+	// holdFor is how long a server holds a request before it tells the client to ask again.
+	holdFor = 2 * time.Second
+)
+
+// Transport is what this package needs from the network; see swarm.Transport.
+type Transport interface {
+	Open(ctx context.Context, peer string, addrs []string, protocol string) (net.Conn, error)
+	Handle(protocol string, f func(peer string, stream net.Conn))
+}
+
+type hello struct {
+	Run    string `json:"run"`
+	Secret string `json:"secret"`
+}
+
+type request struct {
+	Kind string `json:"kind"` // one of the constants below
+
+	Step   int             `json:"step,omitzero"`
+	File   checkpoint.File `json:"file,omitzero"`
+	Offset int64           `json:"offset,omitzero"`
+	Length int             `json:"length,omitzero"`
+
+	Addrs []string `json:"addrs,omitzero"` // of a peer that arrives
+}
+
+const (
+	kindList   = "list"
+	kindRead   = "read"
+	kindArrive = "arrive"
+)
+
+type reply struct {
+	Refused string `json:"refused,omitzero"`
+	Again   bool   `json:"again,omitzero"` // there is no answer yet
+
+	Listings []checkpoint.Listing `json:"listings,omitzero"`
+	Run      []byte               `json:"run,omitzero"` // the description of the resumed run
+}
+
+// stream is a connection that fails after a silence.
+type stream struct {
+	net.Conn
+	heard func() // called when bytes arrive; may be nil
+}
+
+// writeChunk is small enough to cross a slow line within the silence.
+const writeChunk = 32 << 10
+
+func (s stream) Read(p []byte) (int, error) {
+	s.SetReadDeadline(time.Now().Add(silence))
+	n, err := s.Conn.Read(p)
+	if n > 0 && s.heard != nil {
+		s.heard()
+	}
+	return n, err
+}
+
+func (s stream) write(p []byte) (err error) {
+	for n := 0; len(p) > 0 && err == nil; p = p[n:] {
+		s.SetWriteDeadline(time.Now().Add(silence))
+		n, err = s.Write(p[:min(len(p), writeChunk)])
+	}
+	return err
+}
+
+func (s stream) send(message any) error {
+	text, err := json.Marshal(message)
+	if err != nil {
+		return err
+	}
+	return s.write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(text))), text...))
+}
+
+func (s stream) receive(message any, limit uint32) error {
+	var n uint32
+	if err := binary.Read(s, binary.LittleEndian, &n); err != nil {
+		return err
+	}
+	if n > limit {
+		return fmt.Errorf("a message of %d bytes, at most %d", n, limit)
+	}
+	text, err := io.ReadAll(io.LimitReader(s, int64(n))) // grows only as bytes arrive
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, message)
+}
