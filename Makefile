@@ -117,9 +117,10 @@ TEST  := check-generated check-static check-platforms check-browser check-noasm 
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
 PROCESSES := long-evenings long-deaths long-recovery long-homes long-routers long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
+RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
-LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library long-race $(LIES) $(PROCESSES) \
-	long-page long-reference $(REAL_RUNS)
+LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library $(RACES) $(LIES) \
+	$(PROCESSES) long-page long-reference $(REAL_RUNS)
 .PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
@@ -271,9 +272,12 @@ long-library:
 	$(call step,all tests of scripts,cd scripts && $(GOTEST) ./...)
 
 # The skipped tests take minutes under the race detector, and others cover the same goroutines.
-long-race:
-	$(call step,all tests with the race detector, \
-		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(CONCURRENT),cc)
+RACED_long-race-library := .
+RACED_long-race-rounds  := ./internal/round
+RACED_long-race         := $(filter-out . ./internal/round,$(CONCURRENT))
+$(RACES):
+	$(call step,all tests with the race detector ($@), \
+		$(RACE) -skip '^Test(ReceivedBytes|PlanOf.*|FormatsLearn|Browser)$$' $(RACED_$@),cc)
 
 PEERS_long-lies       := 4
 PEERS_long-lies-crowd := 8

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/durable"
 	"shoal/internal/sysinfo"
 	"shoal/runfile"
 )
 
-// A fake peer is a process that looks like shoal to testnet. The fakes of a run share its run file, and the file's age
-// determines the current step. They compute nothing, so killing one loses nothing.
+// A fake peer is a process that looks like shoal to testnet. The fakes of a run share a file that the first writes
+// when all are there, and its age determines the current step.
+// They compute nothing, so killing one loses nothing.
 
 // fakeEnv turns the test binary into a fake peer. Its value names the fake's defect, or is "good".
 const fakeEnv = "SHOAL_TESTNET_FAKE"
@@ -36,14 +38,16 @@ type fake struct {
 
 // fakePeer is the whole program: `up FILE ...` or `join LINK ...`.
 func fakePeer(args []string, wrong string) int {
-	file := args[1]
+	file, by := args[1], ""
 	if args[0] == "join" {
-		var by string
 		by, file, _ = strings.Cut(strings.TrimPrefix(file, fakeLink), ":")
-		if wrong == "asks late" && gone(by, 300*time.Millisecond) {
-			os.Stderr.WriteString("shoal: it can't be reached\n")
-			return 1
-		}
+	}
+	begun := filepath.Join(filepath.Dir(file), "begun") // it holds the first fake's process id
+	first, err := os.ReadFile(begun)
+	late := err == nil
+	if late && wrong == "asks late" && by == string(first) && gone(by, time.Minute) {
+		os.Stderr.WriteString("shoal: it can't be reached\n")
+		return 1
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -51,15 +55,6 @@ func fakePeer(args []string, wrong string) int {
 		return 1
 	}
 	run, err := runfile.Parse(text)
-	if err != nil {
-		panic(err)
-	}
-	if args[0] == "up" { // the run begins now
-		if err := os.Chtimes(file, time.Now(), time.Now()); err != nil {
-			panic(err)
-		}
-	}
-	info, err := os.Stat(file)
 	if err != nil {
 		panic(err)
 	}
@@ -97,11 +92,11 @@ func fakePeer(args []string, wrong string) int {
 	if slices.Contains(args, "--slow") {
 		f.step *= 5
 	}
-	step := 0
-	if args[0] == "join" {
-		step = int(time.Since(info.ModTime()) / f.step)
+	began, step := f.begin(begun, args), 0
+	if late {
+		step = int(time.Since(began) / f.step)
 	}
-	f.train(&run, info.ModTime(), step, wrong)
+	f.train(&run, began, step, wrong)
 	if wrong == "all miss the end" || strings.HasPrefix(wrong, "joiners miss the end") && args[0] == "join" {
 		os.Stderr.WriteString("shoal: the run has ended without this peer\n")
 		return 1
@@ -117,6 +112,27 @@ func fakePeer(args []string, wrong string) int {
 }
 
 func (f *fake) id() string { return "fake-" + strconv.Itoa(os.Getpid()) }
+
+// begin returns when the run began. Like a real run, it waits for its first peers: on a busy machine they might
+// otherwise start after a fault, and nobody would report the steps between.
+func (f *fake) begin(begun string, args []string) time.Time {
+	want := 1
+	if i := slices.Index(args, "--peers"); i >= 0 {
+		want, _ = strconv.Atoi(args[i+1])
+	}
+	tick := time.NewTicker(fakeStep)
+	defer tick.Stop()
+	for ; ; <-tick.C {
+		if args[0] == "up" && len(f.standing().Members) >= want {
+			if err := durable.Write(begun, []byte(strconv.Itoa(os.Getpid())), 0o600); err != nil {
+				panic(err)
+			}
+		}
+		if info, err := os.Stat(begun); err == nil {
+			return info.ModTime()
+		}
+	}
+}
 
 // train commits each step when it is due. A late joiner starts at the current step.
 func (f *fake) train(run *runfile.Run, began time.Time, step int, wrong string) {
