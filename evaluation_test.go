@@ -40,7 +40,7 @@ func TestBestStepIsKept(t *testing.T) {
 	}
 	reports, errs := runAll(t.Context(), func() {}, peers(2, func(i int, c *shoal.Config) {
 		c.OnHistory = func(h report.History) {
-			if h.FirstRunID != want.RunID || len(h.Loss) != 24+i {
+			if h.FirstRunID != want.RunID || len(h.Loss) != 24 {
 				t.Errorf("peer %d continues run %s after %d steps", i, h.FirstRunID, len(h.Loss))
 			}
 		}
@@ -48,7 +48,7 @@ func TestBestStepIsKept(t *testing.T) {
 			overfit(c)
 			c.Checkpoint, c.Resume = kept, true
 		} else {
-			c.Checkpoint, c.Out = t.TempDir(), out // it lacks the checkpoint, so it enters late
+			c.Checkpoint, c.Out = t.TempDir(), out // it lacks the checkpoint, so it reads from the other peer
 		}
 	}))
 	for i, got := range reports {

@@ -61,12 +61,12 @@ func (p *stop) trainUntilOut(ctx context.Context, train func(context.Context) (p
 	halted, returned := make(chan struct{}), make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() { cancel(p.watch(ctx, halted, returned)) })
+	defer watching.Wait()
+	defer close(returned)
 	paused, err := train(training)
 	if paused || err != nil && !errors.Is(err, swarm.ErrLeft) {
 		close(halted)
 	}
-	close(returned)
-	watching.Wait()
 	return err
 }
 
