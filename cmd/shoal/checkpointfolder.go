@@ -37,7 +37,7 @@ type spareCheckpoints struct {
 // newSpareCheckpoints sets cfg.SpareCheckpoint. The caller must call tidy when the run has ended.
 func newSpareCheckpoints(cfg *shoal.Config, obs *observers) *spareCheckpoints {
 	s := &spareCheckpoints{obs: obs, private: cfg.RunFile == nil || cfg.Cluster != nil && !cfg.Cluster.First,
-		cache: cfg.Cache}
+		cache: cfg.Cache, left: fallbackDirs()}
 	cfg.SpareCheckpoint = s.next
 	return s
 }

@@ -55,7 +55,7 @@ func main() {
 		<-signals
 		cancel(errInterrupted)
 		if saving := awaitForcedExit(signals, signs); saving {
-			fmt.Fprintln(os.Stderr, "\nshoal: quit before a checkpoint was saved: only earlier ones can be resumed from")
+			fmt.Fprintln(os.Stderr, "\nshoal: quit without waiting, so the last steps may not be saved")
 		}
 		os.Exit(exitInterrupted)
 	}()
