@@ -48,6 +48,11 @@ func Claim(dir string, run Run) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
+	// In this order, because another peer may claim the folder and begin to save meanwhile.
+	entries, err := List(dir)
+	if err != nil {
+		return err
+	}
 	path := filepath.Join(dir, runFile)
 	text, err := readSmall(path)
 	switch {
@@ -61,10 +66,6 @@ func Claim(dir string, run Run) error {
 		}
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return err
-	}
-	entries, err := List(dir)
-	if err != nil {
 		return err
 	}
 	for _, e := range entries {

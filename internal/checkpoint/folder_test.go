@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -192,5 +193,21 @@ func TestListNamesDamagedManifests(t *testing.T) {
 	}
 	if _, err := List(filepath.Join(dir, "none")); err == nil {
 		t.Error("a folder that is not there can be listed")
+	}
+}
+
+// Peers that share a new folder claim it and save in it at the same moment.
+func TestClaimAtOnce(t *testing.T) {
+	for range 100 {
+		dir := t.TempDir()
+		var peers sync.WaitGroup
+		for range 8 {
+			peers.Go(func() {
+				if err := errors.Join(Claim(dir, Run{Task: "mine"}), os.MkdirAll(stepFolder(dir, 1), 0o777)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		peers.Wait()
 	}
 }
