@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/durable"
 	"shoal/internal/text"
 	"shoal/runfile"
 )
@@ -55,7 +54,7 @@ func (s *spareCheckpoints) next(run string, why error) (dir string, err error) {
 			s.left = fallbackDirs()
 		}
 		for err = errNoOtherFolder; err != nil && len(s.left) > 0; s.left = s.left[1:] {
-			dir, err = newCheckpointFolder(s.left[0], l.Status().Name, l.CheckPause)
+			dir, err = newFolderIn(s.left[0], checkpointsName(l.Status().Name), l.CheckPause)
 		}
 	}
 	if err == nil {
@@ -124,18 +123,8 @@ func (s *spareCheckpoints) tidy(finished bool) {
 	}
 }
 
-// newCheckpointFolder creates a folder in place that is named after the run, if fits accepts it.
-func newCheckpointFolder(place, run string, fits func(dir string) error) (string, error) {
-	dir, err := durable.NewFolder(filepath.Join(place, folderName(run)+"-checkpoint"))
-	if err != nil {
-		return "", err
-	}
-	if err := fits(dir); err != nil {
-		os.Remove(dir)
-		return "", err
-	}
-	return dir, nil
-}
+// checkpointsName returns the name of a run's folder of checkpoints, if the user has given none.
+func checkpointsName(run string) string { return folderName(run) + "-checkpoint" }
 
 func removeIfUnused(dir string) {
 	if list, err := shoal.Checkpoints(dir); err == nil && len(list) == 0 {
@@ -148,7 +137,7 @@ func stoppedRun(run *shoal.RunFile, given string) (dir string, step int) {
 	dirs := []string{given}
 	if given == "" {
 		dirs = nil
-		defaultName := regexp.MustCompile(`^` + regexp.QuoteMeta(folderName(run.Name)) + `-checkpoint(-[0-9]+)?$`)
+		defaultName := regexp.MustCompile(`^` + regexp.QuoteMeta(checkpointsName(run.Name)) + `(-[0-9]+)?$`)
 		for _, place := range fallbackDirs() {
 			entries, _ := os.ReadDir(cmp.Or(place, "."))
 			for _, e := range entries {
@@ -184,7 +173,7 @@ func (p *pauseFolders) find(given, run string, fits func(dir string) error) {
 		}
 	}
 	for _, place := range fallbackDirs() {
-		dir, err := newCheckpointFolder(place, run, fits)
+		dir, err := newFolderIn(place, checkpointsName(run), fits)
 		if err != nil {
 			p.err = cmp.Or(p.err, err)
 			continue

@@ -32,18 +32,28 @@ func fallbackDirs() []string {
 // also returns the reason as err.
 func newFolder(name string, fits func(dir string) error) (dir string, err error) {
 	for _, place := range fallbackDirs() {
-		dir, failed := durable.NewFolder(filepath.Join(place, name))
+		dir, failed := newFolderIn(place, name, fits)
 		if failed == nil {
-			if failed = fits(dir); failed == nil {
-				return dir, err
-			}
-			os.Remove(dir)
+			return dir, err
 		}
 		if err == nil {
 			err = failed
 		}
 	}
 	return "", err
+}
+
+// newFolderIn creates a folder in place, and removes it again unless fits accepts it.
+func newFolderIn(place, name string, fits func(dir string) error) (string, error) {
+	dir, err := durable.NewFolder(filepath.Join(place, name))
+	if err != nil {
+		return "", err
+	}
+	if err := fits(dir); err != nil {
+		os.Remove(dir)
+		return "", err
+	}
+	return dir, nil
 }
 
 // spare finds another folder for a model that would otherwise be lost. See shoal.Config.SpareOut.
