@@ -147,6 +147,20 @@ func TestRunAfterAnotherJob(t *testing.T) {
 	j.rank(0, "--job", "b", "--checkpoint", dir+"/b").says(t, "will be replaced")
 }
 
+// A job doesn't start from scratch just because its checkpoint has lost a file.
+func TestRunKeepsIncompleteCheckpoint(t *testing.T) {
+	parallel(t)
+	run, dir := smallRun(4), t.TempDir()
+	run.Checkpoint.Every = 3
+	j := newJob(t, 1, run, "--out", "none", "--checkpoint", dir)
+	j.rank(0).end(t, patient)
+	files, _ := filepath.Glob(dir + "/step-*/unit-*")
+	if len(files) == 0 || os.Remove(files[0]) != nil {
+		t.Fatalf("the checkpoint has the files %v", files)
+	}
+	j.rank(0, "--job", "b").refused(t, "lacks files")
+}
+
 // Islands need no particular peer, so the job trains without one that never comes.
 func TestRunOnIslandsStopsWaiting(t *testing.T) {
 	parallel(t)

@@ -53,8 +53,10 @@ func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error 
 		}
 		return s.job.checkSameJob()
 	}
-	// In a cluster nobody is watching, and the rest of a part would never come.
-	if steps == nil || s.job != nil && damaged == nil {
+	// In a cluster nobody is watching, and the rest of a part would never come. But a checkpoint that was complete once
+	// is not given up unasked.
+	sealed := slices.ContainsFunc(k.entries(), func(e checkpoint.Entry) bool { return !e.Unsealed() })
+	if steps == nil || s.job != nil && damaged == nil && !sealed {
 		s.notice("there is no checkpoint in %s: the run starts from scratch", k.folder())
 		return nil
 	}
