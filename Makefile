@@ -121,12 +121,12 @@ RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
 LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library $(RACES) $(LIES) \
 	$(PROCESSES) long-page long-reference $(REAL_RUNS)
-.PHONY: check test long install-needs $(CHECK) $(TEST) $(LONG)
+.PHONY: check test long install-needs warm-up $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
 	@scripts/needs.sh report
 # The full tests include the quick ones.
-test: install-needs $(filter-out check-quick,$(CHECK)) $(TEST)
+test: warm-up $(filter-out check-quick,$(CHECK)) $(TEST)
 long: install-needs $(LONG)
 test long:
 	@scripts/needs.sh for "tests of networks, containers and the GPU driver" Linux || true
@@ -143,6 +143,14 @@ packages = $$(go list ./... | grep -v $(1:%=-e '/%$$'))
 
 install-needs:
 	@scripts/needs.sh install
+
+# Downloads leave the processors idle, so Go compiles meanwhile. Apart from the installation, whatever fails here fails
+# again in its own step, which says why.
+warm-up:
+	@echo "== downloading and compiling"; trap wait EXIT; \
+		{ GOGC=400 go build ./... && go -C scripts tool -n staticcheck; } >/dev/null 2>&1 & \
+		scripts/needs.sh install || exit 1; \
+		{ scripts/venv.sh build/venv scripts/requirements.txt; scripts/pagetest/install.sh; } >/dev/null 2>&1 || true
 
 check-format:
 	$(call step,gofmt,bad=$$("$$(go env GOROOT)/bin/gofmt" -l .) && \
