@@ -293,7 +293,7 @@ $(LIES):
 	$(call step,every lie with 50 seeds among $(PEERS_$@) peers,$(GOTEST) . -run 'TestLies//$(PEERS_$@)_peers' -lies 50)
 
 # The tests with processes, by the files that they are in. long-runs takes the files that no other part names.
-FILES_long-evenings := evening
+FILES_long-evenings := evening nextday_linux
 FILES_long-deaths   := deaths faults starts starved survive
 FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux

@@ -82,6 +82,12 @@ func (c *Config) Check() error {
 			}
 			return nil
 		}},
+		{"wait", func() error {
+			if c.Wait < 0 {
+				return errors.New("give a time, as in 12h")
+			}
+			return nil
+		}},
 		{"lan", func() error {
 			if c.LAN == "" {
 				return nil

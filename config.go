@@ -50,6 +50,16 @@ type Config struct {
 	ComputeOnly bool
 	// Cluster, if set, lets every peer use the same RunFile: it joins the run if that exists, or else starts it.
 	Cluster *Cluster
+	// Wait is how long a joining peer waits for a run that is paused or not there yet. It waits that long again after
+	// each pause, instead of returning a *PausedError.
+	Wait time.Duration
+	// AwaitResume makes a worker wait for a week if Wait is 0, and the run is paused or its members have exited.
+	AwaitResume bool
+	// Links is a private folder in which this peer keeps its key, its ports, and the run's secret and bans, until the run
+	// has finished. All links then work again after Resume. Empty means that each start has new links.
+	Links string
+	// NewLinks ends the links of earlier starts. The bans stay.
+	NewLinks bool
 
 	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU that has enough
 	// memory and matches the CPU's results bit for bit. If there is no such GPU, it selects the CPU.
@@ -114,7 +124,7 @@ type Config struct {
 	// OnLink is called on the starting peer with the run's link, as soon as others can join.
 	OnLink func(link string)
 	// OnOwnLink is called on every peer with a link for joining through that peer. This link still works after the
-	// starting peer has left.
+	// starting peer has left. It is called again if the peer goes on in another start of the run.
 	OnOwnLink func(link string)
 	// OnNotice receives one-line messages for the user, such as the choice of GPU or a failure to save a checkpoint. It
 	// may be called at any time before Run returns, but never concurrently.
@@ -164,6 +174,7 @@ func (c *Config) session() *session.Config {
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),
+		Wait: c.Wait, AwaitResume: c.AwaitResume, Links: c.Links, NewLinks: c.NewLinks,
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
 		SaveEvery: c.SaveEvery, SpareCheckpoint: c.SpareCheckpoint,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,

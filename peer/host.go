@@ -90,6 +90,25 @@ func (h *Host) Self() string { return h.host.ID().String() }
 // Open.
 func (h *Host) Addrs() []string { return texts(h.addrs()) }
 
+// Listening returns the addresses that the host listens on, with their actual ports, in the form of Config.Listen.
+func (h *Host) Listening() []string {
+	list := texts(slices.DeleteFunc(h.host.Network().ListenAddresses(), isCircuit))
+	slices.Sort(list)
+	return list
+}
+
+// Neighbours returns the peers that are connected and can be dialled, with the addresses that they have named.
+func (h *Host) Neighbours() map[string][]string {
+	all := map[string][]string{}
+	for _, id := range h.host.Network().Peers() {
+		addrs := texts(slices.DeleteFunc(h.host.Peerstore().Addrs(id), isCircuit))
+		if slices.Sort(addrs); len(addrs) > 0 {
+			all[id.String()] = addrs[:min(len(addrs), maxLinkAddrs)]
+		}
+	}
+	return all
+}
+
 func texts(addrs []ma.Multiaddr) []string {
 	out := make([]string, len(addrs))
 	for i, a := range addrs {

@@ -155,7 +155,7 @@ func (n *Node) refuseInvited(m *wire.Control) string {
 		return "the link is for another run"
 	case m.Kind != wire.ControlJoin && n.cfg.GuestSecret != "" && is(n.cfg.GuestSecret):
 	case !is(n.cfg.Secret):
-		return "the link's secret is wrong"
+		return "the link's secret is wrong, or the run has new links"
 	}
 	return ""
 }

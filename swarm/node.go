@@ -79,6 +79,7 @@ type Config struct {
 	Ranges  []place.Range // creator: what the model is cut into
 	Backups int           // creator: backups per range, or place.All
 	Saved   *Saved        // creator: the checkpoint to resume from, or nil
+	Bans    []Ban         // creator: those of an earlier start
 
 	// Decide runs on the leader and decides how an attempt ends; see member.Config. It must be a pure function.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
@@ -224,7 +225,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		mc.ID = newMemberID()
 		self := Member{ID: mc.ID, Peer: cfg.Transport.Self(), Addrs: addrsOf(cfg.Transport), Offer: cfg.Offer}
 		mc.Genesis = member.Genesis{Self: self, Peers: cfg.Peers, Exact: cfg.Exact, Run: cfg.Run, Ranges: cfg.Ranges,
-			Backups: cfg.Backups, Saved: cfg.Saved}
+			Backups: cfg.Backups, Saved: cfg.Saved, Bans: cfg.Bans}
 	} else if mc.ID, mc.Snapshot, err = join(ctx, &cfg); err != nil {
 		return nil, err
 	}

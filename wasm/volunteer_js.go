@@ -13,11 +13,11 @@ import (
 	"shoal/swarm"
 )
 
-// The backoff of a volunteer that has lost its run: the first pause, the longest pause, and the number of tries.
+// The backoff of a volunteer that has lost its run: the first pause and the longest. It never gives up, because
+// the run may go on the next day.
 const (
 	firstPause = time.Second
 	maxPause   = 15 * time.Second
-	maxTries   = 40
 )
 
 // minMemory is the smallest useful offer, in bytes.
@@ -27,6 +27,8 @@ var (
 	errPaused   = errors.New("paused by the user")
 	errLeft     = errors.New("the user left")
 	errSettings = errors.New("rejoining with a different offer")
+
+	errRunPaused = errors.New("the run is paused")
 )
 
 // volunteer joins and leaves a run on its user's commands. Only serve's goroutine touches it.
@@ -47,6 +49,7 @@ type volunteer struct {
 	why     error                   // why the user stopped it, or nil
 	view    *view                   // reports it to the page
 	joined  bool                    // got into the run since the last join command
+	awaits  bool                    // the run was paused, and hasn't been joined since
 	tries   int                     // failed reconnects in a row
 	retry   <-chan time.Time        // fires at the next reconnect; nil if none is due
 	visible bool
@@ -71,7 +74,11 @@ func (v *volunteer) serve(first command) {
 		case o := <-v.ended:
 			v.finished(o)
 		case <-v.retry:
-			v.begin(reconnecting, "")
+			reason := ""
+			if v.awaits {
+				reason = errRunPaused.Error()
+			}
+			v.begin(reconnecting, reason)
 		}
 	}
 }
@@ -87,6 +94,7 @@ func (v *volunteer) obey(c command) {
 	case "join":
 		if !running && v.retry == nil {
 			v.link, v.links, v.cores, v.memory, v.joined, v.tries = c.Link, nil, c.Cores, c.Memory, false, 0
+			v.awaits = false
 			v.begin(connecting, "")
 		}
 	case "settings":
@@ -158,17 +166,17 @@ func (v *volunteer) finished(o outcome) {
 	v.stop(nil)
 	v.stop, v.ended, v.view = nil, nil, nil
 	if o.joined {
-		v.joined, v.tries = true, 0
+		v.joined, v.awaits, v.tries = true, false, 0
 	}
 	if len(o.links) > 0 {
 		v.links = o.links
 	}
 	var no *swarm.RefusedError
 	var wrong *shoal.ConfigError
-	var stopped *shoal.PausedError
+	if _, stopped := errors.AsType[*shoal.PausedError](o.err); stopped {
+		o.report, v.joined, v.awaits = nil, true, true
+	}
 	switch {
-	case errors.As(o.err, &stopped):
-		v.state(left, stopped.Error())
 	case o.report != nil:
 		v.post(reportMessage{"report", o.report})
 		v.state(done, "")
@@ -180,16 +188,19 @@ func (v *volunteer) finished(o outcome) {
 		v.begin(connecting, "")
 	case errors.As(o.err, &no):
 		v.state(refused, no.Reason)
-	case errors.Is(o.err, shoal.ErrEnded):
+	case errors.Is(o.err, shoal.ErrEnded) && !v.awaits: // a start that is pausing says the same
 		v.state(refused, o.err.Error())
 	case errors.Is(o.err, wasm.ErrMemory) && v.shrink():
 		v.begin(connecting, fmt.Sprintf("this browser refused that much memory: offering %d MiB instead", v.memory>>20))
-	case errors.As(o.err, &wrong) || errors.Is(o.err, peer.ErrBadLink) || !v.joined || v.tries >= maxTries:
+	case errors.As(o.err, &wrong) || errors.Is(o.err, peer.ErrBadLink) || !v.joined:
 		v.state(failed, o.err.Error())
 	default:
 		pause := min(maxPause, firstPause<<min(v.tries, 10))
 		v.tries++
 		v.retry = v.after(pause)
+		if v.awaits {
+			o.err = errRunPaused
+		}
 		v.state(reconnecting, o.err.Error())
 	}
 }

@@ -250,26 +250,28 @@ func TestReconnects(t *testing.T) {
 	s.becomes(left)
 }
 
-func TestGivesUp(t *testing.T) {
+// A volunteer waits for a paused run however long that takes.
+func TestWaitsThroughAPause(t *testing.T) {
 	s := newStage(t)
 	s.commands <- join
 	s.becomes(connecting)
 	p := s.begins()
 	s.enters(p)
-	p.end <- outcome{err: errors.New("lost")}
-	s.becomes(reconnecting)
-	for range maxTries - 1 {
+	p.end <- outcome{report: &shoal.Report{}, err: &shoal.PausedError{Step: 3, Steps: 9}}
+	for try := range 100 {
+		if reason := s.becomes(reconnecting); reason != "the run is paused" {
+			t.Fatalf("the reason is %q", reason)
+		}
 		<-s.pauses
 		s.again <- time.Time{}
 		s.becomes(reconnecting)
-		s.begins().end <- outcome{err: errors.New("nobody")}
-		s.becomes(reconnecting)
+		if p = s.begins(); try < 99 {
+			p.end <- outcome{err: []error{shoal.ErrEnded, errors.New("nobody")}[min(try, 1)]}
+		}
 	}
-	<-s.pauses
-	s.again <- time.Time{}
-	s.becomes(reconnecting)
-	s.begins().end <- outcome{err: errors.New("nobody")}
-	s.becomes(failed)
+	s.enters(p)
+	p.end <- outcome{err: shoal.ErrEnded}
+	s.becomes(refused)
 }
 
 // If the browser refuses the memory, the volunteer offers less.

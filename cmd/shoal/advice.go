@@ -21,6 +21,7 @@ var flagAdvice = strings.NewReplacer(
 	setting.JoinVia, "shoal join --via HOST:PORT ",
 	setting.UseRelay, "start the run with --relay HOST:PORT",
 	setting.NewJob, "for a new run, give another --job or another token",
+	setting.NewLinks, "add --new-links to replace it",
 	setting.NameOut, "name a folder, as in --out ~/model",
 	setting.NameFiles, "as in --data ",
 	setting.TrainingFiles, "use --data for training files",

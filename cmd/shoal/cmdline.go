@@ -83,7 +83,7 @@ func quote(word string) string {
 
 // onlyOnce lists the flags that resumeLine does not copy. It sets some itself, and the rest apply to the first start
 // only.
-var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan"}
+var onlyOnce = []string{"checkpoint", "resume", "kill", "stop", "leave", "join", "plan", "new-links"}
 
 // resumeLine returns a command line that resumes from the checkpoint in dir and works from any folder. The parameter
 // `to` is the command to run, and may be cmd itself. The line includes args and any of cmd's flags that `to` accepts.

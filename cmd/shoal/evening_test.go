@@ -25,7 +25,8 @@ func newLaptop(t *testing.T) laptop { return laptop{t.TempDir()} }
 
 func (l laptop) begin(t *testing.T, cmd *exec.Cmd) *program {
 	t.Helper()
-	cmd.Dir, cmd.Env = l.dir, append(os.Environ(), "HOME="+l.dir, "XDG_CACHE_HOME="+l.dir+"/.cache", "TMPDIR="+l.dir)
+	cmd.Dir, cmd.Env = l.dir, append(os.Environ(), "HOME="+l.dir, "XDG_CACHE_HOME="+l.dir+"/.cache", "TMPDIR="+l.dir,
+		"XDG_CONFIG_HOME="+l.dir+"/.config")
 	return begin(t, cmd)
 }
 
@@ -39,6 +40,11 @@ func (l laptop) paste(t *testing.T, line string) *program {
 	t.Helper()
 	_, command, _ := strings.Cut(line, invoked())
 	return l.begin(t, exec.Command("sh", "-c", "exec "+quote(self(t))+command))
+}
+
+func (l laptop) pause(t *testing.T) {
+	t.Helper()
+	l.begin(t, exec.Command(self(t), "pause")).line(t, "pausing ")
 }
 
 func (l laptop) find(pattern string) []string {
@@ -184,7 +190,7 @@ func TestEvenings(t *testing.T) {
 // endEvening stops all peers. It returns the last step that any of them has named, and the starter's command to resume.
 func endEvening(t *testing.T, rng *rand.Rand, laptops []laptop, all []*program) (reached int, resume string) {
 	if rng.IntN(3) == 0 {
-		laptops[rng.IntN(len(all))].begin(t, exec.Command(self(t), "pause")).line(t, "pausing ")
+		laptops[rng.IntN(len(all))].pause(t)
 	} else {
 		for _, i := range rng.Perm(len(all)) {
 			all[i].cmd.Process.Signal([]os.Signal{os.Interrupt, syscall.SIGTERM}[rng.IntN(2)])

@@ -39,7 +39,7 @@ var flagGroups = []group{
 	{"Hardware", []string{"memory", "cores", "device", "kernel", "compute-only"}},
 	{"Output", []string{"out", "checkpoint", "save-every", "checkpoint-every", "resume", "report", "plan", "json"}},
 	{"Network", []string{"link", "latency", "lan", "via", "relay", "page", "listen", "announce", "no-port-mapping",
-		"carry", "identity"}},
+		"carry", "identity", "new-links"}},
 	{"Monitoring", []string{"tensorboard", "mlflow", "metrics"}},
 	{"Faults", []string{"kill", "stop", "leave", "join", "slow", "soak"}},
 	{"General", []string{"verbose", "help"}},

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"shoal/cmd/shoal/internal/page"
+	"shoal/internal/text"
 	"shoal/peer"
 )
 
@@ -18,6 +20,7 @@ func (a *app) joinCommand() *cobra.Command {
 	var files []string
 	var cache, from string
 	var computeOnly bool
+	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:        "join LINK | RUN-ID.SECRET --via ADDRESS | --lan NAME",
 		SuggestFor: []string{"connect", "attach", "worker", "client"},
@@ -28,6 +31,7 @@ func (a *app) joinCommand() *cobra.Command {
 			"was started with --lan, you can join it by name on the local network.",
 		Example: "  shoal join shoal:...\n" +
 			"  shoal join shoal:... --memory 4GiB --cores 2\n" +
+			"  shoal join shoal:... --wait 12h\n" +
 			"  shoal join k7qm-3xra-6d2f-ab4c@example.org:4001\n" +
 			"  shoal join 5f0c...9a.c3e1...07 --via 192.0.2.10:4001\n" +
 			"  shoal join --lan digits",
@@ -37,8 +41,9 @@ func (a *app) joinCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			cfg.Wait, cfg.AwaitResume = wait, !cmd.Flags().Changed("wait")
 			if n.lan == "" {
-				if cfg.Link, err = linkIn(cmd.Context(), args); err != nil {
+				if cfg.Link, err = a.awaitLink(cmd.Context(), args, wait); err != nil {
 					return err
 				}
 			}
@@ -64,6 +69,8 @@ func (a *app) joinCommand() *cobra.Command {
 		"`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
 	cmd.Flags().BoolVar(&computeOnly, "compute-only", false,
 		"in a run on islands, only compute, so that no round waits for this device or its line")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "`time` to wait for a run that is paused or not there yet, as in 12h "+
+		"(default: none, but a peer that only computes waits for a week once it has been in the run)")
 	return cmd
 }
 
@@ -85,6 +92,28 @@ func takesLinkUnless(lan *string) cobra.PositionalArgs {
 			return wrongInput{errors.New("--lan finds the run by its name alone: give neither a link nor --via with it")}
 		}
 		return nil
+	}
+}
+
+// askPageEvery is the time between two questions to a page that isn't there yet.
+const askPageEvery = 3 * time.Second
+
+// awaitLink is like linkIn, but waits for a page that isn't there yet.
+func (a *app) awaitLink(ctx context.Context, args []string, wait time.Duration) (string, error) {
+	until := time.Now().Add(wait)
+	for first := true; ; first = false {
+		link, err := linkIn(ctx, args)
+		if !errors.Is(err, page.ErrNoRun) || !time.Now().Before(until) {
+			return link, err
+		}
+		if first {
+			fmt.Fprintf(a.stderr, "%s; waiting for it until %s\n", text.Line(err.Error()), until.Format("Mon 2 Jan 15:04"))
+		}
+		select {
+		case <-time.After(askPageEvery):
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		}
 	}
 }
 

@@ -95,10 +95,11 @@ func (l *lan) namespace(name string) string {
 // port returns the name of machine i's port on the switch.
 func port(i int) string { return fmt.Sprint("port", i) }
 
-// start starts the program on machine i, which has a cache folder of its own.
+// start starts the program on machine i, which has folders of its own for its cache and its configuration.
 func (l *lan) start(i int, args ...string) *program {
 	l.t.Helper()
-	there := []string{"netns", "exec", l.machines[i], "env", "XDG_CACHE_HOME=" + l.caches[i], cmp.Or(l.program, self(l.t))}
+	there := []string{"netns", "exec", l.machines[i], "env", "XDG_CACHE_HOME=" + l.caches[i],
+		"XDG_CONFIG_HOME=" + l.caches[i], cmp.Or(l.program, self(l.t))}
 	return startCommand(l.t, "ip", append(there, args...)...)
 }
 

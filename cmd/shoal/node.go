@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,7 @@ type nodeFlags struct {
 	report, out      string
 	checkpoint       string
 	saveEvery        time.Duration
+	newLinks         bool
 	pausesAll        bool // an interrupt pauses the run for everybody
 	metrics          string
 	track            trackFlags
@@ -69,7 +71,11 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 		f.BoolVar(&n.noPortMapping, "no-port-mapping", os.Getenv(noPortMapping) != "",
 			"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
 	}
-	f.StringVar(&n.identity, "identity", "", "`file` with this peer's key, created if missing (default: a new key)")
+	if cmd.Name() == "up" || cmd.Name() == "train" {
+		f.BoolVar(&n.newLinks, "new-links", false, "when the run resumes, end all its earlier links and print new ones")
+	}
+	f.StringVar(&n.identity, "identity", "",
+		"`file` with this peer's key, created if missing (default: a new key for each run)")
 	f.StringVar(&n.report, "report", "", "`folder` for the report (default: none)")
 	f.StringVar(&n.out, "out", "", outUsage)
 	if cmd.Name() == "join" {
@@ -98,7 +104,7 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 		Memory: int64(n.memory), Cores: n.cores, Kernel: n.kernel, Device: n.device,
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
 		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: string(n.relay), Carry: float64(n.carry.bitRate),
-		SaveEvery: n.saveEvery, Log: a.log,
+		SaveEvery: n.saveEvery, NewLinks: n.newLinks, Log: a.log,
 	}, nil
 }
 
@@ -122,7 +128,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		cfg.Out = ""
 	}
 	if n.child {
-		cfg.SaveEvery = 0 // a testnet saves only when it is asked to
+		cfg.SaveEvery, cfg.AwaitResume = 0, false // a testnet saves only when it is asked to, and a pause ends it
 		return a.child(ctx, n, cfg)
 	}
 	d := newDisplay(a.progressTo(n.json))
@@ -134,6 +140,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	defer tracked.close()
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
 	cfg.MapPorts = n.mapsPorts(&cfg)
+	if dir, err := os.UserConfigDir(); err == nil {
+		cfg.Links = filepath.Join(dir, "shoal", "runs")
+	}
 	obs := newObservers(&cfg)
 	invite := newInvitation(d, a.stderr, &cfg, obs)
 	site, err := n.servePage(&cfg, obs)

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
+	"shoal/internal/checkpoint"
 	"shoal/peer"
 )
 
@@ -35,7 +38,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 	}
 	var s *page.Server
 	if n.page == "" {
-		s, err = page.ServeNear(pageHost(cfg.Listen), h)
+		s, err = serveAsBefore(cfg, h)
 	} else {
 		s, err = page.Serve(n.page, h, nil)
 	}
@@ -46,6 +49,9 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 	cfg.OnOwnLink = func(link string) {
 		live := obs.live.Load()
 		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
+			if n.page == "" && cfg.Links != "" { // fails if the run's links don't last
+				os.WriteFile(pagePortFile(cfg, l.Run), []byte(s.Port()), 0o600)
+			}
 			h.Run(func() any { return live.About() }, l.Secret, l.Code())
 			if _, admitted := trustOf(live); admitted {
 				volunteer := l.For(peer.Volunteer)
@@ -59,6 +65,24 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 		}
 	}
 	return s, nil
+}
+
+// pagePortFile returns the file with the port of a run's page. It is kept and removed with the run's links.
+func pagePortFile(cfg *shoal.Config, run string) string {
+	return filepath.Join(cfg.Links, folderName(run), "page")
+}
+
+// serveAsBefore serves the page on the port that it had before the run was resumed, or else on a free one.
+func serveAsBefore(cfg *shoal.Config, h *page.Handler) (*page.Server, error) {
+	host := pageHost(cfg.Listen)
+	if port, err := os.ReadFile(pagePortFile(cfg, checkpoint.FirstID(cfg.Checkpoint))); err == nil && cfg.Resume {
+		s, err := page.Serve(net.JoinHostPort(host, string(port)), h, nil)
+		if err == nil {
+			return s, nil
+		}
+		cfg.OnNotice(fmt.Sprintf("the page has a new address: %v", err))
+	}
+	return page.ServeNear(host, h)
 }
 
 // pageHost returns the page's default host: loopback if the peer listens only on loopback, otherwise all interfaces.

@@ -133,6 +133,9 @@ func begin(t *testing.T, cmd *exec.Cmd) *program {
 	if p.cmd.Dir == "" { // it may write a model or a checkpoint there
 		p.cmd.Dir = t.TempDir()
 	}
+	if p.cmd.Env == nil { // a process that is killed leaves its key there
+		p.cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
+	}
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -42,9 +42,11 @@ func (p *program) status(t *testing.T) *shoal.Status {
 
 func (p *program) tryStatus(t *testing.T) (*shoal.Status, error) {
 	t.Helper()
-	where := p.cmd.Args[:slices.Index(p.cmd.Args, self(t))]
+	where := p.cmd.Args[:max(0, slices.Index(p.cmd.Args, self(t)))] // a pasted line has it within an argument
 	args := append(slices.Clone(where), self(t), "status", "--json", "--pid", strconv.Itoa(p.cmd.Process.Pid))
-	out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).Output()
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Env = p.cmd.Env
+	out, err := cmd.Output()
 	if err != nil {
 		if exit, ok := err.(*exec.ExitError); ok {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)

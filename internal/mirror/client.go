@@ -57,6 +57,12 @@ func (c *Client) Arrive(addrs []string) (run []byte, err error) {
 	return r.Run, err
 }
 
+// Compare tells the peer this one's standing, and returns that of the peer.
+func (c *Client) Compare(own Standing) (Standing, error) {
+	r, err := c.ask(request{Kind: kindCompare, Standing: own}, nil)
+	return r.Standing, err
+}
+
 // ask sends a request until it is answered, and reads the bytes that follow the reply into body. A broken stream is
 // replaced once, because the server closes one that has been idle.
 func (c *Client) ask(q request, body []byte) (r reply, err error) {

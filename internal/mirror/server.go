@@ -24,6 +24,9 @@ type ServerConfig struct {
 	Run, Secret string
 	GuestSecret string        // if set, its holders may arrive, but can't read
 	Dir         func() string // this peer's folder, or ""
+
+	// Compare is given a member's standing, and returns this peer's.
+	Compare func(peer string, other Standing) Standing
 }
 
 // Arrival is a peer that waits for the run to resume.
@@ -147,6 +150,8 @@ func (s *Server) handle(peer string, conn net.Conn) {
 			r.Listings = checkpoint.Listings(s.cfg.Dir())
 		case q.Kind == kindRead:
 			r, body = s.read(q)
+		case q.Kind == kindCompare:
+			r.Standing = s.cfg.Compare(peer, q.Standing)
 		default:
 			r.Refused = "unknown request: use the same release on all peers"
 		}

@@ -1,5 +1,6 @@
 // Package mirror lets the members of a run read each other's checkpoint files. Before a run resumes, it also lets the
-// peers that want to join tell the starting peer that they are there, so that their files count.
+// peers that want to join tell the starting peer that they are there, so that their files count. And it lets two
+// starts of one run find out which is ahead.
 //
 // The client opens a stream of Protocol and sends a hello. It then sends requests one at a time, and each gets a reply.
 // Each of these is a length (u32, little endian) and that much JSON. The reply to a read is followed by the bytes.
@@ -51,13 +52,27 @@ type request struct {
 	Length int             `json:"length,omitzero"`
 
 	Addrs []string `json:"addrs,omitzero"` // of a peer that arrives
+
+	Standing Standing `json:"standing,omitzero"`
 }
 
 const (
-	kindList   = "list"
-	kindRead   = "read"
-	kindArrive = "arrive"
+	kindList    = "list"
+	kindRead    = "read"
+	kindArrive  = "arrive"
+	kindCompare = "compare"
 )
+
+// Standing says how far a daemon's start of the run has got.
+type Standing struct {
+	Start     string   `json:"start"` // its id
+	Step      int      `json:"step"`
+	Gathering bool     `json:"gathering,omitzero"` // it waits for peers, to resume from the newest of their checkpoints
+	Stuck     bool     `json:"stuck,omitzero"`
+	Unsure    bool     `json:"unsure,omitzero"` // the daemon is on its way in or out, and doesn't know
+	Addrs     []string `json:"addrs,omitzero"`
+	Ahead     *Arrival `json:"ahead,omitzero"` // a member of the start that it is moving to
+}
 
 type reply struct {
 	Refused string `json:"refused,omitzero"`
@@ -65,6 +80,7 @@ type reply struct {
 
 	Listings []checkpoint.Listing `json:"listings,omitzero"`
 	Run      []byte               `json:"run,omitzero"` // the description of the resumed run
+	Standing Standing             `json:"standing,omitzero"`
 }
 
 // stream is a connection that fails after a silence.

@@ -103,7 +103,7 @@ func (s *Site) admit(peer string, h *hello) (who identity, refused string) {
 	case h.Run != s.RunID:
 		return who, "the link is for another run"
 	case !who.trusted() && !is(s.cfg.GuestSecret):
-		return who, "the link's secret is wrong"
+		return who, "the link's secret is wrong, or the run has new links"
 	case h.Purpose == forBoard || h.Purpose == forPieces:
 		if !who.trusted() {
 			return who, "only members may ask for that"

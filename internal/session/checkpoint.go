@@ -145,7 +145,9 @@ func (k *checkpoints) lead(ctx context.Context) error {
 func (k *checkpoints) follow() error {
 	s := k.s
 	entries := k.entries()
-	earlier := func(e checkpoint.Entry) bool { return e.Whole() && e.Manifest.ID != s.runID }
+	earlier := func(e checkpoint.Entry) bool {
+		return e.Whole() && e.Manifest.ID != s.runID && e.Manifest.FirstID != s.runID
+	}
 	if s.task.Resume == nil && !k.private && slices.ContainsFunc(entries, earlier) {
 		return setting.Invalid("checkpoint", fmt.Errorf(
 			"%s has checkpoints up to step %d, but the run starts from scratch: give another folder",

@@ -21,7 +21,6 @@ import (
 	"shoal/report"
 	"shoal/runfile"
 	"shoal/swarm"
-	"shoal/swarm/wire"
 )
 
 const (
@@ -90,7 +89,9 @@ func (j *job) limit() <-chan time.Time {
 func (j *job) find(ctx context.Context) error {
 	s := j.s
 	c, cfg := s.cfg.Cluster, &s.cfg
-	s.link = c.link()
+	if s.link = c.link(); cfg.Joins() { // it comes from another start
+		return nil
+	}
 	if hash, ok := j.finished(); ok {
 		return fmt.Errorf("%w: this token and job belong to a run that finished with state hash %.16s; %s",
 			ErrEnded, hash, setting.NewJob)
@@ -118,10 +119,7 @@ func (j *job) find(ctx context.Context) error {
 		return nil
 	}
 	j.expected = cfg.RunFile
-	cfg.Link, cfg.RunFile, cfg.Resume = found.String(), nil, false
-	if cfg.From = cmp.Or(cfg.From, j.expected.Model.From); cfg.Files == "" {
-		cfg.Files = localFiles(j.expected)
-	}
+	cfg.joinInstead(*found)
 	return nil
 }
 
@@ -233,35 +231,6 @@ func (j *job) firstView(ctx context.Context, node *swarm.Node) (swarm.Entry, err
 		defer cancel()
 	}
 	return node.View(ctx)
-}
-
-// recoverFromDeaths recovers a stuck run if all the members that are missing are known to have ended. Silent members
-// might be continuing on their own, so only a person may recover without them.
-func (j *job) recoverFromDeaths(node *swarm.Node) {
-	s := j.s
-	whileMember(node, func() {
-		if st := node.Status(); st.Stuck == "" || st.Leader != "" {
-			return
-		}
-		ctx, cancel := context.WithTimeout(node.Context(), watchEvery)
-		defer cancel()
-		for _, p := range node.Members() {
-			if p.Peer == s.host.Self() {
-				continue
-			}
-			conn, err := s.host.Open(ctx, p.Peer, p.Addrs, wire.ControlProtocol)
-			if err == nil {
-				conn.Close()
-			}
-			ended := errors.Is(err, peer.ErrRefused) || errors.Is(err, peer.ErrWrongPeer)
-			if !ended && (err != nil || p.Offer.Kind == "daemon" && p.Peer < s.host.Self()) { // the lowest id recovers
-				return
-			}
-		}
-		if err := node.Recover(node.Context()); err != nil {
-			s.cfg.Log.Warn("the run was not recovered", "err", err)
-		}
-	})
 }
 
 // finishedFile returns the file that says that the cluster's run has finished.

@@ -31,6 +31,10 @@ type Config struct {
 	Carry                 float64
 	MapPorts              bool
 	Cluster               *Cluster
+	Links                 string
+	NewLinks              bool
+	Wait                  time.Duration
+	AwaitResume           bool
 
 	Device, Kernel string
 	Memory         int64

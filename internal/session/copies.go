@@ -41,7 +41,7 @@ func (c *copies) serve() {
 	s := c.s
 	if kind == "daemon" {
 		c.server = mirror.Serve(mirror.ServerConfig{Transport: s.host, Run: s.link.Run, Secret: s.link.Secret,
-			GuestSecret: s.guestSecret(), Dir: s.checkpoints.folder})
+			GuestSecret: s.guestSecret(), Dir: s.checkpoints.folder, Compare: s.starts.answer})
 	}
 }
 
@@ -145,7 +145,7 @@ func (c *copies) fetch(saver checkpoint.Saver, saved *fsdp.Saved) {
 			ranks = append(ranks, r)
 		}
 	}
-	if ranks == nil || s.cfg.Joins() && backedUp || c.copied != nil && !closed(c.copied) {
+	if ranks == nil || !s.started && backedUp || c.copied != nil && !closed(c.copied) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -154,7 +154,7 @@ func (c *copies) fetch(saver checkpoint.Saver, saved *fsdp.Saved) {
 	from, anybody := map[int][]checkpoint.Source{}, []checkpoint.Source(nil)
 	for i, r := range ranks {
 		source := c.client(ctx, swarm.Contact{Peer: v.Members[r].Peer, Addrs: v.Members[r].Addrs})
-		if anybody = append(anybody, source); i == 0 || !s.cfg.Joins() {
+		if anybody = append(anybody, source); i == 0 || s.started {
 			from[r] = []checkpoint.Source{source}
 		}
 	}

@@ -1,12 +1,15 @@
 // Package session is one peer's part in a run. It connects the network (peer), the run's log (swarm) and the training
 // engine (fsdp), which don't know each other. Package shoal is its public API.
 //
-// A session consists of one or more memberships, because a peer that was removed by mistake rejoins as a new member.
+// A peer has one session in each start of the run that it takes part in. A session consists of one or more memberships,
+// because a peer that was removed by mistake rejoins as a new member.
 //
 // The life of a session, in reading order:
 //
 //	config.go      the settings; platform.go has the defaults that differ in a browser
-//	session.go     Run: set up, then one membership after another
+//	process.go     Run: one session after another, and the wait between them
+//	links.go       the key, ports, secret and bans that outlast a process
+//	session.go     set up, then one membership after another
 //	setup.go       from the settings to a peer that is ready, whether it starts the run or joins it
 //	device.go      opening the device and checking its memory
 //	network.go     the host, its meeting point, and notices about paths
@@ -14,6 +17,7 @@
 //	find.go        finding a run, and making it discoverable
 //	join.go        starting or joining the run's log
 //	membership.go  one membership and its views
+//	starts.go      finding lost peers, and moving to a start that is ahead
 //	stop.go        leaving the run, or pausing it
 //	progress.go    announcing steps and evaluations
 //	report.go      the final report

@@ -30,16 +30,16 @@ func (c *Config) checkFind() error {
 }
 
 // find returns the link of the run to join.
-func (s *session) find(ctx context.Context) (peer.Link, error) {
+func (s *session) find(ctx context.Context, say func(string)) (peer.Link, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, findTimeout, peer.ErrRunNotFound)
 	defer cancel()
 	if s.cfg.Link == "" {
-		s.notice("looking for the run %s on the local network ...", s.cfg.LAN)
+		say("looking for the run " + s.cfg.LAN + " on the local network ...")
 		return s.host.FindLAN(ctx, s.cfg.LAN, func(names []string) {
-			s.notice("nobody here has a run %s, but there is %s; still looking ...", s.cfg.LAN, strings.Join(names, ", "))
+			say("nobody here has a run " + s.cfg.LAN + ", but there is " + strings.Join(names, ", ") + "; still looking ...")
 		})
 	}
-	return contact.Find(ctx, s.host, s.cfg.Link, s.cfg.Via, s.say)
+	return contact.Find(ctx, s.host, s.cfg.Link, s.cfg.Via, say)
 }
 
 // advertise makes the run discoverable. Every member publishes it in the DHT. The peer that starts the run also

@@ -336,3 +336,10 @@ func (p *past) add(next *past, most position) (more bool, err error) {
 	p.Samples = next.Samples
 	return len(next.Losses)+len(next.Views) > 0, nil
 }
+
+// steps returns the number of steps that the run has taken, as far as this peer knows.
+func (h *history) steps() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.past.Losses)
+}

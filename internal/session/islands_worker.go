@@ -16,16 +16,19 @@ import (
 	"shoal/swarm"
 )
 
+var errNoSites = fmt.Errorf("%w, or all its members have left", ErrEnded)
+
 // work computes islands for the run's sites until the run ends. A worker is no member of the log, so it has nothing to
 // hand over when ctx is cancelled.
 func (r *islands) work(ctx context.Context) (*report.Report, error) {
 	s := r.s
+	s.worked = true
 	if f := s.task.Fetched; f != nil {
 		f.Persist(s.onDataMissing)
 	}
 	end, err := r.roundPeer().Work(ctx, r.workerConfig(ctx))
 	if deserted(err) {
-		return nil, fmt.Errorf("%w, or all its members have left", ErrEnded)
+		return nil, errNoSites
 	} else if err != nil {
 		return nil, task.ExplainMemory(err)
 	}
@@ -76,6 +79,7 @@ func (r *islands) workerConfig(ctx context.Context) round.WorkerConfig {
 			}
 			if told.View != view && s.findDaemons(ctx, *site.Load()) {
 				view = told.View
+				s.links.note(s)
 			}
 		},
 		OnNews: func(n round.News) {

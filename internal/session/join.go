@@ -82,7 +82,7 @@ func (s *session) swarmConfig() swarm.Config {
 	cfg := s.task.SwarmConfig()
 	cfg.Transport, cfg.Log, cfg.RunID, cfg.Secret = s.transport(), s.cfg.Log, s.link.Run, s.link.Secret
 	cfg.Exact, cfg.History, cfg.OnStuck, cfg.OnStalled = true, s.history.encode, s.onStuck, s.onStalled
-	cfg.Offer, cfg.GuestSecret = s.offer(), s.guestSecret()
+	cfg.Offer, cfg.GuestSecret, cfg.Bans = s.offer(), s.guestSecret(), s.links.now().Bans
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
 	if s.task.Run.Checkpoint.Every > 0 || s.task.SaveEvery > 0 {
 		cfg.LastResort = setting.ResumeFromLast
@@ -115,8 +115,15 @@ func (s *session) ownLink() peer.Link {
 // enterBy joins through the first contact that answers. Some contacts may be suspended or no longer in the run.
 func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
 	contacts []swarm.Contact) (node *swarm.Node, err error) {
+	ask := func(ctx context.Context, c swarm.Contact) error {
+		if len(contacts) == 1 {
+			return nil
+		}
+		_, err := swarm.Describe(ctx, s.transport(), c, s.link.Run, s.link.Secret)
+		return err
+	}
 	for range enterTries {
-		if cfg.Contact, err = firstToAnswer(ctx, cfg, contacts); err == nil {
+		if cfg.Contact, err = firstToAnswer(ctx, contacts, ask); err == nil {
 			if err := s.checkPath(ctx, *cfg.Contact); err != nil {
 				return nil, err
 			}
@@ -133,10 +140,8 @@ func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
 
 // firstToAnswer asks all contacts about the run at once, and returns the first that answers. If none does, it prefers
 // the error of a contact that may still be in the run.
-func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Contact) (*swarm.Contact, error) {
-	if len(contacts) == 1 {
-		return &contacts[0], nil
-	}
+func firstToAnswer(ctx context.Context, contacts []swarm.Contact,
+	ask func(context.Context, swarm.Contact) error) (*swarm.Contact, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -147,10 +152,7 @@ func firstToAnswer(ctx context.Context, cfg swarm.Config, contacts []swarm.Conta
 	}
 	answers := make(chan answer, len(contacts))
 	for i := range contacts {
-		asking.Go(func() {
-			_, err := swarm.Describe(ctx, cfg.Transport, contacts[i], cfg.RunID, cfg.Secret)
-			answers <- answer{&contacts[i], err}
-		})
+		asking.Go(func() { answers <- answer{&contacts[i], ask(ctx, contacts[i])} })
 	}
 	err := errors.New("none was known")
 	for i := range contacts {
@@ -196,7 +198,7 @@ func (s *session) explainEnded(err error) error {
 			break
 		}
 	}
-	return fmt.Errorf("%w without this peer, which %s", ErrEnded, text)
+	return fmt.Errorf("%w without this peer, which %s%s", ErrEnded, text, s.stop.heirNote())
 }
 
 // deserted reports whether err means that the contacted peer has exited or is no longer in a run.

@@ -5,6 +5,7 @@ import (
 
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
+	"shoal/internal/text"
 	"shoal/swarm"
 )
 
@@ -36,18 +37,42 @@ func (s *session) keepsModel() bool {
 	return slices.Contains(keepers(v.Members), v.Rank)
 }
 
-// tellHeir tells the user which peer will keep the model now that this peer has left.
-func (s *session) tellHeir() {
-	if s.cfg.Out == "" {
-		return
-	}
-	rest := slices.Clone(s.view.Load().Members)
-	rest = slices.DeleteFunc(rest, func(p swarm.Member) bool { return p.Peer == s.host.Self() })
+// successor returns the peer that keeps the model if the last view goes on without this peer.
+func (p *stop) successor() (heir swarm.Member, ok bool) {
+	rest := slices.Clone(p.s.view.Load().Members)
+	rest = slices.DeleteFunc(rest, func(m swarm.Member) bool { return m.Peer == p.s.host.Self() })
 	if heirs := keepers(rest); len(heirs) > 0 {
-		s.notice("the trained model will be on the machine of peer %s", swarm.Short(rest[heirs[0]].Peer))
+		return rest[heirs[0]], true
+	}
+	return heir, false
+}
+
+// tellHeir tells the user which peer will keep the model now that this peer has left.
+func (p *stop) tellHeir() {
+	if p.s.cfg.Out == "" {
 		return
 	}
-	s.notice("no remaining peer will keep the trained model: to get it, join again and %s", setting.NameOut)
+	if heir, ok := p.successor(); ok {
+		p.s.notice("the trained model will be on the machine of peer %s", swarm.Short(heir.Peer))
+		return
+	}
+	p.s.notice("no remaining peer will keep the trained model: to get it, join again and %s", setting.NameOut)
+}
+
+// heirNote returns the end of a message for a peer that wanted the model, and finds that all the others have exited.
+func (p *stop) heirNote() string {
+	if p.s.cfg.Out == "" || p.s.view.Load() == nil {
+		return ""
+	}
+	heir, ok := p.successor()
+	if !ok {
+		return ""
+	}
+	where := swarm.Short(heir.Peer)
+	if hosts := ownHosts(heir.Addrs); len(hosts) > 0 {
+		where += " (" + text.Line(hosts[0]) + ")"
+	}
+	return "; if the others have finished the run, the trained model is on the machine of peer " + where
 }
 
 // keepers returns the ranks that receive the final parameters: the members that asked for the model or, if none of them

@@ -15,16 +15,21 @@ import (
 	"shoal/swarm"
 )
 
-// startLive creates this peer's Live and passes it to Config.OnLive.
+// startLive creates this peer's Live and passes it to Config.OnLive. A later session takes the same Live over.
 func (s *session) startLive() {
 	base := status.Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
 		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
-	s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
+	first := s.live == nil
+	if s.outSince = (time.Time{}); first {
+		s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)
+	} else {
+		s.live.restart(base, s.traffic)
+	}
 	s.live.attach(s)
 	if s.node != nil { // nil on a peer that only computes
 		s.live.entered(s.node)
 	}
-	if s.cfg.OnLive != nil {
+	if s.cfg.OnLive != nil && first {
 		s.cfg.OnLive(s.live)
 	}
 }

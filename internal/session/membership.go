@@ -26,8 +26,9 @@ func (s *session) participate(ctx context.Context, start entry) (rep *report.Rep
 	if err := s.enter(ctx, start); err != nil {
 		return nil, s.explainEnded(err)
 	}
-	defer s.watchNetwork()()
+	defer s.watchNetwork(s.node)()
 	defer s.node.Close()
+	defer s.links.note(s)
 	first, err := s.job.firstView(ctx, s.node)
 	if err != nil {
 		return nil, s.explainEnded(err)
@@ -82,6 +83,9 @@ func (s *session) enterView(v *swarm.View, step int) {
 		s.notice("this peer is standing by: steps are shorter if the others hold the model; it computes when that helps")
 	}
 	s.history.addView(v, step)
+	if before == nil || before.Number != v.Number {
+		s.starts.lookNow()
+	}
 }
 
 // forgetLost makes the host forget the peers that are missing from the new view.

@@ -14,32 +14,23 @@ import (
 	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/swarm"
+	"shoal/swarm/wire"
 )
 
-// watchEvery is the time between two looks at the paths to the other members.
-const watchEvery = 3 * time.Second
+const (
+	watchEvery = 3 * time.Second // between two looks at the paths to the other members
+	callBacks  = 10              // tries to reach those who have only an old address
+)
 
-// listen creates the host, unless there is one already.
+// listen creates the host unless there is one already, and makes it serve this session.
 func (s *session) listen(ctx context.Context) (err error) {
-	if s.host != nil {
-		return nil
-	}
-	cfg := peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
-		MapPorts: s.cfg.MapPorts, Carry: s.cfg.Carry / 8, Version: version.Version, Log: s.cfg.Log}
-	if len(cfg.Listen) == 0 && len(cfg.Announce) > 0 { // nobody can have forwarded a random port
-		if _, port, err := net.SplitHostPort(cfg.Announce[0]); err == nil {
-			announced := cfg
-			announced.Listen = []string{":" + port}
-			if s.host, err = peer.New(ctx, announced); err != nil {
-				s.notice("this peer doesn't listen on the port that it announces: %v", err)
-			}
-		}
-	}
 	if s.host == nil {
-		s.host, err = peer.New(ctx, cfg)
-	}
-	if err != nil {
-		return err
+		if s.host, err = newHost(ctx, s); err != nil {
+			return err
+		}
+		if s.cfg.OnSelf != nil {
+			s.cfg.OnSelf(s.host.Self())
+		}
 	}
 	s.host.RelayFor(s.isMember)
 	s.host.SetUplink(func() float64 {
@@ -48,10 +39,24 @@ func (s *session) listen(ctx context.Context) (err error) {
 		}
 		return 0
 	})
-	if s.cfg.OnSelf != nil {
-		s.cfg.OnSelf(s.host.Self())
-	}
 	return nil
+}
+
+func newHost(ctx context.Context, s *session) (*peer.Host, error) {
+	cfg := peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
+		MapPorts: s.cfg.MapPorts, Carry: s.cfg.Carry / 8, Version: version.Version, Log: s.cfg.Log}
+	if len(cfg.Listen) == 0 && len(cfg.Announce) > 0 { // nobody can have forwarded a random port
+		if _, port, err := net.SplitHostPort(cfg.Announce[0]); err == nil {
+			announced := cfg
+			announced.Listen = []string{":" + port}
+			h, err := s.links.newHost(ctx, s, announced)
+			if err == nil {
+				return h, nil
+			}
+			s.notice("this peer doesn't listen on the port that it announces: %v", err)
+		}
+	}
+	return s.links.newHost(ctx, s, cfg)
 }
 
 func (s *session) transport() swarm.Transport {
@@ -91,18 +96,16 @@ func (s *session) checkPath(ctx context.Context, to swarm.Contact) error {
 }
 
 // watchNetwork looks after the network while the current membership lasts. Call wait after closing the node.
-func (s *session) watchNetwork() (wait func()) {
-	node := s.node
+func (s *session) watchNetwork(node *swarm.Node) (wait func()) {
 	var watching sync.WaitGroup
 	if kind == "daemon" {
 		watching.Go(func() { s.tellCarried(node) })
 		watching.Go(func() { s.tellCutOff(node) })
 		watching.Go(func() { s.copies.watchStuck(node) })
+		watching.Go(func() { s.starts.watch(node) })
+		watching.Go(func() { s.followAddresses(node) })
 	}
-	if s.job != nil {
-		watching.Go(func() { s.job.recoverFromDeaths(node) })
-	}
-	if s.cfg.MapPorts && !s.cfg.Joins() {
+	if s.cfg.MapPorts && !s.cfg.Joins() && !s.starts.gathering.Load() {
 		watching.Go(func() {
 			if at := s.host.Forwarded(node.Context()); at != "" {
 				s.notice("the router now forwards a port to this peer, so anyone can join with: shoal join %s@%s",
@@ -125,6 +128,64 @@ func whileMember(node *swarm.Node, f func()) {
 			return
 		}
 	}
+}
+
+// followAddresses dials the peers that may have lost this one: after it has started again, and after its address has
+// changed. Workers and peers that wait have only its old address, but they use a connection that they are given.
+func (s *session) followAddresses(node *swarm.Node) {
+	had, calls := ownHosts(s.host.Addrs()), 0
+	if s.links.needed { // by an earlier process
+		calls = callBacks
+	}
+	lacks := func(list []string) func(string) bool {
+		return func(host string) bool { return !slices.Contains(list, host) }
+	}
+	whileMember(node, func() {
+		switch has := ownHosts(s.host.Addrs()); {
+		case !slices.ContainsFunc(has, lacks(had)): // nothing new; the network may be down for now
+		case !slices.ContainsFunc(had, lacks(has)):
+			had = has
+		default:
+			if had, calls = has, callBacks; s.job == nil { // a scheduler's log is no place for a secret
+				s.notice("this peer's address has changed, so its link is now: shoal join %s", s.ownLink())
+			}
+		}
+		if s.links.note(s); calls > 0 {
+			calls--
+			callBack(node.Context(), s.host, s.links.now().Neighbours, s.isMember)
+		}
+	})
+}
+
+// ownHosts returns the hosts in those of addrs that lead straight to this machine from another.
+func ownHosts(addrs []string) (hosts []string) {
+	for _, a := range addrs {
+		if at := contact.SplitAddr(a); at.TCPPort != "" && peer.ReachOf([]string{a}) > peer.ThisMachine {
+			hosts = append(hosts, at.Host)
+		}
+	}
+	return hosts
+}
+
+// callBack connects to peers, but leaves members to the log. It replaces a connection that has fallen silent.
+func callBack(ctx context.Context, h *peer.Host, peers []swarm.Contact, isMember func(string) bool) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var calling sync.WaitGroup
+	for _, c := range peers {
+		calling.Go(func() {
+			if isMember(c.Peer) {
+				return
+			}
+			conn, err := h.Open(ctx, c.Peer, c.Addrs, wire.ControlProtocol)
+			if err == nil {
+				conn.Close()
+			} else if errors.Is(err, context.DeadlineExceeded) && !isMember(c.Peer) {
+				h.Drop(c.Peer)
+			}
+		})
+	}
+	calling.Wait()
 }
 
 // tellCutOff tells the user when this peer loses its last meeting point, and when it has one again.

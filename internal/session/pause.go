@@ -76,7 +76,10 @@ func (k *saver) saveOnTheWayOut(err error, own ownState) error {
 	pausing := p.pause.Err() != nil
 	stopped, _ := errors.AsType[*swarm.StoppedError](s.node.Err())
 	lacking := stopped != nil && !stopped.Gone && p.stuck.Load()
-	wanted := !s.cfg.Joins() || own.all && s.cfg.Checkpoint != ""
+	if lacking && stopped.Local {
+		err = fmt.Errorf("%w%s", err, p.heirNote())
+	}
+	wanted := s.started || own.all && s.cfg.Checkpoint != ""
 	switch {
 	case !own.some || !pausing && s.cfg.SpareCheckpoint == nil:
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"shoal/internal/checkpoint"
+	"shoal/internal/mirror"
 	"shoal/internal/place"
 	"shoal/internal/setting"
 	"shoal/internal/task"
@@ -20,6 +21,8 @@ import (
 
 // sourceWait is how long a peer that is known to be there may take to list its checkpoints.
 const sourceWait = 30 * time.Second
+
+var errStarterGone = errors.New("has gone before the run resumed")
 
 // choose opens the newest complete, undamaged checkpoint that this peer and the given ones have between them. It sets
 // newer ones aside if they are damaged. If none can be used, the error wraps the newest one's.
@@ -93,12 +96,21 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 	if err != nil {
 		return nil, err
 	}
-	defer node.Close()
 	if err := s.entered(ctx, node); err != nil {
+		node.Close()
 		return nil, err
 	}
+	for _, e := range k.entries() {
+		s.starts.first.Store(int64(e.Step))
+	}
+	s.starts.gathering.Store(true)
+	defer s.starts.gathering.Store(false)
+	defer s.watchNetwork(node)()
+	defer node.Close()
 	for limit, late := s.job.limit(), false; ; {
 		arrivals, changed := s.copies.server.Arrivals()
+		known := s.links.now()
+		arrivals = slices.DeleteFunc(arrivals, func(a mirror.Arrival) bool { return known.bans(a.Peer) })
 		if have := 1 + len(arrivals); have < s.cfg.Peers && !late {
 			if s.cfg.OnWait != nil {
 				s.cfg.OnWait(have, s.cfg.Peers)
@@ -127,6 +139,7 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 	if s.task.Gathering = false; err != nil {
 		return nil, err
 	}
+	s.starts.first.Store(int64(s.firstStep()))
 	return s.task.Describe(s.task.Resume)
 }
 
@@ -143,7 +156,7 @@ func (k *checkpoints) arrive(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	} else if err != nil {
-		return fmt.Errorf("peer %s has gone before the run resumed: %w", swarm.Short(s.link.Peer), err)
+		return fmt.Errorf("peer %s %w: %w", swarm.Short(s.link.Peer), errStarterGone, err)
 	}
 	s.task.Gathering = false
 	if s.task.Resume, err = task.ResumeOf(run); err != nil {

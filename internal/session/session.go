@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
 	"shoal/internal/device"
 	"shoal/internal/modeldir"
-	"shoal/internal/sysinfo"
 	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/peer"
@@ -17,15 +15,15 @@ import (
 	"shoal/swarm"
 )
 
-// session is one peer's part in a run.
+// session is one peer's part in one start of a run.
 type session struct {
+	*process
 	cfg         Config
 	task        *task.Task
 	device      kernel.Device
 	opened      *device.Device // device without the wrapper for Config.Slow
 	memory      int64          // bytes that this peer offers
-	host        *peer.Host
-	link        peer.Link // the run's link
+	link        peer.Link      // the run's link
 	runID       string
 	mode        mode   // set once the task is known
 	job         *job   // nil outside a cluster
@@ -34,8 +32,7 @@ type session struct {
 	checkpoints checkpoints
 	copies      copies
 	history     history
-	live        *Live
-	noticing    sync.Mutex // held during Config.OnNotice
+	starts      starts
 	stop        stop
 
 	// The current membership. A peer that was removed by mistake rejoins as a new member.
@@ -44,13 +41,11 @@ type session struct {
 	out  *modeldir.Writer // nil: this peer doesn't keep the model
 }
 
-// Run implements shoal.Run for a configuration that has passed shoal.Config.Check.
-func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
-	if cfg.Cores == 0 || cfg.Cores >= task.AllCores() {
-		defer sysinfo.SpareProcs(1)()
-	}
-	s := &session{cfg: cfg}
-	s.checkpoints.s, s.copies.s, s.stop.s = s, s, s
+func (s *session) run(ctx context.Context) (rep *report.Report, err error) {
+	s.checkpoints.s, s.copies.s, s.stop.s, s.starts.s = s, s, s, s
+	ctx, s.starts.leave = context.WithCancelCause(ctx)
+	defer s.starts.leave(nil)
+	s.starts.poke = make(chan struct{}, 1)
 	s.stop.pause, s.stop.pauseNow = context.WithCancel(context.Background())
 	defer s.stop.pauseNow()
 	defer func() {
@@ -65,7 +60,7 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 	opened := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
 	s.fillDefaults()
 	defer s.close()
-	if cfg.Cluster != nil {
+	if s.cfg.Cluster != nil {
 		s.job = &job{s: s}
 		if err := s.job.find(life); err != nil {
 			return nil, err
@@ -126,8 +121,8 @@ func (s *session) close() {
 	if s.chunks.parent != nil {
 		s.chunks.parent.Close()
 	}
-	if s.host != nil {
-		s.host.Close()
+	if s.cfg.Joins() && s.live != nil || len(s.checkpoints.entries()) > 0 {
+		s.links.needed = true
 	}
 	s.checkpoints.close()
 	s.opened.Close()

@@ -64,7 +64,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	s.task.Kept, s.task.SaveEvery = cfg.Out != "" || cfg.SpareOut != nil, cfg.SaveEvery
-	s.runID = cmp.Or(s.link.Run, s.task.NewRunID()) // a cluster has chosen one already
+	s.task.Start = s.task.NewRunID()
+	s.runID = cmp.Or(s.link.Run, s.task.Start) // a cluster has chosen one already
+	s.task.RunID = s.runID
 	return nil
 }
 
@@ -73,13 +75,13 @@ func (s *session) fetchTask(ctx context.Context) (start entry, err error) {
 	if err := s.listen(ctx); err != nil {
 		return start, err
 	}
-	if s.link, err = s.find(ctx); err != nil {
+	if s.link, err = s.find(ctx, s.say); err != nil {
 		return start, err
 	}
 	if err := s.meet(ctx); err != nil {
 		return start, err
 	}
-	s.runID, start.Contacts = s.link.Run, []swarm.Contact{{Peer: s.link.Peer, Addrs: s.link.Addrs}}
+	start.Contacts = []swarm.Contact{{Peer: s.link.Peer, Addrs: s.link.Addrs}}
 	b, err := contact.Describe(ctx, s.host, s.transport(), s.link, s.say)
 	if err != nil {
 		return start, err
@@ -87,6 +89,7 @@ func (s *session) fetchTask(ctx context.Context) (start entry, err error) {
 	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
 		return start, err
 	}
+	s.runID = s.task.RunID
 	return start, s.job.checkSameRun()
 }
 
@@ -133,6 +136,11 @@ func (s *session) offerTask(ctx context.Context) (start entry, err error) {
 		return start, err
 	}
 	s.link.Peer, s.link.Run, s.link.Secret = s.host.Self(), s.runID, cmp.Or(s.link.Secret, peer.NewSecret())
+	if s.links.dir != "" {
+		s.link.Run, s.link.Secret = s.checkpoints.firstID(), s.links.Secret
+	}
+	s.started = true
+	s.starts.first.Store(int64(s.firstStep()))
 	if err := s.meet(ctx); err != nil {
 		return start, err
 	}

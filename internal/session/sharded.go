@@ -163,7 +163,7 @@ func (m *sharded) fetchAhead(step int) {
 }
 
 func (m *sharded) leave() {
-	if m.peers() > 1 {
+	if m.peers() > 1 && m.s.starts.ahead.Load() == nil {
 		m.s.notice("leaving: handing this peer's shards over to the others ...")
 	}
 }

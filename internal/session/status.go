@@ -20,7 +20,7 @@ const rateWindow = 10 * time.Second
 // Live observes and controls a running session. Its methods may be called from any goroutine, even after the run.
 type Live struct {
 	mu       sync.Mutex
-	base     status.Status // the fields that never change
+	base     status.Status // the fields that stay the same within a start
 	node     liveNode
 	counts   func() (streams, conns int)
 	bytes    func() []status.Traffic
@@ -57,6 +57,15 @@ func newLive(base status.Status, counts func() (streams, conns int), bytes func(
 	relays func() status.Relaying) *Live {
 	base.Version, base.PID = status.Version, os.Getpid()
 	return &Live{base: base, counts: counts, bytes: bytes, relays: relays, now: progressPoint{loss: math.NaN()}}
+}
+
+// restart makes l follow another start of the run.
+func (l *Live) restart(base status.Status, bytes func() []status.Traffic) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	base.Version, base.PID = l.base.Version, l.base.PID
+	l.base, l.bytes, l.node, l.dataWait = base, bytes, nil, ""
+	l.now, l.seen, l.own = progressPoint{loss: math.NaN()}, nil, 0
 }
 
 // entered starts a membership. It is called again each time the peer rejoins.
@@ -146,7 +155,7 @@ func (l *Live) rate() float64 {
 // Status returns a snapshot of the run.
 func (l *Live) Status() status.Status {
 	l.mu.Lock()
-	s, node, lacks, session := l.base, l.node, l.dataWait, l.session
+	s, node, lacks, session, bytes := l.base, l.node, l.dataWait, l.session, l.bytes
 	s.Step, s.Samples, s.Loss, s.Retries = l.now.step, l.now.samples, report.Number(l.now.loss), l.retry
 	s.SamplesAdded, s.Eval, s.BestEval = l.added, l.eval, l.best
 	s.SamplesPerSecond = l.rate()
@@ -156,7 +165,7 @@ func (l *Live) Status() status.Status {
 	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{}
 	if l.counts != nil { // nil in the zero Live
 		s.Streams, s.Connections = l.counts()
-		s.Traffic, s.Relaying = l.bytes(), l.relays()
+		s.Traffic, s.Relaying = bytes(), l.relays()
 	}
 	if node != nil {
 		addMesh(&s, node.Status())

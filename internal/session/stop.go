@@ -121,6 +121,7 @@ func (p *stop) leave(why error, halted <-chan struct{}) (stays bool) {
 	case <-s.node.Left():
 		p.handedOver.Store(!s.node.Deserted())
 		switch {
+		case errors.Is(why, errBehind):
 		case s.node.Deserted() && others:
 			s.notice("left the run, and so have all other peers: the run is over")
 		case others && p.leaving.Load():
@@ -130,8 +131,10 @@ func (p *stop) leave(why error, halted <-chan struct{}) (stays bool) {
 	case <-s.node.Context().Done():
 	case <-halted:
 	case <-timer.C:
-		s.notice("left the run before the others confirmed the handover")
-		p.tellLoss()
+		if !errors.Is(why, errBehind) {
+			s.notice("left the run before the others confirmed the handover")
+			p.tellLoss()
+		}
 	}
 	return false
 }
@@ -139,7 +142,7 @@ func (p *stop) leave(why error, halted <-chan struct{}) (stays bool) {
 // tellLoss tells the user what the others lack without this peer.
 func (p *stop) tellLoss() {
 	s := p.s
-	s.tellHeir()
+	p.tellHeir()
 	hasData := func(m swarm.Member) bool { return m.Offer.Data && m.Peer != s.host.Self() }
 	if s.hasFiles() && !slices.ContainsFunc(s.view.Load().Members, hasData) {
 		s.notice("no other peer has all the data, so the others may soon wait for it: this peer %s%s:PATH",

@@ -17,6 +17,7 @@ const (
 	JoinVia        = "its address in Config.Via and Config.Link set to "
 	UseRelay       = "start the run with its address in Config.Relay"
 	NewJob         = "for a new run, change Cluster.Job or Cluster.Token"
+	NewLinks       = "set Config.NewLinks to replace it"
 	NameOut        = "name a folder in Config.Out"
 	NameFiles      = "by setting Config.Files to "
 	TrainingFiles  = "use data.path or Config.Files for training files"

@@ -10,6 +10,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/data"
 	"shoal/internal/setting"
+	"shoal/internal/text"
 	"shoal/runfile"
 )
 
@@ -21,6 +22,8 @@ type description struct {
 	Resume  *ResumePoint   `json:"resume,omitempty"`
 	Kept    bool           `json:"kept,omitempty"` // see Task.Kept
 	FirstID string         `json:"first_run_id,omitempty"`
+	RunID   string         `json:"run_id"`
+	Start   string         `json:"start"`
 
 	SaveEvery time.Duration `json:"save_every,omitempty"`
 	Gathering bool          `json:"gathering,omitempty"`
@@ -43,7 +46,8 @@ func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
 		parent = &sharedParent{*t.Origin, t.ParentChunks.Manifest().Identity}
 	}
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
-		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID, SaveEvery: t.SaveEvery, Gathering: t.Gathering})
+		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID, SaveEvery: t.SaveEvery, Gathering: t.Gathering,
+		RunID: t.RunID, Start: t.Start})
 }
 
 // ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same
@@ -77,7 +81,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 			"use the same program and version")
 	}
 	t.Resume, t.Kept, t.FirstID, t.SaveEvery = d.Resume, d.Kept, d.FirstID, d.SaveEvery
-	t.Gathering = d.Gathering
+	t.Gathering, t.RunID, t.Start = d.Gathering, text.Line(d.RunID), d.Start
 	return t, nil
 }
 
@@ -90,6 +94,15 @@ func NameOf(b []byte) string {
 		}
 	}
 	return "the run"
+}
+
+// StartOf returns Task.Start from a run's description, or "" if it can't be read.
+func StartOf(b []byte) string {
+	var d description
+	if json.Unmarshal(b, &d) != nil {
+		return ""
+	}
+	return d.Start
 }
 
 // ResumePoint identifies the checkpoint that a run resumes from. Its JSON fields are part of the protocol.

@@ -36,6 +36,8 @@ type Task struct {
 	Fingerprint string                 // hash of run file, model and data
 	resultHash  string                 // the same without settings that don't affect the result
 	Resume      *ResumePoint           // nil if the run starts from scratch
+	RunID       string                 // names this start in reports; the same for all starts of a cluster's job
+	Start       string                 // tells this start from any other
 	FirstID     string                 // if the run was started before: its id at the first start
 	Kept        bool                   // the peer that started the run wants the model to be kept
 	SaveEvery   time.Duration          // the time between checkpoints that it wants; 0 for none by the clock

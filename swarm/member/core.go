@@ -56,6 +56,7 @@ type Genesis struct {
 	Ranges  []place.Range // what the model is cut into, at most MaxRanges
 	Backups int           // extra holders of each range, or place.All
 	Saved   *Saved        // the checkpoint to resume from, or nil
+	Bans    []Ban         // those of an earlier start
 }
 
 // Output is what a Core asks of its caller. The caller owns it.

@@ -38,6 +38,9 @@ func (c *Config) firstSnapshot() (*raftpb.Snapshot, *state, error) {
 		g := c.Genesis
 		st := &state{Run: g.Run, Peers: g.Peers, Exact: g.Exact, Members: []Member{g.Self}, ranges: g.Ranges,
 			Backups: g.Backups}
+		for _, b := range g.Bans {
+			st.ban(Member{Peer: b.Peer}, text(b.Reason))
+		}
 		st.save(g.Saved)
 		b = snapshotOf(st, 1, 1, &raftpb.ConfState{Voters: []uint64{c.ID}})
 	}

@@ -137,7 +137,7 @@ func (c *Core) nobodyHolds(unheld int, lost []Member) string {
 
 func (c *Core) lostContact(missing []Member, unheld int) string {
 	if len(missing) == 0 {
-		return "no leader was found although all peers answer"
+		return "the run has no leader for now: waiting for the other peers to answer"
 	}
 	why, help := c.votersInWords(), "shoal recover continues with the remaining peers"
 	if unheld > 0 {

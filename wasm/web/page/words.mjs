@@ -108,8 +108,7 @@ export const states = {
     word: 'Reconnecting',
     tone: 'busy',
     buttons: ['pause', 'leave'],
-    text: (why) =>
-      `${whole(why || 'the connection was lost')} The others continue, and this device will rejoin by itself.`,
+    text: (why) => `${whole(why || 'the connection was lost')} This device will rejoin by itself.`,
   },
   changing: {
     word: 'Changing',

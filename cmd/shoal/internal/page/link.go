@@ -18,6 +18,9 @@ const (
 	maxAnswer = 4 << 20 // bytes
 )
 
+// ErrNoRun is wrapped by Link if the page may be there later.
+var ErrNoRun = errors.New("shows no run")
+
 // Link asks the server of the page at address for the link that belongs to a code.
 func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -31,8 +34,8 @@ func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 	r.Header.Set("Authorization", Authorization(code))
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return "", fmt.Errorf("the page at %s doesn't answer: is the run over, or in another network? (%w)",
-			address.Host, errors.Unwrap(err))
+		return "", fmt.Errorf("the page at %s %w, since it doesn't answer: is the run over, or in another network? (%w)",
+			address.Host, ErrNoRun, errors.Unwrap(err))
 	}
 	defer answer.Body.Close()
 	var got struct{ Link string }
@@ -41,7 +44,7 @@ func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 	case answer.StatusCode == http.StatusUnauthorized:
 		return "", fmt.Errorf("the page at %s doesn't know this code: it is mistyped, or for another run", address.Host)
 	case err != nil || answer.StatusCode != http.StatusOK:
-		return "", fmt.Errorf("the page at %s shows no run (%s)", address.Host, answer.Status)
+		return "", fmt.Errorf("the page at %s %w (%s)", address.Host, ErrNoRun, answer.Status)
 	case got.Link == "":
 		return "", errors.New("this address is for watching only: open it in a browser, or ask for a member's link")
 	}

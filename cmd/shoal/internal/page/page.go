@@ -298,3 +298,6 @@ func (s *Server) Close() error {
 	s.served.Wait()
 	return err
 }
+
+// Port returns the port that s listens on.
+func (s *Server) Port() string { return strconv.Itoa(s.listener.Addr().(*net.TCPAddr).Port) }
