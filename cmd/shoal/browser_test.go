@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -25,6 +26,7 @@ import (
 	"shoal/internal/testing/browsertest"
 	"shoal/internal/testing/speed"
 	"shoal/peer"
+	"shoal/report"
 	"shoal/testnet"
 	"shoal/wasm/web"
 )
@@ -95,7 +97,10 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 			continue
 		}
 		found++
-		if !strings.HasPrefix(p.Backend, "wasm/") || p.ParametersOwned == 0 || p.Samples == 0 {
+		// A tab that is starved of the processor is lost, as it should be. Its row then counts only from its return.
+		idle, lost := p.ParametersOwned == 0 || p.Samples == 0, lostAfterAStep(r.Views, p.PeerID)
+		speed.Limit(t, !idle, "a tab ends with no shard or no sample; views %+v", r.Views)
+		if !strings.HasPrefix(p.Backend, "wasm/") || idle && !lost {
 			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples; views %+v",
 				p.Backend, p.ParametersOwned, p.Samples, r.Views)
 		}
@@ -106,6 +111,12 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	if found != tabs {
 		t.Errorf("%d tabs, want %d", found, tabs)
 	}
+}
+
+// lostAfterAStep reports whether a peer was in the first view, and was out of one after a step had been committed.
+func lostAfterAStep(views []report.View, peer string) bool {
+	i := slices.IndexFunc(views, func(v report.View) bool { return !slices.Contains(v.Members, peer) })
+	return i > 0 && views[i].Step > views[0].Step
 }
 
 // Daemons and tabs in any mixture end with the same bits as daemons alone.

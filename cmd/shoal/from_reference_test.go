@@ -16,12 +16,14 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/testing/reftest"
+	"shoal/internal/testing/speed"
 	"shoal/model"
 )
 
 var keepTuned = flag.String("tuned", "", "`folder` in which TestReferenceFineTune keeps its model")
 
 func TestReferenceOneHash(t *testing.T) {
+	speed.Mark(t)
 	oneHashFrom(t, reftest.Model(t, "SmolLM2-135M-Instruct"), 2)
 }
 

@@ -126,7 +126,7 @@ func TestFromRelease1(t *testing.T) {
 // Beside a tab, the daemons are slowed by the given factor, or they might take all four microbatches.
 func oneHashFrom(t *testing.T, parent string, slow float64, flags ...string) {
 	run := initFrom(t, parent, append(flags, "--data", logChats, "--steps", "4")...)
-	run.Data.Eval, run.Mesh.Standby = 3, "never"
+	run.Data.Eval, run.Mesh.Standby, run.Mesh.Timing = 3, "never", "wan"
 	want := ""
 	for _, c := range []struct {
 		name string

@@ -13,6 +13,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/reftest"
+	"shoal/internal/testing/speed"
 )
 
 // demo returns the README's LoRA run, and the folder of its base.
@@ -81,6 +82,7 @@ func TestReferenceTinyAdapters(t *testing.T) {
 }
 
 func TestReferenceLoRAOneHash(t *testing.T) {
+	speed.Mark(t)
 	for _, flag := range []string{"--lora", "--qlora"} {
 		t.Run(flag, func(t *testing.T) { oneHashFrom(t, reftest.Model(t, "SmolLM2-135M-Instruct"), 2, flag) })
 	}
