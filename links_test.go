@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/checkpoint"
 	"shoal/peer"
 )
 
@@ -23,6 +24,10 @@ func TestBansLast(t *testing.T) {
 	cfgs := peers(3, func(_ int, c *shoal.Config) { c.Links, c.Checkpoint = t.TempDir(), t.TempDir() })
 	starter, third := &cfgs[0], cfgs[2]
 	starter.RunFile.Train.Steps = 100
+	givenUp, stop := context.WithCancel(ctx) // an earlier run has claimed the folder
+	earlier := *starter
+	earlier.Peers, earlier.Listen, earlier.OnLink = 2, loopback, func(string) { stop() }
+	shoal.Run(givenUp, earlier)
 	l := &liar{lie: whenComputing(notANumber), told: func(time.Time) {}}
 	l.install(&cfgs[2])
 	var live *shoal.Live
@@ -38,6 +43,9 @@ func TestBansLast(t *testing.T) {
 		t.Fatalf("the peers ended with %v", errs)
 	}
 	link, _ := peer.ParseLink(third.Link)
+	if id := checkpoint.FirstID(starter.Checkpoint); id != link.Run {
+		t.Errorf("the folder belongs to run %s, and the link to %s", id, link.Run)
+	}
 	filepath.WalkDir(starter.Checkpoint, func(path string, _ fs.DirEntry, _ error) error {
 		if content, _ := os.ReadFile(path); strings.Contains(string(content), link.Secret) {
 			t.Errorf("%s has the secret", path)

@@ -76,10 +76,17 @@ func Claim(dir string, run Run) error {
 			return &OtherRunError{dir, e.Manifest.RunFile, e.Manifest.Parent}
 		}
 	}
-	if text, err = json.Marshal(run); err != nil {
+	return SetOwner(dir, run)
+}
+
+// SetOwner records that dir belongs to run. A run that starts afresh in a folder that it has claimed replaces the id of
+// any earlier one with it.
+func SetOwner(dir string, run Run) error {
+	text, err := json.Marshal(run)
+	if err != nil {
 		return err
 	}
-	return writeFile(path, append(text, '\n'))
+	return writeFile(filepath.Join(dir, runFile), append(text, '\n'))
 }
 
 // OwnerOf returns the run that dir belongs to, or the zero Run if it isn't known.

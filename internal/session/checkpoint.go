@@ -132,6 +132,9 @@ func (k *checkpoints) lead(ctx context.Context) error {
 			"%s has checkpoints of this run up to step %d: %s, or give another folder",
 			dir, entries[len(entries)-1].Step, setting.Resume))
 	case !s.cfg.Resume:
+		if err := checkpoint.SetOwner(dir, s.task.CheckpointRun(s.runID)); err != nil {
+			return setting.Invalid("checkpoint", err)
+		}
 		return nil
 	}
 	s.task.FirstID = checkpoint.FirstID(dir) // an earlier start may have died before its first checkpoint

@@ -139,7 +139,7 @@ func (s *session) enterBy(ctx context.Context, cfg swarm.Config,
 }
 
 // firstToAnswer asks all contacts about the run at once, and returns the first that answers. If none does, it prefers
-// the error of a contact that may still be in the run.
+// a refusal, and then the error of a contact that may still be in the run.
 func firstToAnswer(ctx context.Context, contacts []swarm.Contact,
 	ask func(context.Context, swarm.Contact) error) (*swarm.Contact, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -160,7 +160,7 @@ func firstToAnswer(ctx context.Context, contacts []swarm.Contact,
 		if a.err == nil {
 			return a.from, nil
 		}
-		if i == 0 || deserted(err) {
+		if _, refused := errors.AsType[*swarm.RefusedError](a.err); i == 0 || refused || deserted(err) {
 			err = a.err
 		}
 	}
