@@ -160,7 +160,12 @@ func TestJoinWithoutTheCreator(t *testing.T) {
 func interrupted(t *testing.T, p *program) {
 	t.Helper()
 	p.line(t, "left the run after ")
-	if code := p.endsWithin(t, 6*time.Second); code != exitInterrupted || p.stderr.String() != "shoal: interrupted\n" {
+	want := "shoal: interrupted\n"
+	if p.cmd.Args[1] == "up" { // it ends with the command to resume instead
+		p.line(t, "saved       ")
+		want = ""
+	}
+	if code := p.endsWithin(t, 6*time.Second); code != exitInterrupted || p.stderr.String() != want {
 		t.Errorf("exit code %d, stderr %q", code, p.stderr)
 	}
 }
