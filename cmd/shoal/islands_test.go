@@ -129,16 +129,25 @@ func TestInitChoosesForTheLink(t *testing.T) {
 	}
 }
 
-// A worker in Node says that the run was paused, and doesn't claim that it is done.
-func TestTabLearnsOfAPause(t *testing.T) {
+// A peer in Node waits through a pause, and is back when the run resumes.
+func TestTabReturnsAfterAPause(t *testing.T) {
 	needBrowser(t)
 	node, script := browsertest.NeedNode(t), nodeFolder(t)
-	up := startProgram(t, "up", writeRun(t, islandRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
-		"--page", "none")
-	p := startCommand(t, node, script, up.line(t, "shoal:"), "--cores", "1", "--memory", "256MiB", "--json")
-	p.says(t, `"state":"computing"`)
-	up.cmd.Process.Signal(syscall.SIGINT)
-	if code := p.end(t, patient); code != exitInterrupted || !strings.Contains(p.stderr.String(), "the run was paused") {
-		t.Errorf("exit code %d, stderr %q", code, p.stderr)
+	for _, run := range variants(islandRun(1_000_000), smallRun(1_000_000)) {
+		mine := newLaptop(t)
+		up := mine.start(t, "up", writeRun(t, run), "--peers=2")
+		p := startCommand(t, node, script, up.line(t, "shoal:"), "--cores", "1", "--memory", "256MiB", "--json")
+		p.says(t, `"state":"computing"`)
+		up.line(t, "step ")
+		up.cmd.Process.Signal(syscall.SIGINT)
+		p.says(t, `"reason":"the run is paused"`)
+		resume := up.line(t, "to resume ")
+		up.end(t, patient)
+		up = mine.paste(t, resume)
+		up.line(t, "resuming from ")
+		up.line(t, "step ")
+		p.says(t, `"state":"computing"`)
+		p.cmd.Process.Kill()
+		up.cmd.Process.Kill()
 	}
 }

@@ -134,8 +134,7 @@ async function run(options) {
         process.exit(0);
         break;
       case "left":
-        if (m.reason) show(m.reason); // the run was paused
-        process.exit(ending || m.reason ? 130 : 0);
+        process.exit(ending ? 130 : 0);
         break;
       case "failed":
         fail(m.reason);
@@ -143,8 +142,11 @@ async function run(options) {
       case "refused":
         fail(`the run refused this peer: ${m.reason}`);
         break;
-      default:
-        show(m.reason ? `${m.state}: ${m.reason}` : m.state);
+      default: {
+        const line = m.reason ? `${m.state}: ${m.reason}` : m.state;
+        if (line !== state.shown) show(line); // a pause may last all night
+        state.shown = line;
+      }
     }
   };
   const peer = await startPeer({ module, post, open: openCompute });
