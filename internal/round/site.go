@@ -226,7 +226,9 @@ func (s *Site) prepare(ctx context.Context, now phase, r *ready) (err error) {
 		ctx, drop := context.WithCancel(ctx)
 		defer drop()
 		defer context.AfterFunc(s.cfg.Pause, drop)()
-		s.cfg.OnEvaluate(ctx)
+		if s.cfg.OnEvaluate(ctx); s.cfg.Pause.Err() != nil { // drop comes a moment later
+			return nil
+		}
 		r.Eval, err = s.Rules.Evaluate(ctx, s.device.Engine, s.Start(), s.view.Rank, len(s.view.Members))
 		if err != nil && s.cfg.Pause.Err() != nil { // the resumed run evaluates again
 			r.Eval, err = nil, nil

@@ -84,7 +84,7 @@ func (s *session) enterView(v *swarm.View, step int) {
 	}
 	s.history.addView(v, step)
 	if before == nil || before.Number != v.Number {
-		s.starts.lookNow()
+		s.starts.lookNow("")
 	}
 }
 

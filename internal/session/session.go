@@ -45,7 +45,7 @@ func (s *session) run(ctx context.Context) (rep *report.Report, err error) {
 	s.checkpoints.s, s.copies.s, s.stop.s, s.starts.s = s, s, s, s
 	ctx, s.starts.leave = context.WithCancelCause(ctx)
 	defer s.starts.leave(nil)
-	s.starts.poke = make(chan struct{}, 1)
+	s.starts.poke = make(chan string, maxKnown)
 	s.stop.pause, s.stop.pauseNow = context.WithCancel(context.Background())
 	defer s.stop.pauseNow()
 	defer func() {

@@ -15,7 +15,7 @@ import (
 
 const (
 	askTimeout = 10 * time.Second // for a daemon's standing
-	askRarely  = 30 * time.Second // the longest time between two questions to a daemon that is away
+	askRarely  = 30 * time.Second // the longest pause between two questions to a daemon that is away
 
 	// closeSteps is the lead at which a start with the higher id is ahead; see behind.
 	closeSteps = 2
@@ -30,7 +30,7 @@ type starts struct {
 	s     *session
 	leave func(error)               // cancels the session
 	ahead atomic.Pointer[peer.Link] // the start to move to
-	poke  chan struct{}             // asks for a look at once
+	poke  chan string               // asks for a look at once, and names a daemon to ask even if it isn't due
 
 	first     atomic.Int64 // the step that the starting peer begins with
 	gathering atomic.Bool
@@ -41,7 +41,7 @@ type starts struct {
 	toldAlone bool
 }
 
-// asking records the questions to a daemon that is away.
+// asking records the questions to a daemon that is away. first is zero if it has exited.
 type asking struct{ first, last time.Time }
 
 // behind reports whether a peer should leave its start for the other. Standings are compared at slightly different
@@ -81,16 +81,16 @@ func (w *starts) answer(from string, other mirror.Standing) mirror.Standing {
 	}
 	if other.Ahead != nil {
 		w.s.links.learn(swarm.Contact{Peer: other.Ahead.Peer, Addrs: other.Ahead.Addrs})
-	}
-	if other.Ahead != nil || behind(own, other) {
-		w.lookNow()
+		w.lookNow(other.Ahead.Peer)
+	} else if behind(own, other) {
+		w.lookNow(from)
 	}
 	return own
 }
 
-func (w *starts) lookNow() {
+func (w *starts) lookNow(id string) {
 	select {
-	case w.poke <- struct{}{}:
+	case w.poke <- id:
 	default:
 	}
 }
@@ -98,14 +98,12 @@ func (w *starts) lookNow() {
 // watch looks for other starts while a membership lasts.
 func (w *starts) watch(node *swarm.Node) {
 	w.ready.Store(true)
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	for {
 		w.look(node)
 		select {
-		case <-tick.C:
-		case <-w.poke:
-			clear(w.asked)
+		case <-time.After(watchEvery):
+		case id := <-w.poke:
+			delete(w.asked, id)
 		case <-node.Context().Done():
 			return
 		}
@@ -129,7 +127,7 @@ func (w *starts) due(members []swarm.Contact) (list []swarm.Contact) {
 			a.first = now
 		}
 		if now.Sub(a.last) >= min(now.Sub(a.first)/8, askRarely) {
-			a.last, list = now, append(list, c)
+			list = append(list, c)
 		}
 		w.asked[c.Peer] = a
 	}
@@ -175,6 +173,12 @@ func (w *starts) look(node *swarm.Node) {
 	}
 	replies := w.ask(ctx, peers, own)
 	for _, r := range replies {
+		if a, away := w.asked[r.Peer]; away {
+			if a.last = time.Now(); errors.Is(r.err, peer.ErrRefused) { // it calls when it starts again
+				a.first = time.Time{}
+			}
+			w.asked[r.Peer] = a
+		}
 		if r.err == nil && behind(w.standing(), r.Standing) {
 			w.move(ctx, r)
 			return
