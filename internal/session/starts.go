@@ -149,6 +149,10 @@ func (w *starts) ask(ctx context.Context, peers []swarm.Contact, own mirror.Stan
 	var asking sync.WaitGroup
 	for i, c := range peers {
 		asking.Go(func() {
+			if w.exited(ctx, c) {
+				replies[i] = reply{Contact: c, err: peer.ErrRefused}
+				return
+			}
 			client := w.s.copies.client(ctx, c)
 			defer client.Close()
 			client.Heard = nil // the same peer in another start is no sign of its member's life
@@ -160,6 +164,16 @@ func (w *starts) ask(ctx context.Context, peers []swarm.Contact, own mirror.Stan
 	}
 	asking.Wait()
 	return replies
+}
+
+// exited reports whether all ports of a former member refuse connections. A dial would take seconds to find that out,
+// because the host has forgotten where that peer was.
+func (w *starts) exited(ctx context.Context, c swarm.Contact) bool {
+	if w.s.isMember(c.Peer) || w.s.host.Connected(c.Peer) {
+		return false
+	}
+	ports := peer.Knock(ctx, c.Addrs)
+	return len(ports) > 0 && !slices.ContainsFunc(ports, func(k peer.Knocked) bool { return k.Result != peer.Refused })
 }
 
 func (w *starts) look(node *swarm.Node) {
