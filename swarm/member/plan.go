@@ -183,11 +183,27 @@ func (p *plan) leaving() (ids []uint64) {
 		}
 		stay := slices.DeleteFunc(slices.Clone(p.ids), func(o uint64) bool { return o == id || slices.Contains(ids, o) })
 		_, lost := p.have.Survive(moves(p.ids, stay), p.c.placePeers(stay), p.c.st.ranges)
-		if len(lost) == 0 && len(stay) > 0 {
+		if len(lost) == 0 && len(stay) > 0 && !p.leavesToBrowsers(id, stay) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+// leavesToBrowsers reports whether a daemon has a range that no daemon among stay has, although one could take it.
+// Browsers can't save it.
+func (p *plan) leavesToBrowsers(id uint64, stay []uint64) bool {
+	peers, rank := p.c.placePeers(p.ids), slices.Index(p.ids, id)
+	if peers[rank].Browser || !slices.ContainsFunc(peers, func(o place.Peer) bool { return o.Keep && !o.Browser }) {
+		return false
+	}
+	saves := func(r int) bool { return !peers[r].Browser && slices.Contains(stay, p.ids[r]) }
+	for i := range p.have.Owner {
+		if p.have.Holds(i, rank) && !slices.ContainsFunc(slices.Collect(p.have.Holders(i)), saves) {
+			return true
+		}
+	}
+	return false
 }
 
 // regrouped returns the reason for a view in which members join or leave.

@@ -30,6 +30,8 @@ func TestRulesMatter(t *testing.T) {
 			func(s *setup) { s.saving(uint64(s.peers)); s.broken.keepStep = true }},
 		{"14 a gap is no silence", []string{"14"}, 447, func(s *setup) { s.broken.noResume, s.burst = true, true }},
 		{"17 joins wait for a Commit", []string{"13"}, 0, func(s *setup) { s.broken.act = joinAtOnce }},
+		{"52 a member saves by itself", []string{"15"}, 0, func(s *setup) { longRun(s); s.forgetful = true }},
+		{"52 it waits for the last decision", []string{"15"}, 650, func(s *setup) { longRun(s); s.impatient = true }},
 		{"18 voters are proposed again", []string{"12"}, 0,
 			func(s *setup) { s.broken.confOnce, s.broken.act = true, crowdOut() }},
 	} {
@@ -37,7 +39,12 @@ func TestRulesMatter(t *testing.T) {
 			const most = 3000
 			for seed := x.from; seed < x.from+most; seed++ {
 				cryptotest.SetGlobalRandom(t, seed)
-				if fault := newSchedule(t, seed, x.change).run(); violates(fault, x.want) {
+				d := newSchedule(t, seed, x.change)
+				run := d.run
+				if d.setup.steps > 0 {
+					run = d.evening
+				}
+				if fault := run(); violates(fault, x.want) {
 					t.Logf("seed %d: %s", seed, fault)
 					return
 				}

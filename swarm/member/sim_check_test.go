@@ -27,6 +27,7 @@ import (
 //	12  score
 //	13  view
 //	14  view
+//	15  schedule.evening, proc.saveOwn
 type chronicle struct {
 	generation uint64
 	log        map[uint64][]byte  // by index: raft's entry
@@ -37,6 +38,9 @@ type chronicle struct {
 	finals     map[int64]final
 	abandoned  map[uint64]bool // member ids that were given to nobody
 	restores   int             // times that the run went back to a checkpoint
+
+	parts map[int64]uint64    // by step: the ranges that members have saved on their way out
+	files map[[2]int][]uint64 // by step and range: the members that have that file; see setup.spread
 }
 
 type final struct{ fence, follows uint64 }
@@ -52,7 +56,8 @@ type moment struct {
 
 func newChronicle() chronicle {
 	return chronicle{log: map[uint64][]byte{}, follows: map[uint64]uint64{}, fences: map[uint64]*moment{},
-		finals: map[int64]final{}, abandoned: map[uint64]bool{}}
+		finals: map[int64]final{}, abandoned: map[uint64]bool{}, parts: map[int64]uint64{},
+		files: map[[2]int][]uint64{}}
 }
 
 // compareLog compares what a member has newly applied with what others have.
@@ -140,7 +145,7 @@ func (w *world) entry(p *proc, e Entry) {
 	if back {
 		w.goneBack(p, e)
 	}
-	if e.Kind == EntryCommit || e.Kind == EntryDone {
+	if e.Kind == EntryCommit || e.Kind == EntryDone && !unpack[outcome](e.Payload).Pausing {
 		w.final(p, e)
 		m.place = m.place.Apply(w.newest.entry.Fills)
 	}

@@ -41,6 +41,7 @@ type attempt struct {
 	exps   [2]int64
 	fills  []place.Fill
 	shares []uint64 // by rank: microbatches
+	saves  bool     // the log has announced a pause
 
 	params   []uint64 // by range
 	gathered uint64   // ranges in params
@@ -171,6 +172,10 @@ func (en *engine) begin(e Entry) {
 		params: make([]uint64, len(en.w.toy.ranges)), sums: map[int]uint64{}, sources: map[uint64]bool{},
 		reduced: map[int]uint64{},
 		filled:  map[int]piece{}, owed: map[uint64]int{}, acks: map[[2]uint64]bool{}, report: report{Step: step, Exps: exps}}
+	if en.att.saves = e.Payload != nil && unpack[outcome](e.Payload).Pausing; en.idle() {
+		en.ahead = nil
+		return
+	}
 	en.fill()
 	en.giveParams()
 	waiting := en.ahead
@@ -301,7 +306,7 @@ func (en *engine) add(f *frame) {
 // progress advances the attempt as far as it can.
 func (en *engine) progress() {
 	a := en.att
-	if a == nil || a.ready || en.done {
+	if a == nil || a.ready || en.done || en.idle() {
 		return
 	}
 	if a.gathered == all(len(a.params)) && a.due == 0 {
@@ -423,7 +428,7 @@ func (en *engine) waiting() (ids []uint64) {
 
 // blockers is like waiting, but returns nobody while this member is computing.
 func (en *engine) blockers() []uint64 {
-	if a := en.att; a.due > 0 && !a.computed {
+	if a := en.att; a.due > 0 && !a.computed || a.report.Idle != 0 {
 		return nil
 	}
 	return en.waiting()

@@ -29,6 +29,8 @@ type outcome struct {
 	Loss       uint64
 	Samples    int64
 	Hash       uint64 // hash of all ranges before the step
+	Save       bool   // the leader's clock calls for a checkpoint after the step
+	Pausing    bool
 }
 
 // report is the payload of a Ready.
@@ -41,6 +43,7 @@ type report struct {
 	Owned uint64 // the ranges owned here, a bit each
 	Norm  uint64 // digest of their gradients
 	State uint64 // digest of their values before the step
+	Idle  int64  // why it has computed nothing, or 0
 }
 
 func pack(v any) []byte {
@@ -149,6 +152,9 @@ func (y *toy) decide(
 	run, prev []byte, work []int64, readies [][]byte, fault func(format string, args ...any),
 ) Decision {
 	step, exps := following(run, prev)
+	if d, ok := decidePause(step, exps, readies); ok {
+		return d
+	}
 	o := outcome{Kind: int64(EntryCommit), Step: step, Used: exps}
 	var micro, owned, norm uint64
 	for rank, b := range readies {
@@ -191,7 +197,10 @@ func (y *toy) decide(
 
 // saved returns the checkpoint before a step, if one is due. It is complete when the step's first attempt ends.
 func (y *toy) saved(prev []byte, step int64, exps [2]int64) *Saved {
-	if y.saves == 0 || step == 0 || step%int64(y.saves) != 0 || prev == nil || !unpack[outcome](prev).final() {
+	if y.saves == 0 || step == 0 || prev == nil {
+		return nil
+	}
+	if o := unpack[outcome](prev); !o.final() || step%int64(y.saves) != 0 && !o.Save {
 		return nil
 	}
 	return &Saved{Name: savedName(step), Step: int(step), Run: append([]byte("run"), pack(point{step, exps})...)}
@@ -270,5 +279,6 @@ func (rep *report) add(y *toy, params uint64, m int) {
 // same reports whether a final payload matches the one-member run's.
 func (tr *truth) same(payload []byte) bool {
 	o := unpack[outcome](payload)
-	return o.final() && o.Step < int64(len(tr.payload)) && bytes.Equal(payload, tr.payload[o.Step])
+	o.Save = false
+	return o.final() && o.Step < int64(len(tr.payload)) && bytes.Equal(pack(o), tr.payload[o.Step])
 }

@@ -25,6 +25,8 @@ type proc struct {
 	disk    bool     // it has the folder with the checkpoints
 	trouble int64    // last moment at which it may have looked dead or late
 	leaving bool
+	out     wayOut
+	called  int // tick at which the log last called for a checkpoint
 
 	reset  map[uint64]bool // members whose death it has noticed
 	stuck  string
@@ -93,11 +95,17 @@ func (p *proc) tick() {
 	if p.stuck != "" {
 		p.hello()
 	}
+	if p.w.setup.spread {
+		p.readable()
+	}
 	if a := p.en.att; a != nil && !p.en.done {
 		p.core.SetWaiting(a.fence, p.en.phase(), 0, p.en.blockers())
 	}
 	p.core.Tick()
 	p.collect()
+	if p.headOut(); p.over {
+		return
+	}
 	p.en.progress()
 	p.collect()
 	if p.core.Left() || p.core.Finished() && p.w.healthy() {
@@ -167,7 +175,9 @@ func (p *proc) handle(e Event) {
 	case Ended:
 		p.w.entry(p, e.Entry)
 		p.en.ended(e.Entry)
-		p.readable()
+		if p.readable(); e.Entry.Kind == EntryCommit && unpack[outcome](e.Entry.Payload).Save {
+			p.called = p.ticks
+		}
 	case Stuck:
 		if e.Reason == "" {
 			p.w.tell("%d is no longer stuck", p.id)
@@ -194,6 +204,9 @@ func (p *proc) end(how string) {
 // reads reports whether p can read the checkpoint before a step. Unless setup.disks is set, p lacks one checkpoint in
 // four.
 func (p *proc) reads(step int64) bool {
+	if p.w.setup.spread {
+		return p.self.Offer.Kind == "daemon" && p.w.together(int(step))
+	}
 	return p.disk && (p.w.setup.disks || mix(p.w.toy.seed, 13, p.id, uint64(step))%4 > 0)
 }
 
@@ -201,7 +214,7 @@ func (p *proc) reads(step int64) bool {
 func (p *proc) readable() {
 	name := ""
 	for _, s := range p.core.st.Saved {
-		if p.reads(int64(s.Step)) {
+		if p.reads(int64(s.Step)) && (p.stuck != "" || !p.w.setup.spread) { // only then does it ask the others
 			name = s.Name
 		}
 	}

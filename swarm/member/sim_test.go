@@ -351,7 +351,11 @@ func (d *schedule) disaster() {
 		victims = append(victims, d.procs[m.ids[h]])
 	}
 	reads := slices.ContainsFunc(m.ids, func(id uint64) bool {
-		return d.lives(id, victims) && !d.procs[id].leaving && d.procs[id].core.CanRead() != ""
+		p := d.procs[id]
+		return d.lives(id, victims) && !p.leaving && (p.core.CanRead() != "" || d.setup.spread &&
+			p.self.Offer.Kind == "daemon" && slices.ContainsFunc(p.core.st.Saved, func(s Saved) bool {
+			return d.together(s.Step, victims...)
+		}))
 	})
 	if !d.quiet() || !reads || !d.quorate(victims) {
 		return
@@ -478,6 +482,11 @@ func (d *schedule) settleDown() {
 
 // stopped handles a Stopped event. A removed member joins again.
 func (w *world) stopped(p *proc, e Stopped) {
+	if p.out != (wayOut{}) || w.ends && w.setup.steps > 0 && !e.Gone {
+		p.saveOwn()
+		p.end("saves by itself")
+		return
+	}
 	if !e.Gone {
 		if w.ends {
 			return
@@ -569,13 +578,20 @@ func TestSchedules(t *testing.T) {
 // TestDisasters runs schedules in which all holders of a range sometimes die, so that the run goes back to a
 // checkpoint.
 func TestDisasters(t *testing.T) {
+	t.Run("in one folder", func(t *testing.T) { disasters(t, func(*setup) {}) })
+	t.Run("by the clock, in several", func(t *testing.T) {
+		disasters(t, func(s *setup) { s.saves, s.clock, s.spread, s.backups = 1000, 5*s.saves, true, 0 })
+	})
+}
+
+func disasters(t *testing.T, change func(*setup)) {
 	n, back := uint64(150), 0
 	if testing.Short() || raceEnabled {
 		n = 30
 	}
 	for seed := range n {
 		cryptotest.SetGlobalRandom(t, seed)
-		d := newSchedule(t, seed, func(s *setup) { s.saving(seed) })
+		d := newSchedule(t, seed, func(s *setup) { s.saving(seed); change(s) })
 		if fault := d.run(); fault != "" {
 			t.Errorf("seed %d: %s", seed, fault)
 		}

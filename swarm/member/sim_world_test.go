@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"container/heap"
 	"fmt"
 	"math/rand/v2"
@@ -58,10 +59,15 @@ type setup struct {
 	timing         Timing
 	snapshots      int  // Config.SnapshotEntries
 	saves          int  // steps from one checkpoint to the next; 0: there are none
+	clock          int  // ticks from one checkpoint to the next, by the leader's clock; 0: none
+	steps          int  // of the run; 0: as the seed says
+	spread         bool // no member has all files of a checkpoint
 	disks          bool // every daemon can read every checkpoint
 	flaps          bool // leaders are cut off again and again, for about as long as an election takes
 	broken         broken
 	hasty          bool // backups don't wait for their gradient sums (breaks rule 6)
+	forgetful      bool // a member saves nothing by itself (breaks rule 52)
+	impatient      bool // it doesn't wait for the decision on its last Ready (breaks rule 52)
 	burst          bool // after a stop, the missed ticks come before all input (breaks rule 14)
 }
 
@@ -90,7 +96,8 @@ func (q *events) Pop() any {
 func newWorld(t testing.TB, seed uint64, y toy, s setup) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 5)), toy: y, setup: s, procs: map[uint64]*proc{},
 		cut: map[[2]uint64]bool{}, free: map[[2]uint64]int64{}, chronicle: newChronicle()}
-	w.toy.saves = s.saves
+	y.steps = cmp.Or(s.steps, y.steps)
+	w.toy.saves, w.toy.steps = s.saves, y.steps
 	w.truth = y.solve()
 	return w
 }
@@ -186,7 +193,15 @@ func (w *world) open(self Member, snapshot []byte) {
 		Genesis: Genesis{Self: self, Peers: w.setup.peers, Run: []byte("run"), Ranges: w.toy.ranges,
 			Backups: w.setup.backups}}
 	cfg.Decide = func(run, prev []byte, work []int64, readies [][]byte) Decision {
-		return w.toy.decide(run, prev, work, readies, func(format string, args ...any) { w.fault(p, format, args...) })
+		d := w.toy.decide(run, prev, work, readies, func(format string, args ...any) { w.fault(p, format, args...) })
+		if d.Saved != nil {
+			w.spreadOut(d.Saved.Step)
+		}
+		if o := unpack[outcome](d.Payload); o.final() && w.setup.clock > 0 && p.ticks-p.called >= w.setup.clock {
+			o.Save = true
+			d.Payload = pack(o)
+		}
+		return d
 	}
 	var err error
 	if p.core, err = New(cfg); err != nil {
