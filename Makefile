@@ -115,7 +115,7 @@ bench-npm: install-needs
 CHECK := check-format check-vet check-imports check-quick check-testnet
 TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
 	check-python check-javascript check-unit check-race check-processes check-tabs check-page
-PROCESSES := long-evenings long-deaths long-recovery long-homes long-routers long-tabs long-runs
+PROCESSES := long-evenings long-seeds long-deaths long-recovery long-homes long-routers long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
@@ -268,7 +268,7 @@ long-kernels:
 		$(GOTEST) -race ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each',cc)
 
 long-schedules:
-	$(call step,more schedules of the log,$(GOTEST) ./swarm/member -run '^TestSchedules$$' -schedules 1000)
+	$(call step,more schedules of the log,$(GOTEST) ./swarm/member -run 'Schedules$$' -schedules 1000)
 	$(call step,more schedules of rounds,$(GOTEST) ./internal/round -seeds 200)
 
 long-rules:
@@ -293,7 +293,8 @@ $(LIES):
 	$(call step,every lie with 50 seeds among $(PEERS_$@) peers,$(GOTEST) . -run 'TestLies//$(PEERS_$@)_peers' -lies 50)
 
 # The tests with processes, by the files that they are in. long-runs takes the files that no other part names.
-FILES_long-evenings := evening nextday_linux
+FILES_long-evenings := evening nextday_linux stopping
+FILES_long-seeds    := evenings
 FILES_long-deaths   := deaths faults starts starved survive
 FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux
@@ -301,12 +302,13 @@ FILES_long-routers  := forgetful_linux
 FILES_long-tabs     := browser islands islands_linux
 FILES_long-runs     := $(filter-out $(foreach part,$(PROCESSES),$(FILES_$(part))), \
 	$(patsubst cmd/shoal/%_test.go,%,$(wildcard cmd/shoal/*_test.go)))
+FLAGS_long-seeds    := -parallel 12 # they mostly wait
 $(PROCESSES): wasm
 	$(call step,all tests with processes: $(@:long-%=%),run=$(call tests,.,$(FILES_$@:%=cmd/shoal/%_test.go)) && \
-		$(GOTEST) -v -parallel 4 -run "$$run" ./cmd/shoal -long)
+		$(GOTEST) -v -parallel 4 $(FLAGS_$@) -run "$$run" ./cmd/shoal -long)
 
 long-page: wasm build
-	$(call step,a tab's memory,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
+	$(call step,a tab's memory and a long pause,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
 
 # One package at a time, because each real model takes gigabytes of memory.
 REFERENCE := SHOAL_REFERENCE=1 $(GOTEST) -count=1 -p 1 -v

@@ -116,7 +116,8 @@ type Config struct {
 	// The peer that starts the run saves then in any case. Run returns a *PausedError.
 	SpareCheckpoint func(run string, why error) (dir string, err error)
 	// Resume starts the run from the newest good checkpoint that Checkpoint and the folders of the other Peers have
-	// between them. If there is no checkpoint, the run starts from scratch. Joining peers must not set it.
+	// between them. If there is no checkpoint, the run starts from scratch. Joining peers must not set it. Data and a
+	// base for which no path is given are looked for in Cache.
 	Resume bool
 
 	// OnSelf is called once with this peer's id, before it contacts any other peer.

@@ -84,6 +84,8 @@ cure() {
 		echo "install it (Debian: apt-get install $(packages "$1"))"
 	elif [ "$1" = root ]; then
 		echo "run the tests as root"
+	elif [ "$1" = page ]; then
+		echo "run make wasm"
 	else
 		echo "no package brings that; use another machine, or a privileged container"
 	fi

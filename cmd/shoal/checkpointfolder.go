@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/checkpoint"
+	"shoal/internal/durable"
 	"shoal/internal/text"
 	"shoal/runfile"
 )
@@ -59,15 +61,42 @@ func (s *spareCheckpoints) next(run string, why error) (dir string, err error) {
 	}
 	if err == nil {
 		s.made = append(s.made, dir)
+		s.remember(run, dir)
 	}
 	return dir, err
 }
 
+// elsewhere is the file in a run's private folder that names another folder in which this machine has saved the run.
+const elsewhere = "elsewhere"
+
+// remember lets a later `shoal join` find a folder that Shoal has chosen. If that fails, only --checkpoint does.
+func (s *spareCheckpoints) remember(run, dir string) {
+	if own, err := privateFolder(s.cache, run); err == nil && run != "" && own != dir && os.MkdirAll(own, 0o700) == nil {
+		durable.Write(filepath.Join(own, elsewhere), []byte(absolute(dir)), 0o600)
+	}
+}
+
+// lastSavedIn returns a run's private folder, or the folder that it names if that has a newer checkpoint.
+func lastSavedIn(private, run string) string {
+	named, _ := os.ReadFile(filepath.Join(private, elsewhere))
+	if dir := string(named); dir != "" && checkpoint.FirstID(dir) == run && lastStep(dir) > lastStep(private) {
+		return dir
+	}
+	return private
+}
+
+// lastStep returns the newest step of which dir has anything, or 0.
+func lastStep(dir string) int {
+	if list, _ := checkpoint.List(dir); len(list) > 0 {
+		return list[len(list)-1].Step
+	}
+	return 0
+}
+
 var errNoOtherFolder = errors.New("there is no other folder for it")
 
-// inCache returns a run's folder in the cache, and removes those of runs that were given up.
-func (s *spareCheckpoints) inCache(run string) (string, error) {
-	root := s.cache
+// privateFolder returns where a peer that has joined a run saves it. root is Config.Cache.
+func privateFolder(root, run string) (string, error) {
 	switch root {
 	case "none":
 		return "", errors.New("this peer has no cache, and no --checkpoint folder")
@@ -78,11 +107,19 @@ func (s *spareCheckpoints) inCache(run string) (string, error) {
 		}
 		root = filepath.Join(user, "shoal")
 	}
-	root = filepath.Join(root, "checkpoints")
+	return filepath.Join(root, "checkpoints", "run-"+folderName(run)), nil // the id comes from another peer
+}
+
+// inCache returns a run's folder in the cache, and removes those of runs that were given up.
+func (s *spareCheckpoints) inCache(run string) (string, error) {
+	dir, err := privateFolder(s.cache, run)
+	if err != nil {
+		return "", err
+	}
+	root, own := filepath.Split(dir)
 	if err := os.MkdirAll(root, 0o700); err != nil {
 		return "", err
 	}
-	own := "run-" + folderName(run) // the id comes from another peer
 	runs, _ := os.ReadDir(root)
 	for _, e := range runs {
 		info, err := e.Info()
@@ -90,7 +127,7 @@ func (s *spareCheckpoints) inCache(run string) (string, error) {
 			os.RemoveAll(filepath.Join(root, e.Name()))
 		}
 	}
-	return filepath.Join(root, own), nil
+	return lastSavedIn(dir, run), nil
 }
 
 // current returns the folder that was handed out last, or "".
@@ -111,14 +148,17 @@ func (s *spareCheckpoints) visible() string {
 	return s.current()
 }
 
-// tidy removes the folders that have no checkpoints, and those in the cache if the run has finished.
-func (s *spareCheckpoints) tidy(finished bool) {
-	for _, dir := range s.made {
-		if !s.private {
+// tidy removes the folders that have no checkpoints, and those in the cache if the run has finished. Until then,
+// another peer on this machine may be using them. given is the --checkpoint folder.
+func (s *spareCheckpoints) tidy(given string, finished bool) {
+	for _, dir := range append(s.made, given) {
+		run := checkpoint.FirstID(dir)
+		if own, err := privateFolder(s.cache, run); err == nil && run != "" && dir != "" && finished {
+			os.RemoveAll(own)
+			os.Remove(filepath.Dir(own))
+		}
+		if !s.private && dir != given {
 			removeIfUnused(dir)
-		} else if finished { // until then, another peer on this machine may be using it
-			os.RemoveAll(dir)
-			os.Remove(filepath.Dir(dir))
 		}
 	}
 }

@@ -3,23 +3,23 @@
 package main
 
 import (
-	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"shoal"
+	"shoal/internal/checkpoint"
 )
 
 // laptop is a machine with folders of its own. Its peers listen on loopback.
 type laptop struct{ dir string }
+
+// slowly makes a step take long, and mostly without the processor.
+const slowly = "--slow=100"
 
 func newLaptop(t *testing.T) laptop { return laptop{t.TempDir()} }
 
@@ -33,6 +33,21 @@ func (l laptop) begin(t *testing.T, cmd *exec.Cmd) *program {
 func (l laptop) start(t *testing.T, args ...string) *program {
 	t.Helper()
 	return l.begin(t, exec.Command(self(t), append(args, "--listen=127.0.0.1:0", "--page=none", "--cores=1")...))
+}
+
+func (l laptop) up(t *testing.T, run *shoal.RunFile, peers int, flags ...string) *program {
+	t.Helper()
+	return l.start(t, append([]string{"up", writeRun(t, run), fmt.Sprint("--peers=", peers)}, flags...)...)
+}
+
+// withFriends lets all laptops but the first join the run of up. It returns all their programs.
+func withFriends(t *testing.T, laptops []laptop, up *program, flags ...string) []*program {
+	t.Helper()
+	all, link := []*program{up}, up.line(t, "shoal:")
+	for _, l := range laptops[1:] {
+		all = append(all, l.start(t, append([]string{"join", link}, flags...)...))
+	}
+	return all
 }
 
 // paste runs a command line that the program has printed.
@@ -116,24 +131,209 @@ func TestPowerCut(t *testing.T) {
 	needLong(t)
 	t.Parallel()
 	const steps = 600
-	hash, mine := undisturbed(t, steps), newLaptop(t)
-	file := writeRun(t, smallRun(steps))
-	all := []*program{mine.start(t, "up", file, "--peers", "3", "--save-every", "1s", "--slow=20")}
+	powerCut(t, smallRun(steps), undisturbed(t, steps), "--save-every=1s", "--slow=20")
+}
+
+func powerCut(t *testing.T, run *shoal.RunFile, hash string, flags ...string) {
+	mine, file, dir := newLaptop(t), writeRun(t, run), checkpointsName(run.Name)
+	all := []*program{mine.start(t, append([]string{"up", file, "--peers", "3"}, flags...)...)}
 	link := all[0].line(t, "shoal:")
 	all = append(all, newLaptop(t).start(t, "join", link), newLaptop(t).start(t, "join", link))
-	all[0].find(t, "comes after a whole checkpoint", func(string) bool {
-		c := newest(filepath.Join(mine.dir, "digits-checkpoint"))
-		return c != nil && c.Verify(t.Context()) == nil
-	})
+	all[0].find(t, "comes after a whole checkpoint", func(string) bool { return wholeStep(mine.dir+"/"+dir) > 0 })
+	cutPower(t, all...)
+	alone := mine.start(t, "up", file, "--checkpoint", dir, "--resume")
+	t.Log(alone.line(t, "resuming from the checkpoint of step "))
+	ends(t, hash, alone)
+}
+
+func cutPower(t *testing.T, all ...*program) {
 	for _, p := range all {
 		p.cmd.Process.Kill()
 	}
 	for _, p := range all {
 		p.end(t, patient)
 	}
-	alone := mine.start(t, "up", file, "--checkpoint", "digits-checkpoint", "--resume")
-	alone.line(t, "resuming from the checkpoint of step ")
-	ends(t, hash, alone)
+}
+
+// wholeStep returns the step of the newest checkpoint that is whole in dir, or 0.
+func wholeStep(dir string) (step int) {
+	entries, _ := checkpoint.List(dir)
+	for _, e := range entries {
+		if e.Whole() {
+			step = e.Step
+		}
+	}
+	return step
+}
+
+// private returns the folder in which the laptop saves the run that it has joined, or "".
+func (l laptop) private() string { return first(l.find("*/shoal/checkpoints/run-*")) }
+
+// Two peers that each hold everything save whole checkpoints, so either can resume alone. The friend gives no flag.
+func TestEitherResumes(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run, mine, friend := smallRun(200), newLaptop(t), newLaptop(t)
+	run.Checkpoint.Every = 10
+	hash, file := undisturbed(t, 200), writeRun(t, run)
+	up := mine.start(t, "up", file, "--peers=2", "--checkpoint=kept", slowly)
+	link := up.line(t, "shoal:")
+	join := friend.start(t, "join", link, slowly)
+	up.find(t, "comes after two whole checkpoints", func(string) bool {
+		return wholeStep(mine.dir+"/kept") > 0 && wholeStep(friend.private()) > 0
+	})
+	cutPower(t, up, join)
+	resume := friend.start(t, "join", link).line(t, "to resume ")
+	for _, p := range []*program{friend.paste(t, resume), mine.start(t, "up", file, "--checkpoint=kept", "--resume")} {
+		p.line(t, "resuming from the checkpoint of step ")
+		ends(t, hash, p)
+	}
+}
+
+// Four peers without backups each offer 40% of the state. All lose power, and one loses its disk.
+func TestOneDiskIsWiped(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run := gptRun(10)
+	run.Model.Dim, run.Model.Depth, run.Model.Context, run.Train.Batch, run.Train.Microbatch = 160, 64, 4, 4, 1
+	run.Mesh.Backups, run.Mesh.Reshard, run.Data.Path = 0, "true", absolute(run.Data.Path)
+	one := upAlone(t, run)
+	memory := fmt.Sprintf("--memory=%dKiB", one.ModelParameters*16*40/100>>10) // weights, gradients and two moments
+	for _, wiped := range []int{0, 2} {
+		laptops := []laptop{newLaptop(t), newLaptop(t), newLaptop(t), newLaptop(t)}
+		up := laptops[0].up(t, run, 4, "--checkpoint=kept", "--save-every=1s", memory, slowly)
+		link := up.line(t, "shoal:")
+		all := []*program{up}
+		for _, l := range laptops[1:] {
+			all = append(all, l.start(t, "join", link, memory, slowly))
+		}
+		laptops = append(slices.Delete(laptops, wiped, wiped+1), newLaptop(t))
+		up.until(t, "each file of a checkpoint is on two disks", func(*shoal.Status) bool {
+			entries, _ := checkpoint.List(up.cmd.Dir + "/kept")
+			return slices.ContainsFunc(entries, func(e checkpoint.Entry) bool { return e.Err == nil && between(laptops, e) })
+		})
+		cutPower(t, all...)
+		if wiped == 0 {
+			up = laptops[0].paste(t, laptops[0].start(t, "join", link, memory).line(t, "to resume ")+" --peers=4")
+		} else {
+			up = laptops[0].up(t, run, 4, "--checkpoint=kept", "--resume", memory)
+		}
+		all = withFriends(t, laptops, up, memory)
+		t.Log(up.line(t, "resuming from the checkpoint of step "))
+		ends(t, one.StateHash, all...)
+	}
+}
+
+// between reports whether the laptops have all files of a checkpoint between them.
+func between(laptops []laptop, e checkpoint.Entry) bool {
+	return !slices.ContainsFunc(e.Manifest.Files, func(f checkpoint.File) bool {
+		name := filepath.Join(filepath.Base(e.Path), f.Name)
+		return !slices.ContainsFunc(laptops, func(l laptop) bool {
+			return l.find("kept/"+name) != nil || l.find("*/shoal/checkpoints/*/"+name) != nil
+		})
+	})
+}
+
+// The friend has trained on after the starter left. The next day the run goes on from the friend's checkpoint, whether
+// or not the starter waits for it.
+func TestFriendHasTheNewerCheckpoint(t *testing.T) {
+	parallel(t)
+	const steps = 400
+	for i, peers := range variants("--peers=1", "--peers=1", "--peers=2", "--peers=2") {
+		run := []*shoal.RunFile{smallRun(steps), islandRun(steps)}[i%2]
+		hash, mine, friend := upAlone(t, run).StateHash, newLaptop(t), newLaptop(t)
+		up := mine.start(t, "up", writeRun(t, run), "--peers=2", "--slow=12")
+		link := up.line(t, "shoal:")
+		join := friend.start(t, "join", link, "--slow=12")
+		join.until(t, "it holds everything", func(s *shoal.Status) bool { return s.Step > 0 && s.Redundancy > 0 })
+		up.cmd.Process.Signal(os.Interrupt)
+		resume := up.line(t, "to resume ")
+		up.end(t, patient)
+		join.after(t, 60)
+		join.cmd.Process.Signal(os.Interrupt)
+		saved := strings.Fields(join.line(t, "saved       step "))
+		join.end(t, patient)
+
+		up = mine.paste(t, resume+" "+peers+map[string]string{"--peers=1": " --slow=400"}[peers])
+		up.line(t, "shoal:")
+		join = friend.start(t, "join", link)
+		first := up
+		if peers == "--peers=1" {
+			first = join
+			up.says(t, "joining the other")
+		}
+		if from := strings.Fields(first.line(t, "resuming from the checkpoint"))[6]; strings.Trim(from, ",") != saved[2] {
+			t.Errorf("resumed from step %s, but the friend had %v", from, saved)
+		}
+		ends(t, hash, up, join)
+		if len(mine.find("*/model.safetensors")) != 1 {
+			t.Error("the starter has no model")
+		}
+	}
+}
+
+// The only peer with the data and the base is warned when it leaves. Its friend resumes from its cache.
+func TestResumesFromTheCache(t *testing.T) {
+	parallel(t)
+	run := adapterRun(t, downloaded(t, "llama"), "fp32", 100)
+	run.Mesh.Standby = "never"
+	hash, mine, friend := upAlone(t, run).StateHash, newLaptop(t), newLaptop(t)
+	up := mine.start(t, "up", writeRun(t, run), "--peers=2", slowly)
+	join := friend.start(t, "join", up.line(t, "shoal:"), "--cache=fetched", slowly)
+	join.until(t, "it holds everything", func(s *shoal.Status) bool { return s.Step > 0 && s.Redundancy > 0 })
+	up.cmd.Process.Signal(os.Interrupt)
+	up.says(t, "no other peer has all the data")
+	up.line(t, "saved       step ")
+	join.after(t, 1)
+	join.cmd.Process.Signal(os.Interrupt)
+	resume := join.line(t, "to resume ")
+	join.end(t, patient)
+	friend.paste(t, resume+" --cache=empty").refused(t, "give its folder as --from DIR")
+	friend.paste(t, resume+" --cache=empty --from "+quote(run.Model.From)).refused(t, "as in --data chat:")
+	again := friend.paste(t, resume)
+	again.line(t, "resuming from the checkpoint of step ")
+	ends(t, hash, again)
+}
+
+// A peer that resumes with only a part of the data waits for one that has the rest.
+func TestResumesWithPartOfTheData(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run, mine, friend := gptRun(200), newLaptop(t), newLaptop(t)
+	const once = "Neap tide."
+	text := strings.Repeat("High tide at noon.\n", 80_000)
+	run.Model.Dim, run.Model.Depth, run.Train.Batch = 16, 1, 8
+	run.Data.Path = saveAs(t, mine.dir, "long.txt", text+once+text)
+	hash := upAlone(t, run).StateHash
+	up := mine.start(t, "up", writeRun(t, run), "--peers=2", slowly)
+	join := friend.start(t, "join", up.line(t, "shoal:"), slowly)
+	join.line(t, "step ")
+	mine.pause(t)
+	resume := join.line(t, "to resume ")
+	up.end(t, patient)
+	join.end(t, patient)
+	for _, file := range friend.find("*/shoal/chunks/*") {
+		if chunk, _ := os.ReadFile(file); strings.Contains(string(chunk), once) {
+			os.Remove(file)
+		}
+	}
+	up = friend.paste(t, resume+" --peers=1")
+	link := up.line(t, "shoal:")
+	up.says(t, "waiting for somebody who has the run's data")
+	ends(t, hash, up, mine.start(t, "join", link, "--data=long.txt"))
+}
+
+// The base is overwritten during a run. A joiner is refused, and the starter, who can mend it, is told.
+func TestBaseIsOverwritten(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run := adapterRun(t, downloaded(t, "llama"), "fp32", 100_000)
+	up := newLaptop(t).up(t, run, 1, slowly)
+	link := up.line(t, "shoal:")
+	up.line(t, "step ")
+	saveAs(t, run.Model.From, "model.safetensors", "another model")
+	newLaptop(t).start(t, "join", link).refused(t, "its files changed since the run began")
+	up.says(t, "other peers can't fetch the model from this one: data: "+run.Model.From)
 }
 
 // A run that diverges on islands fails, however short its rounds are.
@@ -142,80 +342,4 @@ func TestDivergesOnIslands(t *testing.T) {
 	run := islandRun(300)
 	run.Train.LR, run.Train.WeightDecay, run.Train.Schedule, run.Train.Inner = 100, 1, "constant", 10
 	newLaptop(t).start(t, "up", writeRun(t, run)).refused(t, "gradients are not finite")
-}
-
-var evenings = flag.Int("evenings", 12, "number of seeded evenings in TestEvenings")
-
-var savedStep = regexp.MustCompile(`^(?:saved +(?:a part of )?step|step|resuming from the checkpoint of step) (\d+)`)
-
-// Each evening has one to three laptops, and ends with polite signals or a pause in any order. The next day the
-// starter pastes its command and the friends join. No committed step is computed again, and the hash is right.
-func TestEvenings(t *testing.T) {
-	needLong(t)
-	const steps = 240
-	runs := []*shoal.RunFile{smallRun(steps), smallRun(steps), islandRun(steps)}
-	runs[1].Mesh.Backups = 0
-	var hashes []string
-	for _, run := range runs {
-		hashes = append(hashes, upAlone(t, run).StateHash)
-	}
-	for seed := range *evenings {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			t.Parallel()
-			rng, kind := rand.New(rand.NewPCG(uint64(seed), 41)), seed%len(runs)
-			laptops := []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}[:1+rng.IntN(3)]
-			withFriends := func(up *program, flags ...string) []*program {
-				all, link := []*program{up}, up.line(t, "shoal:")
-				for _, l := range laptops[1:] {
-					all = append(all, l.start(t, append([]string{"join", link}, flags...)...))
-				}
-				return all
-			}
-			all := withFriends(laptops[0].start(t, "up", writeRun(t, runs[kind]), "--peers", fmt.Sprint(len(laptops)),
-				"--save-every=1s", "--slow=30"), "--slow=30")
-			for _, p := range all {
-				p.line(t, "step ")
-			}
-			reached, resume := endEvening(t, rng, laptops, all)
-			all = withFriends(laptops[0].paste(t, resume))
-			from, _ := strconv.Atoi(savedStep.FindStringSubmatch(all[0].line(t, "resuming from the checkpoint"))[1])
-			if from < reached-1 {
-				t.Errorf("resumed from step %d, but the run had reached %d", from, reached)
-			}
-			ends(t, hashes[kind], all...)
-		})
-	}
-}
-
-// endEvening stops all peers. It returns the last step that any of them has named, and the starter's command to resume.
-func endEvening(t *testing.T, rng *rand.Rand, laptops []laptop, all []*program) (reached int, resume string) {
-	if rng.IntN(3) == 0 {
-		laptops[rng.IntN(len(all))].pause(t)
-	} else {
-		for _, i := range rng.Perm(len(all)) {
-			all[i].cmd.Process.Signal([]os.Signal{os.Interrupt, syscall.SIGTERM}[rng.IntN(2)])
-			if rng.IntN(2) == 0 { // the others go on without it for a moment
-				all[i].end(t, patient)
-			}
-		}
-	}
-	for i, p := range all {
-		if code := p.end(t, patient); code != exitInterrupted {
-			t.Errorf("peer %d: exit code %d, %s", i, code, p.stderr)
-		}
-		for line := range p.stdout {
-			t.Logf("peer %d: %s", i, line)
-			if m := savedStep.FindStringSubmatch(line); m != nil {
-				step, _ := strconv.Atoi(m[1])
-				reached = max(reached, step)
-			}
-			if i == 0 && strings.HasPrefix(line, "to resume ") {
-				resume = line
-			}
-		}
-	}
-	if resume == "" {
-		t.Fatal("the starter has not said how to resume")
-	}
-	return reached, resume
 }

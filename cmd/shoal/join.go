@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"shoal"
 	"shoal/cmd/shoal/internal/page"
+	"shoal/internal/checkpoint"
 	"shoal/internal/text"
 	"shoal/peer"
 )
@@ -53,7 +56,11 @@ func (a *app) joinCommand() *cobra.Command {
 				return wrongInput{errors.New("--page: nobody can join through a peer that only computes, leave it out")}
 			}
 			n.resumeCommand = resumeCommand(cmd, nil, nil)
-			return a.node(cmd.Context(), &n, cfg)
+			err = a.node(cmd.Context(), &n, cfg)
+			if err != nil && cmd.Context().Err() == nil && !errors.As(err, new(*shoal.PausedError)) {
+				a.offerToResume(&n, cfg)
+			}
+			return err
 		},
 	}
 	n.add(cmd)
@@ -72,6 +79,21 @@ func (a *app) joinCommand() *cobra.Command {
 	cmd.Flags().DurationVar(&wait, "wait", 0, "`time` to wait for a run that is paused or not there yet, as in 12h "+
 		"(default: none, but a peer that only computes waits for a week once it has been in the run)")
 	return cmd
+}
+
+// offerToResume tells a peer that has failed to join, or to go on, how to resume the run from what it has saved. It may
+// be the only one who can, and after a power cut nobody has been told.
+func (a *app) offerToResume(n *nodeFlags, cfg shoal.Config) {
+	l, err := peer.ParseLink(cfg.Link)
+	if err != nil {
+		return
+	}
+	dir, _ := privateFolder(cfg.Cache, l.Run)
+	dir = cmp.Or(cfg.Checkpoint, lastSavedIn(dir, l.Run))
+	if c := newest(dir); c != nil && checkpoint.FirstID(dir) == l.Run {
+		fmt.Fprintf(a.progressTo(n.json), "this peer has saved step %d of the run, and can resume it if nobody else does\n"+
+			"to resume   %s\n", c.Step, n.resumeCommand(dir))
+	}
 }
 
 var noName = wrongInput{errors.New("--lan: the name is empty, give one as in --lan digits")}

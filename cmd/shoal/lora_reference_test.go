@@ -43,6 +43,11 @@ func TestReferenceLoRADemo(t *testing.T) {
 	checkInPeft(t, held, base, tuned, whole)
 }
 
+func TestReferenceLoRADemoPowerCut(t *testing.T) {
+	run, _ := demo(t, "--lora", "16")
+	powerCut(t, run, upAlone(t, run, "--cores", "2").StateHash, "--save-every=5s")
+}
+
 // checkInPeft checks that peft loads an adapter, and transformers the merged model, without a warning and with the loss
 // that Shoal computes.
 func checkInPeft(t *testing.T, data, base, adapter, whole string) {

@@ -155,15 +155,17 @@ func TestAdapterAndModelReplaceEachOther(t *testing.T) {
 	}
 }
 
-// A checkpoint has neither the base nor the data, so the command to resume must name both.
+// A checkpoint has neither the base nor the data, so without a cache the command to resume must name both.
 func TestResumeNamesBaseAndData(t *testing.T) {
 	run := adapterRun(t, downloaded(t, "llama"), "nf4", 1)
 	stored := string(runfile.Marshal(run.WithoutPaths()))
+	cmd := new(cobra.Command)
+	cmd.Flags().String("cache", "none", "")
 	for known, want := range map[*shoal.RunFile][]string{
 		run: {"--from", run.Model.From, "--data", "chat:" + run.Data.Path},
 		nil: {"--from", "PATH-TO-THE-MODEL", "--data", "chat:PATH-TO-THE-DATA"},
 	} {
-		if got := inputFlags(new(cobra.Command), known, stored); !slices.Equal(got, want) {
+		if got := inputFlags(cmd, known, stored); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -7,12 +7,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"shoal"
+	"shoal/internal/testing/need"
 )
-
-// slowly makes a step take long, and mostly without the processor.
-const slowly = "--slow=100"
 
 func lastWord(line string) string { return line[strings.LastIndex(line, " ")+1:] }
 
@@ -69,6 +68,9 @@ func TestLinksLast(t *testing.T) {
 	}
 	late := newLaptop(t).start(t, "join", link, "--wait=1h", slowly)
 	late.line(t, "waiting for the run until ")
+	if *long {
+		<-time.After(3 * time.Minute) // longer than any timeout
+	}
 
 	up = mine.paste(t, resume)
 	if again := up.line(t, "shoal:"); again != link {
@@ -82,6 +84,23 @@ func TestLinksLast(t *testing.T) {
 	newLaptop(t).start(t, "join", up.line(t, "shoal:"), slowly).line(t, "step ")
 }
 
+// The only site sleeps for three minutes, and its worker waits for it.
+func TestWorkerOutwaitsASleep(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	l := newLAN(t, 2)
+	up := l.start(0, "up", writeRun(t, islandRun(100_000)), "--peers=2", slowly)
+	worker := l.start(1, "join", up.line(t, "shoal:"), "--compute-only", slowly)
+	worker.line(t, "step ")
+	l.unplug(0)
+	up.cmd.Process.Signal(syscall.SIGSTOP)
+	<-time.After(3 * time.Minute)
+	l.plug(0)
+	up.cmd.Process.Signal(syscall.SIGCONT)
+	step := up.after(t, 1).Step
+	worker.until(t, "it is back", func(s *shoal.Status) bool { return s.Step > step })
+}
+
 // The page keeps its port and its codes, although a lower port has become free.
 func TestPageAddressLasts(t *testing.T) {
 	needLong(t)
@@ -89,7 +108,7 @@ func TestPageAddressLasts(t *testing.T) {
 	l, file, dir := newLAN(t, 1), writeRun(t, smallRun(100_000)), t.TempDir()
 	other := l.start(0, "up", file, "--peers=2")
 	if !strings.HasPrefix(other.line(t, "or in a browser: ", "there is no page"), "or in") {
-		t.Skip("the program has no page: run `make wasm`")
+		need.Skip(t, "page", "the program was built without it")
 	}
 	up := l.start(0, "up", file, "--checkpoint", dir, slowly)
 	addresses := []string{up.line(t, "or in a browser: "), up.line(t, "to watch only: ")}

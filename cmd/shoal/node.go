@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/checkpoint"
 	"shoal/peer"
 )
 
@@ -177,11 +178,14 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
 	r, err := shoal.Run(running, cfg)
 	end()
-	folders.tidy(r != nil && err == nil)
+	folders.tidy(n.checkpoint, r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
 	var stopped *shoal.PausedError
 	if errors.As(err, &stopped) {
+		if stopped.Dir != "" && stopped.Dir != n.checkpoint {
+			folders.remember(checkpoint.FirstID(stopped.Dir), stopped.Dir)
+		}
 		err = a.endPaused(paused{stopped, cmp.Or(n.checkpoint, folders.current()), n.report, n.resumeCommand}, r, n.json)
 	}
 	if r == nil {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
@@ -36,12 +37,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 	if err != nil {
 		return nil, wrong(err)
 	}
-	var s *page.Server
-	if n.page == "" {
-		s, err = serveAsBefore(cfg, h)
-	} else {
-		s, err = page.Serve(n.page, h, nil)
-	}
+	s, err := serveAsBefore(cfg, h, n.page)
 	if err != nil {
 		return nil, wrong(err)
 	}
@@ -49,7 +45,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 	cfg.OnOwnLink = func(link string) {
 		live := obs.live.Load()
 		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
-			if n.page == "" && cfg.Links != "" { // fails if the run's links don't last
+			if cfg.Links != "" { // fails if the run's links don't last
 				os.WriteFile(pagePortFile(cfg, l.Run), []byte(s.Port()), 0o600)
 			}
 			h.Run(func() any { return live.About() }, l.Secret, l.Code())
@@ -72,15 +68,24 @@ func pagePortFile(cfg *shoal.Config, run string) string {
 	return filepath.Join(cfg.Links, folderName(run), "page")
 }
 
-// serveAsBefore serves the page on the port that it had before the run was resumed, or else on a free one.
-func serveAsBefore(cfg *shoal.Config, h *page.Handler) (*page.Server, error) {
-	host := pageHost(cfg.Listen)
+// serveAsBefore serves the page at the address of --page. If that leaves the port open, it is the one that the page had
+// before the run was resumed, or else a free one.
+func serveAsBefore(cfg *shoal.Config, h *page.Handler, address string) (*page.Server, error) {
+	host, anyPort := strings.CutSuffix(address, ":0")
+	if host = strings.Trim(host, "[]"); address == "" {
+		host = pageHost(cfg.Listen)
+	} else if !anyPort {
+		return page.Serve(address, h, nil)
+	}
 	if port, err := os.ReadFile(pagePortFile(cfg, checkpoint.FirstID(cfg.Checkpoint))); err == nil && cfg.Resume {
 		s, err := page.Serve(net.JoinHostPort(host, string(port)), h, nil)
 		if err == nil {
 			return s, nil
 		}
 		cfg.OnNotice(fmt.Sprintf("the page has a new address: %v", err))
+	}
+	if anyPort {
+		return page.Serve(address, h, nil)
 	}
 	return page.ServeNear(host, h)
 }

@@ -206,7 +206,7 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 }
 
 // inputFlags returns flags for the paths that a checkpoint's run file leaves out, unless cmd has these flags. run is
-// nil for a peer that joined. It knows no paths, so its user gets placeholders to fill in.
+// nil for a peer that joined. It knows no paths, so it resumes from its cache, or else gets placeholders to fill in.
 func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []string) {
 	saved, _ := shoal.ParseRunFile([]byte(stored)) // resuming reports any error
 	base, data := "PATH-TO-THE-MODEL", []string{"PATH-TO-THE-DATA"}
@@ -215,8 +215,10 @@ func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []
 		for i := range data {
 			data[i] = absolute(data[i])
 		}
+	} else if cache, _ := cmd.Flags().GetString("cache"); cache != "none" {
+		return nil
 	}
-	if saved.LoRA.On() && !cmd.Flags().Changed("from") {
+	if saved.LoRA.On() && base != "" && !cmd.Flags().Changed("from") {
 		flags = []string{"--from", base}
 	}
 	if saved.Data.Files() && !cmd.Flags().Changed("data") {

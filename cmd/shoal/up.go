@@ -13,7 +13,7 @@ func (a *app) upCommand() *cobra.Command {
 	var n nodeFlags
 	var peers int
 	var resume bool
-	var plan string
+	var plan, cache string
 	var o *overrides
 	cmd := &cobra.Command{
 		Use:        "up RUN.yaml",
@@ -40,7 +40,7 @@ func (a *app) upCommand() *cobra.Command {
 			if cmd.Flags().Changed("lan") && n.lan == "" {
 				return noName
 			}
-			cfg.Peers, cfg.Resume = peers, resume
+			cfg.Peers, cfg.Resume, cfg.Cache = peers, resume, cache
 			if cfg.RunFile, err = a.runFile(first(args), o); err != nil {
 				return err
 			}
@@ -70,6 +70,8 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` that lets anyone on the local network find and join this run")
 	cmd.Flags().BoolVar(&resume, "resume", false,
 		"resume from the newest checkpoint in the --checkpoint folder, or in those of the --peers that join")
+	cmd.Flags().StringVar(&cache, "cache", "",
+		"with --resume: the `folder` that was given to shoal join --cache, with the data and model that it fetched")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
 	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
 	cmd.Flags().StringVar(&plan, "plan", "",

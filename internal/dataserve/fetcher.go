@@ -2,6 +2,7 @@ package dataserve
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"iter"
@@ -19,7 +20,7 @@ var ErrClosed = errors.New("dataserve: the fetcher is closed")
 
 // Config configures a Fetcher. A zero field selects its default, if it has one.
 type Config struct {
-	Transport   Transport
+	Transport   Transport // may be left to Fetcher.Connect, with Run and Secret
 	Run, Secret string
 	// Peers returns the peers to fetch from, which may change over time. It is called often, and must neither block nor
 	// call the Fetcher.
@@ -63,7 +64,7 @@ func (c *Config) validate() error {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	switch {
-	case c.Transport == nil || c.Peers == nil:
+	case c.Peers == nil || c.Transport == nil && len(c.Peers()) > 0:
 		return errors.New("dataserve: Config.Transport and Config.Peers are needed")
 	case c.Memory < minMemory:
 		return fmt.Errorf("dataserve: Config.Memory is %d chunks, at least %d are needed", c.Memory, minMemory)
@@ -108,8 +109,8 @@ type call struct {
 	err    error
 }
 
-// Open creates a Fetcher for the data set id. It fetches the chunk hashes, so a peer must be reachable. ctx only
-// applies to this call; use Close to stop the Fetcher.
+// Open creates a Fetcher for the data set id. Unless the chunk hashes are in the disk cache, it fetches them, so a peer
+// must be reachable. ctx only applies to this call; use Close to stop the Fetcher.
 func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -140,13 +141,28 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	return f, nil
 }
 
-// fetchHashes gets the manifest from the first peer that has the right one.
+// fetchHashes gets the manifest from the disk cache, or from the first peer that has the right one.
 func (f *Fetcher) fetchHashes(ctx context.Context, id data.Identity) (m *data.Manifest, err error) {
+	name := data.Hash(sha256.Sum256([]byte(id.String())))
+	if f.disk.get(name, f.total*hashSize, func(b []byte) bool {
+		m = &data.Manifest{Identity: id, Leaves: splitHashes(b)}
+		return m.Validate() == nil
+	}) != nil {
+		return m, nil
+	}
 	err = f.try(ctx, -1, new(atomic.Bool), func(h *holder) error {
 		m, err = f.hashesFrom(ctx, h, id)
 		return err
 	})
+	if err == nil {
+		f.disk.put(name, joinHashes(m.Leaves))
+	}
 	return m, err
+}
+
+// Connect completes a Config that had no network yet. Call it before Config.Peers returns anybody.
+func (f *Fetcher) Connect(t Transport, run, secret string) {
+	f.cfg.Transport, f.cfg.Run, f.cfg.Secret = t, run, secret
 }
 
 // try runs the ask callback on one holder after another until it succeeds. i is the chunk to fetch, or negative to
@@ -193,8 +209,7 @@ func (f *Fetcher) Chunk(ctx context.Context, i int) ([]byte, error) {
 func (f *Fetcher) get(ctx context.Context, i int, urgent bool) ([]byte, error) {
 	for {
 		b, err := f.once(ctx, i, urgent)
-		var unavailable *unavailableError
-		if !urgent || !errors.As(err, &unavailable) || !f.missing.waits() {
+		if !urgent || !Unavailable(err) || !f.missing.waits() {
 			return b, err
 		}
 		// We joined a prefetch that gave up. Try again as an urgent fetch.

@@ -201,6 +201,9 @@ type unavailableError struct{ text string }
 
 func (e *unavailableError) Error() string { return e.text }
 
+// Unavailable reports whether err means that neither the cache nor a peer had what was wanted.
+func Unavailable(err error) bool { return errors.As(err, new(*unavailableError)) }
+
 // release ends a request.
 func (f *Fetcher) release(h *holder) {
 	f.mu.Lock()

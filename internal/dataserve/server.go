@@ -170,11 +170,7 @@ func (s *Server) refuse(h hello) string {
 
 func (s *Server) answer(conn net.Conn, q request) error {
 	if q.kind == kindHashes {
-		var body []byte
-		for _, h := range s.cfg.Manifest.Leaves[q.first : q.first+q.count] {
-			body = append(body, h[:]...)
-		}
-		return s.reply(conn, kindHashes, q.first, body)
+		return s.reply(conn, kindHashes, q.first, joinHashes(s.cfg.Manifest.Leaves[q.first:q.first+q.count]))
 	}
 	var buf []byte
 	select {

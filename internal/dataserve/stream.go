@@ -189,9 +189,7 @@ func (f *Fetcher) hashesFrom(ctx context.Context, h *holder, id data.Identity) (
 		if err != nil {
 			return nil, err
 		}
-		for ; len(b) > 0; b = b[hashSize:] {
-			m.Leaves = append(m.Leaves, data.Hash(b[:hashSize]))
-		}
+		m.Leaves = append(m.Leaves, splitHashes(b)...)
 	}
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errWrongHash, err)

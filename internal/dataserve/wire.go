@@ -164,3 +164,17 @@ func noEOF(err error) error {
 	}
 	return err
 }
+
+func joinHashes(list []data.Hash) (b []byte) {
+	for _, h := range list {
+		b = append(b, h[:]...)
+	}
+	return b
+}
+
+func splitHashes(b []byte) (list []data.Hash) {
+	for ; len(b) > 0; b = b[hashSize:] {
+		list = append(list, data.Hash(b[:hashSize]))
+	}
+	return list
+}

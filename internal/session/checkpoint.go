@@ -159,18 +159,6 @@ func (k *checkpoints) follow() error {
 	return nil
 }
 
-// tellNewer tells the user if this peer has a checkpoint that is ahead of the run, which is at the given step.
-func (k *checkpoints) tellNewer(step int) {
-	entries := k.entries()
-	for _, e := range slices.Backward(entries) {
-		if e.Step > step && e.Whole() && e.Manifest.ID != k.s.runID {
-			k.s.notice("the run is at step %d, but %s has step %d: to spare the steps between, stop the run and resume from "+
-				"that folder", step, k.folder(), e.Step)
-			return
-		}
-	}
-}
-
 // claim reserves dir for this run. No other run can use it while a process of this run is alive.
 func (k *checkpoints) claim(dir string) error {
 	s := k.s

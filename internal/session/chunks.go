@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"shoal/internal/data"
@@ -14,6 +16,7 @@ import (
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/peer"
+	"shoal/runfile"
 	"shoal/swarm"
 )
 
@@ -29,25 +32,53 @@ type chunkService struct {
 	parent  *dataserve.Server               // nil if the run starts from no model
 }
 
-// fetcher returns a function that fetches chunks from the peer in link and from all known members.
-func (s *session) fetcher(link peer.Link) task.Fetch {
-	return func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, error) {
-		folder, err := cacheFolder(s.cfg.Cache, s.cfg.Log)
-		if err != nil {
-			return nil, err
-		}
-		return dataserve.Open(ctx, dataserve.Config{Transport: s.transport(), Run: link.Run, Secret: link.Secret,
-			Folder: folder, Log: s.cfg.Log, Heard: s.heard,
-			Peers: func() []dataserve.Peer {
-				list := []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
-				for _, p := range s.chunks.members() {
-					if p.Peer != s.host.Self() && p.Peer != link.Peer {
-						list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
-					}
-				}
-				return list
-			}}, id)
+// fetch is a task.Fetch that asks the peer in the link and all known members. The peer that resumes a run has only its
+// cache at first; see connectFetchers.
+func (s *session) fetch(ctx context.Context, id data.Identity) (f *dataserve.Fetcher, err error) {
+	cfg := dataserve.Config{Log: s.cfg.Log, Heard: s.heard}
+	if cfg.Folder, err = cacheFolder(s.cfg.Cache, s.cfg.Log); err != nil {
+		return nil, err
 	}
+	var first []dataserve.Peer
+	link := s.link
+	if s.cfg.Joins() {
+		cfg.Transport, cfg.Run, cfg.Secret = s.transport(), link.Run, link.Secret
+		first = []dataserve.Peer{{ID: link.Peer, Addrs: link.Addrs}}
+	}
+	cfg.Peers = func() []dataserve.Peer {
+		list := slices.Clone(first)
+		for _, p := range s.chunks.members() {
+			if p.Peer != s.host.Self() && p.Peer != link.Peer {
+				list = append(list, dataserve.Peer{ID: p.Peer, Addrs: p.Addrs})
+			}
+		}
+		return list
+	}
+	return dataserve.Open(ctx, cfg, id)
+}
+
+// connectFetchers lets the peer that has resumed a run from its cache ask the others for what that lacks.
+func (s *session) connectFetchers() {
+	for _, chunks := range []data.ChunkSource{s.task.Chunks, s.task.ParentChunks} {
+		if f, ok := chunks.(*dataserve.Fetcher); ok {
+			f.Connect(s.transport(), s.link.Run, s.link.Secret)
+		}
+	}
+}
+
+// explainCache says what to do if the peer that resumes a run finds too little in its cache to begin.
+func explainCache(err error, run *runfile.Run) error {
+	if !dataserve.Unavailable(err) {
+		return err
+	}
+	var advice []string
+	if run.Data.Files() && run.Data.Path == "" {
+		advice = append(advice, "say where the data is, "+setting.NameFiles+run.Data.Place())
+	}
+	if run.LoRA.On() && run.Model.From == "" {
+		advice = append(advice, task.ErrNoBase.Error())
+	}
+	return fmt.Errorf("the cache has only a part of the run's files (%w): %s", err, strings.Join(advice, "; "))
 }
 
 // members returns the members that this peer knows of.

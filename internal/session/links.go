@@ -30,8 +30,9 @@ const (
 // links is what makes a peer's links last from one start to the next. Under Config.Links it is kept in a folder of its
 // own, next to the peer's key. Otherwise it lasts as long as the process.
 type links struct {
-	dir    string // empty if nothing is stored
-	needed bool   // the folder is of use to a later process
+	dir     string // empty if nothing is stored
+	earlier bool   // an earlier process has left the folder
+	needed  bool   // this one has made it of use to a later one
 
 	mu sync.Mutex
 	record
@@ -52,6 +53,9 @@ type record struct {
 // folderFor returns the name of this peer's folder in Config.Links, or "" if it can't have one. A peer that joins knows
 // no more than the link's code before it needs its key.
 func folderFor(s *session) string {
+	if s.cfg.Links == "" || s.cfg.Cluster != nil {
+		return ""
+	}
 	if !s.cfg.Joins() {
 		if _, _, err := peer.ParseInvitation(s.checkpoints.firstID() + "." + peer.NewSecret()); err != nil {
 			return "" // the id comes from a file, and becomes part of a path and of the link
@@ -72,10 +76,11 @@ func folderFor(s *session) string {
 
 // newHost creates the host, if possible with the key and the ports that this peer had in the run before.
 func (k *links) newHost(ctx context.Context, s *session, cfg peer.Config) (*peer.Host, error) {
-	if kind != "daemon" || s.cfg.Links == "" || s.cfg.Cluster != nil || folderFor(s) == "" {
+	name := folderFor(s)
+	if kind != "daemon" || name == "" {
 		return peer.New(ctx, cfg)
 	}
-	h, err := k.open(ctx, s, cfg, filepath.Join(s.cfg.Links, folderFor(s)))
+	h, err := k.open(ctx, s, cfg, filepath.Join(s.cfg.Links, name))
 	if err == nil {
 		return h, nil
 	}
@@ -91,7 +96,7 @@ func (k *links) newHost(ctx context.Context, s *session, cfg peer.Config) (*peer
 func (k *links) open(ctx context.Context, s *session, cfg peer.Config, dir string) (h *peer.Host, err error) {
 	file := filepath.Join(dir, linksFile)
 	if k.stored, err = os.ReadFile(file); err == nil {
-		if k.needed = true; json.Unmarshal(k.stored, &k.record) != nil && !s.cfg.NewLinks {
+		if k.earlier = true; json.Unmarshal(k.stored, &k.record) != nil && !s.cfg.NewLinks {
 			return nil, fmt.Errorf("%s is damaged: %s", file, setting.NewLinks)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -109,7 +114,7 @@ func (k *links) open(ctx context.Context, s *session, cfg peer.Config, dir strin
 	}
 	if h == nil {
 		if h, err = peer.New(ctx, cfg); err != nil {
-			if !k.needed && !errors.Is(err, peer.ErrIdentityInUse) {
+			if !k.earlier && !errors.Is(err, peer.ErrIdentityInUse) {
 				os.RemoveAll(dir)
 			}
 			return nil, err
@@ -218,7 +223,7 @@ func (k *links) now() record {
 
 // close removes the folder, unless the run can go on some day. The host must be closed.
 func (k *links) close(finished bool) {
-	if kind == "daemon" && k.dir != "" && (finished || !k.needed) {
+	if kind == "daemon" && k.dir != "" && (finished || !k.earlier && !k.needed) {
 		os.RemoveAll(k.dir)
 	}
 }

@@ -134,7 +134,7 @@ func whileMember(node *swarm.Node, f func()) {
 // changed. Workers and peers that wait have only its old address, but they use a connection that they are given.
 func (s *session) followAddresses(node *swarm.Node) {
 	had, calls := ownHosts(s.host.Addrs()), 0
-	if s.links.needed { // by an earlier process
+	if s.links.earlier {
 		calls = callBacks
 	}
 	lacks := func(list []string) func(string) bool {
@@ -150,7 +150,7 @@ func (s *session) followAddresses(node *swarm.Node) {
 				s.notice("this peer's address has changed, so its link is now: shoal join %s", s.ownLink())
 			}
 		}
-		if s.links.note(s); calls > 0 {
+		if calls > 0 {
 			calls--
 			callBack(node.Context(), s.host, s.links.now().Neighbours, s.isMember)
 		}

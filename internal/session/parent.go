@@ -2,11 +2,13 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"shoal/internal/checkpoint"
+	"shoal/internal/data"
 	"shoal/internal/dataserve"
 	"shoal/internal/modeldir"
 	"shoal/internal/pretrained"
@@ -72,10 +74,20 @@ type upload struct {
 	mu    sync.Mutex
 	bytes int64
 	told  time.Time
+
+	changed sync.Once
 }
 
 func (u *upload) Chunk(ctx context.Context, i int) ([]byte, error) {
 	b, err := u.Store.Chunk(ctx, i)
+	if errors.Is(err, data.ErrChanged) {
+		u.changed.Do(func() {
+			u.session.notice("other peers can't fetch the model from this one: %v; put the old files back", err)
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.bytes += int64(len(b))
@@ -85,7 +97,7 @@ func (u *upload) Chunk(ctx context.Context, i int) ([]byte, error) {
 		u.told = time.Now()
 		u.session.notice("sending the model to other peers: %s so far", report.Bytes(u.bytes))
 	}
-	return b, err
+	return b, nil
 }
 
 // onParentMissing is onDataMissing for the parent.

@@ -26,7 +26,6 @@ func (s *session) newProgress(hyper fsdp.Hyper) *progress {
 	if p.now.Step > 0 {
 		p.now.Loss = past.Losses[p.now.Step-1]
 	}
-	s.checkpoints.tellNewer(p.now.Step)
 	s.stop.tellPausing = func() { p.tell(Pausing) }
 	if s.out != nil {
 		s.out.OnStart = func() { p.tell(Saving) }

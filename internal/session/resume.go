@@ -44,13 +44,7 @@ func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error 
 			}
 			continue
 		}
-		k.resume, s.task.Resume = c, &task.ResumePoint{Position: c.Manifest.Position}
-		s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
-		if c.Spread() {
-			s.notice("resuming from the checkpoint of step %d, with files that other peers have", step)
-		} else {
-			s.notice("resuming from the checkpoint of step %d in %s", step, k.folder())
-		}
+		k.resumeFrom(c)
 		if err := k.setAside(func(e checkpoint.Entry) bool { return slices.Contains(damaged, e.Step) }); err != nil {
 			return err
 		}
@@ -68,6 +62,47 @@ func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error 
 	}
 	return setting.Invalid("checkpoint",
 		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", k.folder(), newest))
+}
+
+func (k *checkpoints) resumeFrom(c *checkpoint.Checkpoint) {
+	s := k.s
+	k.resume, s.task.Resume = c, &task.ResumePoint{Position: c.Manifest.Position}
+	s.task.FirstID = cmp.Or(c.Manifest.FirstID, c.Manifest.ID)
+	if c.Spread() {
+		s.notice("resuming from the checkpoint of step %d, with files that other peers have", c.Manifest.Step)
+	} else {
+		s.notice("resuming from the checkpoint of step %d in %s", c.Manifest.Step, k.folder())
+	}
+}
+
+// overtake makes a peer that was about to join begin a start of its own, if it has a checkpoint that is ahead of the
+// run. The members then move to that start, as they do to any that is ahead (docs/protocol.md, rule 56).
+func (k *checkpoints) overtake(ctx context.Context, start *entry) (err error) {
+	s, own := k.s, 0
+	for _, e := range k.entries() {
+		if e.Whole() && e.Manifest.ID != s.runID { // this start may have gone back from its own, for a reason
+			own = e.Step
+		}
+	}
+	if start.Run != nil || s.job != nil || own <= s.firstStep()+closeSteps {
+		return nil
+	}
+	run := s.starts.ask(ctx, start.Contacts, s.starts.standing())[0]
+	if run.err != nil || run.Unsure || own <= run.Step+closeSteps {
+		return nil
+	}
+	c, err := s.copies.spread(k.life, nil, 0, nil).Open(ctx, own, "")
+	if err != nil {
+		s.notice("the checkpoint of step %d can't be used: %v", own, err)
+		return nil
+	}
+	s.notice("the run is at step %d, but this peer has saved step %d: the others will join it there", run.Step, own)
+	k.resumeFrom(c)
+	s.links.learn(run.Contact)
+	s.starts.first.Store(int64(own))
+	s.cfg.Peers, s.task.Start, start.Contacts = 2, s.task.NewRunID(), nil // alone, it might finish before they come
+	start.Run, err = s.task.Describe(s.task.Resume)
+	return err
 }
 
 // setAside renames the checkpoints in this peer's folder that bad accepts.

@@ -78,6 +78,11 @@ func (s *session) run(ctx context.Context) (rep *report.Report, err error) {
 
 // beMember takes part in the run's log, in one membership after another, until the run ends or ctx is cancelled.
 func (s *session) beMember(ctx context.Context, start entry) (*report.Report, error) {
+	if kind == "daemon" {
+		if err := s.checkpoints.overtake(ctx, &start); err != nil {
+			return nil, err
+		}
+	}
 	for {
 		rep, err := s.participate(ctx, start)
 		var stopped *swarm.StoppedError

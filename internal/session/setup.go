@@ -34,7 +34,7 @@ func (s *session) open(ctx context.Context) (start entry, err error) {
 		return start, s.checkpoints.arrive(ctx)
 	}
 	if err := s.setUp(ctx); err != nil {
-		return start, setting.Wrap(ctx, err)
+		return start, setting.Wrap(ctx, explainCache(err, s.cfg.RunFile))
 	}
 	return s.offerTask(ctx)
 }
@@ -58,10 +58,10 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	}
 	in := cfg.Inputs()
 	if cfg.Resume {
-		in.Original, in.Resume = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint
+		in.Original, in.Resume, in.Fetch = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint, s.fetch
 	}
 	if s.task, err = task.New(ctx, *cfg.RunFile, in); err != nil {
-		return err
+		return explainCache(err, cfg.RunFile)
 	}
 	s.task.Kept, s.task.SaveEvery = cfg.Out != "" || cfg.SpareOut != nil, cfg.SaveEvery
 	s.task.Start = s.task.NewRunID()
@@ -86,7 +86,7 @@ func (s *session) fetchTask(ctx context.Context) (start entry, err error) {
 	if err != nil {
 		return start, err
 	}
-	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetcher(s.link)); err != nil {
+	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetch); err != nil {
 		return start, err
 	}
 	s.runID = s.task.RunID
@@ -144,6 +144,7 @@ func (s *session) offerTask(ctx context.Context) (start entry, err error) {
 	if err := s.meet(ctx); err != nil {
 		return start, err
 	}
+	s.connectFetchers()
 	s.copies.serve()
 	start.Run, err = s.task.Describe(s.task.Resume)
 	return start, err

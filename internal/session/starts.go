@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,7 +18,7 @@ const (
 	askTimeout = 10 * time.Second // for a daemon's standing
 	askRarely  = 30 * time.Second // the longest pause between two questions to a daemon that is away
 
-	// closeSteps is the lead at which a start with the higher id is ahead; see behind.
+	// closeSteps is the largest lead of the start with the higher id at which neither moves; see behind.
 	closeSteps = 2
 )
 
@@ -66,10 +67,9 @@ func (w *starts) standing() mirror.Standing {
 	if !w.ready.Load() || s.stop.begun() || w.ahead.Load() != nil {
 		return own
 	}
-	own.Step, own.Gathering, own.Stuck = s.history.steps(), w.gathering.Load(), s.stop.stuck.Load()
-	if own.Unsure = own.Step == 0 && s.cfg.Joins(); own.Step == 0 { // a newcomer has yet to learn the step
-		own.Step = int(w.first.Load())
-	}
+	own.Step = cmp.Or(s.history.steps(), int(w.first.Load()))
+	own.Gathering, own.Stuck = w.gathering.Load(), s.stop.stuck.Load()
+	own.Unsure = own.Step == 0 && s.cfg.Joins() // a newcomer has yet to learn the step
 	return own
 }
 
@@ -113,8 +113,10 @@ func (w *starts) watch(node *swarm.Node) {
 // due returns the daemons to ask now: those that are no members, less often the longer they are away.
 func (w *starts) due(members []swarm.Contact) (list []swarm.Contact) {
 	s := w.s
-	if l, ok := s.host.Deposited(s.link.Code()); ok && s.job != nil { // a first peer that was restarted knows nobody
-		s.links.learn(swarm.Contact{Peer: l.Peer, Addrs: l.Addrs})
+	if s.job != nil { // a first peer that was restarted knows nobody
+		if l, ok := s.host.Deposited(s.link.Code()); ok {
+			s.links.learn(swarm.Contact{Peer: l.Peer, Addrs: l.Addrs})
+		}
 	}
 	before, now := w.asked, time.Now()
 	w.asked = map[string]asking{}

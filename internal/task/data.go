@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"shoal/internal/data"
+	"shoal/internal/dataserve"
 	"shoal/internal/setting"
 	"shoal/report"
 	"shoal/runfile"
@@ -20,10 +21,11 @@ func (t *Task) openData(ctx context.Context, in Inputs) (err error) {
 		}
 		return t.drawDigits()
 	}
-	fetched := in.fetch != nil && in.Files == "" && in.Original != nil && in.Original.Kind == d.Source
+	fetched := in.Fetch != nil && in.Files == "" && d.Path == "" && in.Original != nil && in.Original.Kind == d.Source
 	if fetched {
 		err = t.fetchFiles(ctx, in)
-	} else {
+	}
+	if !fetched || in.joined == nil && dataserve.Unavailable(err) { // the latter fails, and says how to name the files
 		err = t.openFiles(ctx, in)
 	}
 	if err != nil {

@@ -62,7 +62,7 @@ func ParseDescription(ctx context.Context, b []byte, in Inputs, fetch Fetch) (*T
 		return nil, fmt.Errorf("the run's description is not readable (another version of shoal?): %w", err)
 	}
 	run = run.WithoutPaths() // another peer must not choose which local files are opened
-	in.Original, in.joined, in.fetch = d.Data, &d, fetch
+	in.Original, in.joined, in.Fetch = d.Data, &d, fetch
 	t, err := New(ctx, run, in)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ type Fetch func(ctx context.Context, id data.Identity) (*dataserve.Fetcher, erro
 
 // fetchFiles starts fetching the run's files from other members.
 func (t *Task) fetchFiles(ctx context.Context, in Inputs) error {
-	f, err := in.fetch(ctx, *in.Original)
+	f, err := in.Fetch(ctx, *in.Original)
 	if err != nil {
 		return err
 	}

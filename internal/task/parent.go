@@ -11,6 +11,7 @@ import (
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
+	"shoal/internal/dataserve"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/text"
@@ -87,6 +88,8 @@ func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
 		err = t.joinParent(ctx, in)
 	case t.Run.Model.From != "":
 		err = t.openLocalParent(ctx, t.Run.Model.From, in)
+	case t.Run.LoRA.On():
+		err = t.openCachedBase(ctx, in)
 	case in.Resume != "":
 		err = t.openSavedParent(ctx, in.Resume)
 	}
@@ -150,6 +153,24 @@ func (t *Task) openSavedParent(ctx context.Context, dir string) error {
 	return nil
 }
 
+// openCachedBase opens the base that this peer has fetched in an earlier start of the run. Checkpoints don't hold it.
+func (t *Task) openCachedBase(ctx context.Context, in *Inputs) error {
+	if in.Fetch == nil {
+		return ErrNoBase
+	}
+	base := checkpoint.OwnerOf(in.Resume).Parent
+	if base == nil {
+		return ErrNoBase
+	}
+	files, err := in.Fetch(ctx, base.Files)
+	if dataserve.Unavailable(err) {
+		return ErrNoBase
+	} else if err == nil {
+		t.ParentChunks, t.Origin = files, base
+	}
+	return err
+}
+
 // joinParent opens this peer's copy of the parent, or starts fetching it.
 func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 	parent := in.joined.Parent
@@ -166,10 +187,10 @@ func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 			return setting.Invalid("from", fmt.Errorf("%s is not the model that the run starts from: %s: %s to fetch it",
 				in.From, differs, setting.OmitFrom))
 		}
-	case in.fetch == nil || parent.Served.Kind != data.ModelKind:
+	case in.Fetch == nil || parent.Served.Kind != data.ModelKind:
 		return errors.New("the model that the run starts from can't be fetched")
 	default:
-		files, err := in.fetch(ctx, parent.Served)
+		files, err := in.Fetch(ctx, parent.Served)
 		if err != nil {
 			return err
 		}

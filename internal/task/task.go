@@ -74,9 +74,10 @@ type Inputs struct {
 	DataOnly bool
 	// Export is modeldir.Export, which this package can't import. It is needed to start from a checkpoint.
 	Export func(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) error
+	// Fetch, which may be nil, gets the files of a joined or resumed run if nobody says where they are.
+	Fetch Fetch
 
 	joined *description // the run that this peer joins; nil if it starts one
-	fetch  Fetch        // gets that run's files; may be nil
 }
 
 // New builds the model and opens the data of a run. The data can be read until ctx ends.
@@ -144,9 +145,6 @@ func (t *Task) build(ctx context.Context, in Inputs) (err error) {
 	}
 	if t.Model, err = Adapt(t.network, t.Run); err != nil {
 		return err
-	}
-	if t.Run.LoRA.On() && m.From == "" && in.joined == nil { // checkpoints don't hold the base
-		return ErrNoBase
 	}
 	if err := t.openParent(ctx, &in); err != nil {
 		return err

@@ -40,12 +40,13 @@ export const startOther = (daemon) =>
   start('', ['join', daemon.address], (line) => line.match(/^step [1-9]/)?.[0]);
 
 /** Starts the program and waits for a line that find matches. The match is returned as address. */
-async function start(run, args, find) {
+async function start(run, args, find, earlier) {
   if (!existsSync(program)) throw new Error(`${program} is missing: run \`make wasm build\` first`);
-  const folder = await mkdtemp(path.join(tmpdir(), 'shoal-pagetest-'));
+  const folder = earlier ?? (await mkdtemp(path.join(tmpdir(), 'shoal-pagetest-')));
   await writeFile(path.join(folder, 'run.yaml'), run);
   const child = spawn(program, [...args, '--cores', '1', '--listen', '127.0.0.1:0'], {
     cwd: folder,
+    env: { ...process.env, XDG_CONFIG_HOME: folder, XDG_CACHE_HOME: folder }, // a daemon that is killed leaves files
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const lines = [];
@@ -81,6 +82,13 @@ async function start(run, args, find) {
   return {
     address,
     lines,
+    /** Pauses the run, and returns a function that starts the daemon that resumes it. */
+    async pause() {
+      child.kill('SIGINT');
+      await gone;
+      const kept = lines.map((line) => line.match(/^saved .*, in (.*)/)?.[1]).find(Boolean);
+      return () => start(run, [...args, '--checkpoint', kept, '--resume'], find, folder);
+    },
     async stop() {
       child.kill('SIGKILL');
       await gone;

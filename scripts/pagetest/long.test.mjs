@@ -1,4 +1,4 @@
-// Checks a tab's memory over a thousand steps. It takes minutes, so it runs only with SHOAL_LONG=1.
+// Checks a tab's memory over a thousand steps, and a long pause. That takes minutes, so it needs SHOAL_LONG=1.
 
 import test from 'node:test';
 import assert from 'node:assert/strict';
@@ -9,6 +9,7 @@ const patience = 60000; // milliseconds for the next thing to happen
 const minutes = 60000;
 const warm = 6000; // steps before the first measurement
 const over = 1000; // steps between the first measurement and the last
+const skip = process.env.SHOAL_LONG ? false : 'SHOAL_LONG=1 runs it';
 const looks = 20; // samples per measurement; the smallest counts, since a brief peak is not a leak
 
 async function join(browser, address, init) {
@@ -83,7 +84,7 @@ async function watched(browser, address) {
 
 test(
   'over a thousand steps a tab holds no more memory than after the first ones, and three killed tabs cost no step',
-  { timeout: 30 * minutes, skip: process.env.SHOAL_LONG ? false : 'SHOAL_LONG=1 runs it' },
+  { timeout: 30 * minutes, skip },
   async (t) => {
     const daemon = await startDaemon();
     const browser = await launch();
@@ -115,3 +116,21 @@ test(
     }
   },
 );
+
+test('a tab and a watcher return after a pause of three minutes', { timeout: 10 * minutes, skip }, async (t) => {
+  let daemon = await startDaemon();
+  t.after(() => daemon.stop());
+  const browser = await launch();
+  t.after(() => browser.close());
+  const [tab, watcher] = [await join(browser, daemon.address), await browser.newPage()];
+  await watcher.goto(daemon.lines.map((line) => line.match(/^to watch only: (\S+)/)?.[1]).find(Boolean));
+  await until(tab, (await step(tab)) + 5);
+  const resume = await daemon.pause();
+  await tab.waitForTimeout(3 * minutes);
+  const before = await step(tab);
+  daemon = await resume();
+  await tab.waitForFunction(() => document.querySelector('#word').textContent === 'Computing');
+  await until(tab, before + 20);
+  await until(watcher, before + 20);
+  assert.match(await tab.textContent('#ring .who'), /^1 daemon, 1 tab$/);
+});
