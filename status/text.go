@@ -38,6 +38,12 @@ func (s *Status) Write(w io.Writer) error {
 	var b bytes.Buffer
 	paragraph(&b, "run", fmt.Sprintf("%s  %s", s.Name, cut(s.RunID, 16)))
 	paragraph(&b, "here", fmt.Sprintf("peer %s, process %d", short(s.Peer), s.PID))
+	if s.Stuck != "" && len(s.Members) == 0 { // this peer is between two starts of the run
+		paragraph(&b, "step", fmt.Sprintf("%d of %d", s.Step, s.Steps))
+		paragraph(&b, "now", s.Stuck)
+		_, err := w.Write(b.Bytes())
+		return err
+	}
 	paragraph(&b, "step", s.progress())
 	if s.Islands != nil {
 		paragraph(&b, "round", s.round())

@@ -16,6 +16,7 @@ var flagAdvice = strings.NewReplacer(
 	setting.NameCheckpoint, "give the folder of the checkpoints too, as --checkpoint DIR",
 	setting.Resume, "continue with --resume",
 	setting.ResumeFromLast, "resume from the last checkpoint with shoal up --resume",
+	setting.OmitPeers, "leave out --peers",
 	setting.WaitForPeers, "add --peers N to wait for them",
 	setting.AddVia, "add --via HOST:PORT",
 	setting.JoinVia, "shoal join --via HOST:PORT ",

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,8 +14,6 @@ import (
 	"shoal"
 	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
-	"shoal/internal/text"
-	"shoal/runfile"
 )
 
 // keepPrivate is how long the checkpoint of an unfinished run stays in the cache of a peer that had joined it.
@@ -83,6 +79,17 @@ func lastSavedIn(private, run string) string {
 		return dir
 	}
 	return private
+}
+
+// wholeStep returns the step of the newest checkpoint that is whole in dir, or 0.
+func wholeStep(dir string) (step int) {
+	entries, _ := checkpoint.List(dir)
+	for _, e := range entries {
+		if e.Whole() {
+			step = e.Step
+		}
+	}
+	return step
 }
 
 // lastStep returns the newest step of which dir has anything, or 0.
@@ -172,31 +179,6 @@ func removeIfUnused(dir string) {
 	}
 }
 
-// stoppedRun finds the newest checkpoint of run in given, or else in the folders that a stopped run gets by default.
-func stoppedRun(run *shoal.RunFile, given string) (dir string, step int) {
-	dirs := []string{given}
-	if given == "" {
-		dirs = nil
-		defaultName := regexp.MustCompile(`^` + regexp.QuoteMeta(checkpointsName(run.Name)) + `(-[0-9]+)?$`)
-		for _, place := range fallbackDirs() {
-			entries, _ := os.ReadDir(cmp.Or(place, "."))
-			for _, e := range entries {
-				if defaultName.MatchString(e.Name()) {
-					dirs = append(dirs, filepath.Join(place, e.Name()))
-				}
-			}
-		}
-	}
-	for _, there := range dirs {
-		if c := newest(there); c != nil && c.Step > step {
-			if saved, err := runfile.Parse([]byte(c.RunFile)); err == nil && slices.Equal(saved.Result(), run.Result()) {
-				dir, step = there, c.Step
-			}
-		}
-	}
-	return dir, step
-}
-
 // pauseFolders holds the candidate folders for the checkpoint of a stopped run.
 type pauseFolders struct {
 	list []string // in order of preference
@@ -243,40 +225,4 @@ func newest(dir string) *shoal.Checkpoint {
 		return nil
 	}
 	return &list[len(list)-1]
-}
-
-// checkResume catches a mistyped --checkpoint folder. It fails if dir is missing but the run's checkpoints are in a
-// folder with a similar name, or in one with the same name next to the run file. Otherwise a missing folder is fine,
-// because a script may pass --resume even on its first start.
-func checkResume(dir, file string, run *shoal.RunFile) error {
-	if _, err := os.Stat(dir); dir == "" || !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	dir = absolute(dir)
-	name, parent := filepath.Base(dir), filepath.Dir(dir)
-	likely := []string{filepath.Join(filepath.Dir(absolute(file)), name)}
-	entries, _ := os.ReadDir(parent)
-	for _, e := range entries {
-		// Names that differ only in their digits belong to other runs.
-		if e.IsDir() && text.Near(name, []string{e.Name()}, 2) != "" && withoutDigits(name) != withoutDigits(e.Name()) {
-			likely = append(likely, filepath.Join(parent, e.Name()))
-		}
-	}
-	for _, there := range likely {
-		if c := newest(there); c != nil && c.Name == run.Name {
-			return wrongInput{fmt.Errorf(
-				"--resume: there is no folder %s, but %s has checkpoints of this run up to step %d: "+
-					"use that one, or create the missing folder to start over", dir, there, c.Step)}
-		}
-	}
-	return nil
-}
-
-func withoutDigits(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r >= '0' && r <= '9' {
-			return -1
-		}
-		return r
-	}, s)
 }

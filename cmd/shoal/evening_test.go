@@ -114,6 +114,10 @@ func TestTrainGoesOn(t *testing.T) {
 	first.line(t, "saved       step ")
 	join.line(t, "saved       step ")
 	first.end(t, patient)
+	other := mine.start(t, "train", "notes.txt", "--steps=41", "--peers=2")
+	other.line(t, "starting afresh, although notes-checkpoint has step ")
+	other.cmd.Process.Signal(os.Interrupt)
+	other.end(t, patient)
 	second := mine.start(t, train...)
 	if line := second.line(t, ""); !strings.HasPrefix(line, "going on    from step ") {
 		t.Fatalf("it begins with %q", line)
@@ -124,6 +128,62 @@ func TestTrainGoesOn(t *testing.T) {
 		t.Errorf("%v is left", left)
 	}
 	ends(t, hash, mine.start(t, "up", "notes.yaml"))
+}
+
+// A user comes back to a killed run, and types something else than yesterday.
+func TestWrongTurnsOnTheNextDay(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	mine, run := newLaptop(t), smallRun(150)
+	hash, file := undisturbed(t, 150), writeRun(t, run)
+	up := mine.start(t, "up", file, "--save-every=1s", slowly)
+	up.until(t, "it has saved", func(*shoal.Status) bool { return wholeStep(mine.dir+"/digits-checkpoint") > 0 })
+	cutPower(t, up)
+	if err := os.Rename(mine.dir+"/digits-checkpoint", mine.dir+"/moved"); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ args, says string }{
+		{file + " --checkpoint=digits-checkpoint --resume --peers=2", "starting afresh, although moved has step "},
+		{file + " --resume --peers=2", " is whole in moved: to go on from it without the others, leave out --peers"},
+		{"--checkpoint=moved --resume " + slowly, "resuming from the checkpoint of step "},
+	} {
+		up = mine.start(t, append([]string{"up"}, strings.Fields(c.args)...)...)
+		up.says(t, c.says)
+		up.cmd.Process.Signal(os.Interrupt)
+		up.end(t, patient)
+	}
+	run.Train.Steps++
+	mine.up(t, run, 1, "--checkpoint=moved", "--resume").refused(t, "train.steps: 150), or set that back to resume")
+	up = mine.up(t, run, 2)
+	up.says(t, " of a run with this name and other settings")
+	resume := up.line(t, "to go on from there")
+	up.cmd.Process.Signal(os.Interrupt)
+	up.end(t, patient)
+	ends(t, hash, mine.paste(t, resume+" --listen=127.0.0.1:0 --page=none"))
+	models := mine.find("digits*/*.safetensors*")
+	if !slices.Equal(models, []string{mine.dir + "/digits/model.safetensors"}) {
+		t.Errorf("the model is in %v", models)
+	}
+}
+
+// After a pause of three peers, a friend that has only a part resumes. The one that waits says so, and needs the link.
+func TestFriendResumes(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	laptops := []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
+	all := withFriends(t, laptops, laptops[0].up(t, smallRun(150), 3, slowly), "--wait=1h", slowly)
+	all[1].safe(t, 1)
+	laptops[0].pause(t)
+	for _, p := range all[1:] {
+		p.says(t, "of which a part is saved in ")
+		p.until(t, "it waits", func(s *shoal.Status) bool { return strings.Contains(s.Stuck, "the run is paused") })
+		p.cmd.Process.Signal(os.Interrupt)
+	}
+	up := laptops[1].paste(t, all[1].line(t, "to resume "))
+	all[2].end(t, patient)
+	all = withFriends(t, laptops[1:], up)
+	up.says(t, "the run's link is new")
+	ends(t, undisturbed(t, 150), all...)
 }
 
 // All three peers lose power, and the friends' disks are wiped. The starter has fetched their files.
@@ -153,17 +213,6 @@ func cutPower(t *testing.T, all ...*program) {
 	for _, p := range all {
 		p.end(t, patient)
 	}
-}
-
-// wholeStep returns the step of the newest checkpoint that is whole in dir, or 0.
-func wholeStep(dir string) (step int) {
-	entries, _ := checkpoint.List(dir)
-	for _, e := range entries {
-		if e.Whole() {
-			step = e.Step
-		}
-	}
-	return step
 }
 
 // private returns the folder in which the laptop saves the run that it has joined, or "".

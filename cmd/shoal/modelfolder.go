@@ -11,6 +11,7 @@ import (
 	"shoal"
 	"shoal/internal/durable"
 	"shoal/internal/pretrained"
+	"shoal/internal/safetensors"
 )
 
 // noOut is the value of --out that discards the trained model.
@@ -100,6 +101,7 @@ func keepModel(out string, run *shoal.RunFile, notice func(string)) (dir string,
 	default:
 		return out, undo
 	}
+	removeUnfinished(folderName(run.Name))
 	dir, err := newFolder(folderName(run.Name), func(dir string) error { return shoal.CheckOut(*run, dir) })
 	if dir == "" {
 		notice(fmt.Sprintf("the trained model won't be kept, since there is no place for it: %v. "+
@@ -110,6 +112,21 @@ func keepModel(out string, run *shoal.RunFile, notice func(string)) (dir string,
 		notice(fmt.Sprintf("the trained model will be in %s, since it can't be saved here: %v", dir, err))
 	}
 	return dir, func() { os.Remove(dir) } // removes only an empty folder
+}
+
+// removeUnfinished removes the model folders of that name which hold only what a killed peer had begun to write.
+func removeUnfinished(name string) {
+	for i, dir := 2, name; ; i, dir = i+1, fmt.Sprintf("%s-%d", name, i) {
+		files, err := os.ReadDir(dir)
+		if err != nil {
+			return
+		}
+		if len(files) == 1 { // an empty folder may be that of a run which waits for its peers
+			weights, _, _ := strings.Cut(files[0].Name(), ".part")
+			safetensors.RemoveStale(filepath.Join(dir, weights))
+			os.Remove(dir)
+		}
+	}
 }
 
 // folderName turns a run's name into a folder name that needs no quoting.

@@ -178,7 +178,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
 	r, err := shoal.Run(running, cfg)
 	end()
-	folders.tidy(n.checkpoint, r != nil && err == nil)
+	folders.tidy(cfg.Checkpoint, r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
 	var stopped *shoal.PausedError

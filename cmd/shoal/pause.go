@@ -201,6 +201,9 @@ func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(d
 		for i := range files {
 			files[i] = absolute(files[i])
 		}
+		if up.Name() == "up" && !cmd.Flags().Changed("peers") && wholeStep(dir) < lastStep(dir) {
+			inputs = append(inputs, "--peers", "2") // it waits for more if files are missing still
+		}
 		return resumeLine(cmd, up, append(files, inputs...), dir)
 	}
 }

@@ -89,14 +89,17 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 			return err
 		}
 	}
-	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and this link:\n", text.Line(path))
 	n.resumeCommand = func(dir string) string {
 		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir) +
 			"\n            or run the same `shoal train` again, in this folder"
 	}
+	if run == nil {
+		n.tellAfresh(out, cfg.RunFile, path)
+	}
+	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and this link:\n", text.Line(path))
 	err := a.node(ctx, n, cfg)
-	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 { // nobody has asked for that folder
-		os.RemoveAll(dir)
+	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 && namedByDefault(dir, run) {
+		os.RemoveAll(dir) // nobody has asked for that folder
 	}
 	if err != nil || n.json || n.model.dir == "" || !writesText(n.model) {
 		return err
@@ -133,8 +136,8 @@ func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string
 			continue
 		}
 		if r, err := runfile.Parse(content); err == nil {
-			if there, at := stoppedRun(&r, given); at > step {
-				path, run, dir, step = file, &r, there, at
+			if found := findStopped(&r, file, given); found.same && found.step > step {
+				path, run, dir, step = file, &r, found.dir, found.step
 			}
 		}
 	}

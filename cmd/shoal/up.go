@@ -6,7 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/text"
+	"shoal/internal/checkpoint"
+	"shoal/runfile"
 )
 
 func (a *app) upCommand() *cobra.Command {
@@ -28,7 +29,12 @@ func (a *app) upCommand() *cobra.Command {
 			"  shoal up run.yaml --checkpoint kept/ --resume\n" +
 			"  shoal up --from my-model/ --data more.txt\n" +
 			"  shoal init | shoal up -",
-		Args: takesRunFile,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && resume && lastStep(n.checkpoint) > 0 { // the folder has the run file
+				return nil
+			}
+			return takesRunFile(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := n.config(a)
 			if err != nil {
@@ -41,7 +47,15 @@ func (a *app) upCommand() *cobra.Command {
 				return noName
 			}
 			cfg.Peers, cfg.Resume, cfg.Cache = peers, resume, cache
-			if cfg.RunFile, err = a.runFile(first(args), o); err != nil {
+			if stored := checkpoint.OwnerOf(n.checkpoint).RunFile; stored != "" && n.checkpoint != "" && resume &&
+				len(args) == 0 {
+				cfg.RunFile, err = o.apply(n.checkpoint, runfile.Read([]byte(stored)))
+			} else if cfg.RunFile, err = a.runFile(first(args), o); err == nil && resume && n.checkpoint == "" {
+				if found := findStopped(cfg.RunFile, first(args), ""); found.same {
+					n.checkpoint, cfg.Checkpoint = found.dir, found.dir
+				}
+			}
+			if err != nil {
 				return err
 			}
 			if n.plan, err = readPlan(plan, cfg.RunFile, peers); err != nil {
@@ -53,10 +67,7 @@ func (a *app) upCommand() *cobra.Command {
 				}
 			}
 			n.resumeCommand = resumeCommand(cmd, args, cfg.RunFile)
-			if dir, step := stoppedRun(cfg.RunFile, ""); dir != "" && !resume && !n.child {
-				fmt.Fprintf(a.progressTo(n.json), "starting afresh, although %s has step %d of this run\n"+
-					"to go on from there instead, press Ctrl-C and run: %s\n", text.Line(dir), step, n.resumeCommand(dir))
-			}
+			n.tellAfresh(a.progressTo(n.json), cfg.RunFile, first(args))
 			return a.node(cmd.Context(), &n, cfg)
 		},
 	}

@@ -180,6 +180,8 @@ func (k *checkpoints) claim(dir string) error {
 		if err = fmt.Errorf("%w%s", err, key); key == "" && files != "" {
 			err = fmt.Errorf("%s has this run's checkpoints from before %s: "+
 				"restore the old data to resume from them, or give another folder for a new run", dir, files)
+		} else if key != "" && s.cfg.Resume {
+			err = fmt.Errorf("%w, or set that back to resume", err)
 		}
 	}
 	if err != nil {

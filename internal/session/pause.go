@@ -28,6 +28,8 @@ func (e *PausedError) Error() string {
 		return fmt.Sprintf("this peer has left the run after step %d, and saved what it held in %s", e.Step, e.Dir)
 	case e.Dir == "":
 		return fmt.Sprintf("the run was paused after step %d, which others have saved", e.Step)
+	case e.Part:
+		return fmt.Sprintf("the run was paused after step %d, of which a part is saved in %s", e.Step, e.Dir)
 	}
 	return fmt.Sprintf("the run was paused after step %d, which is saved in %s", e.Step, e.Dir)
 }
@@ -47,6 +49,9 @@ func (l *Live) Pause(dirs ...string) {
 // CanPause returns an error unless this peer has been in a view of the log, and is still a member.
 func (l *Live) CanPause() error {
 	if s := l.currentSession(); s == nil || s.chunks.node.Load() == nil || s.view.Load() == nil {
+		if waits := l.Status().Stuck; waits != "" {
+			return errors.New(waits)
+		}
 		return errNoMember
 	}
 	return nil

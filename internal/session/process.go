@@ -105,6 +105,9 @@ func (p *process) await(ctx context.Context, s *session, why error) (*peer.Link,
 		s.notice("waiting for the run until %s; this peer joins by itself when it is there",
 			p.outSince.Add(limit).Format("Mon 2 Jan 15:04"))
 	}
+	if p.live != nil {
+		p.live.setDataWait("the run is paused or out of reach, and this peer waits for it")
+	}
 	// Without its monotonic reading, the deadline counts the time that a laptop sleeps.
 	for until := time.UnixMilli(p.outSince.Add(limit).UnixMilli()); time.Now().Before(until); {
 		select {

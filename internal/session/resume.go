@@ -138,6 +138,7 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 	for _, e := range k.entries() {
 		s.starts.first.Store(int64(e.Step))
 	}
+	k.tellWhatIsHere()
 	s.starts.gathering.Store(true)
 	defer s.starts.gathering.Store(false)
 	defer s.watchNetwork(node)()
@@ -176,6 +177,24 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 	}
 	s.starts.first.Store(int64(s.firstStep()))
 	return s.task.Describe(s.task.Resume)
+}
+
+// tellWhatIsHere tells the user of a run that waits for its peers whether it could go on without them.
+func (k *checkpoints) tellWhatIsHere() {
+	var whole, last int
+	for _, e := range k.entries() {
+		if last = e.Step; e.Whole() {
+			whole = e.Step
+		}
+	}
+	switch s := k.s; {
+	case s.job != nil:
+	case whole > 0:
+		s.notice("step %d is whole in %s: to go on from it without the others, %s", whole, k.folder(), setting.OmitPeers)
+	case last > 0:
+		s.notice("%s has only a part of step %d, so this waits for peers that have the rest; if they have finished the "+
+			"run, one of them has the model", k.folder(), last)
+	}
 }
 
 // arrive is the counterpart of gather for a peer that joins. It returns when the run has chosen where it resumes.

@@ -25,7 +25,7 @@ type Live struct {
 	counts   func() (streams, conns int)
 	bytes    func() []status.Traffic
 	relays   func() status.Relaying
-	dataWait string // why this peer is waiting for data; empty if it isn't
+	dataWait string // why this peer is waiting for data, or for the run; empty if it isn't
 	now      progressPoint
 	seen     []progressPoint // within rateWindow, oldest first
 	own      int64           // samples computed by this peer

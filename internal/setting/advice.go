@@ -12,6 +12,7 @@ const (
 	NameCheckpoint = "give the folder of the checkpoints too, in Config.Checkpoint"
 	Resume         = "set Config.Resume to continue"
 	ResumeFromLast = "resume from the last checkpoint with Config.Resume"
+	OmitPeers      = "leave Config.Peers at 0"
 	WaitForPeers   = "set Config.Peers to wait for them"
 	AddVia         = "set Config.Via to HOST:PORT"
 	JoinVia        = "its address in Config.Via and Config.Link set to "

@@ -47,6 +47,9 @@ func (t *Task) DataDiff(began *data.Identity) string {
 		return n
 	}
 	what := cmp.Or(t.files, "the data")
+	if t.Manifest.Tokenized || t.Run.Data.Source == "chat" { // the sizes would be those of the tokens
+		return what + " changed"
+	}
 	if was, is := size(began), size(now); was != is {
 		return fmt.Sprintf("%s changed (%s bytes then, %s now)", what, grouped(was), grouped(is))
 	}
