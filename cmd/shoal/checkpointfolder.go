@@ -72,13 +72,18 @@ func (s *spareCheckpoints) remember(run, dir string) {
 	}
 }
 
-// lastSavedIn returns a run's private folder, or the folder that it names if that has a newer checkpoint.
+// lastSavedIn returns a run's private folder, or the folder that it names if that has a newer checkpoint. A peer that
+// joins keeps only one, so it stays out of a folder with checkpoints that the run file has asked for.
 func lastSavedIn(private, run string) string {
 	named, _ := os.ReadFile(filepath.Join(private, elsewhere))
-	if dir := string(named); dir != "" && checkpoint.FirstID(dir) == run && lastStep(dir) > lastStep(private) {
-		return dir
+	dir := string(named)
+	if dir == "" || checkpoint.FirstID(dir) != run || lastStep(dir) <= lastStep(private) {
+		return private
 	}
-	return private
+	if r, err := shoal.ParseRunFile([]byte(checkpoint.OwnerOf(dir).RunFile)); err != nil || r.Checkpoint.Every > 0 {
+		return private
+	}
+	return dir
 }
 
 // wholeStep returns the step of the newest checkpoint that is whole in dir, or 0.

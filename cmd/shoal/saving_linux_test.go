@@ -18,10 +18,10 @@ import (
 // what survives either of them is never older than two intervals.
 func TestSavingOnLinks(t *testing.T) {
 	speed.Only(t)
-	for rate, steps := range map[string]int{"20mbit": 100, "1gbit": 800} {
+	for rate, dim := range map[string]int{"20mbit": 32, "1gbit": 64} {
 		t.Run(rate, func(t *testing.T) {
-			run, l := smallRun(steps), newLAN(t, 2)
-			run.Model.Dim, run.Model.Depth, run.Mesh.Backups = 64, 4, 0
+			run, l := smallRun(800), newLAN(t, 2)
+			run.Model.Dim, run.Model.Depth, run.Mesh.Backups = dim, 4, 0
 			l.limit(rate, 0, 1)
 			var ratios []float64
 			for range *turns {

@@ -55,8 +55,28 @@ func (c *saveClock) took(cost time.Duration) { c.change(func() { c.cost = cost }
 // hold keeps checkpoints from being due until resume is called. That time adds to their cost.
 func (c *saveClock) hold() (resume func()) {
 	began := time.Now()
-	c.change(func() { c.copying = true })
-	return func() { c.change(func() { c.copying, c.copy = false, time.Since(began) }) }
+	var late *time.Timer
+	c.change(func() {
+		c.copying = true
+		if c.every == 0 {
+			return
+		}
+		late = time.AfterFunc(c.told/2, func() { // a first copy may take many intervals, and the user must know that
+			c.change(func() {
+				if c.copying {
+					c.copy = max(c.copy, time.Since(began))
+					late.Reset(c.interval() / 2)
+				}
+			})
+		})
+	})
+	return func() {
+		c.change(func() {
+			if c.copying, c.copy = false, time.Since(began); late != nil {
+				late.Stop()
+			}
+		})
+	}
 }
 
 // change calls f under the lock, and tells the user if the interval is no longer about what they know.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,10 @@ func TestSaveClock(t *testing.T) {
 		if want := []string{"saving a checkpoint every 10m", "saving a checkpoint every 30m or sooner, since one takes 1m",
 			"saving a checkpoint every 1h30m or sooner, since one takes 3m"}; !slices.Equal(said, want) {
 			t.Errorf("said %q", said)
+		}
+		defer c.hold()()
+		if <-time.After(time.Hour); len(said) != 4 || !strings.HasSuffix(said[3], "since one takes 46m5s") {
+			t.Errorf("during a slow copy: %q", said)
 		}
 	})
 	var never saveClock

@@ -76,7 +76,10 @@ func folderFor(s *session) string {
 
 // newHost creates the host, if possible with the key and the ports that this peer had in the run before.
 func (k *links) newHost(ctx context.Context, s *session, cfg peer.Config) (*peer.Host, error) {
-	name := folderFor(s)
+	var name string
+	if kind == "daemon" {
+		name = folderFor(s)
+	}
 	if kind != "daemon" || name == "" {
 		return peer.New(ctx, cfg)
 	}

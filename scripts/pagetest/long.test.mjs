@@ -123,7 +123,7 @@ test('a tab and a watcher return after a pause of three minutes', { timeout: 10 
   const browser = await launch();
   t.after(() => browser.close());
   const [tab, watcher] = [await join(browser, daemon.address), await browser.newPage()];
-  await watcher.goto(daemon.lines.map((line) => line.match(/^to watch only: (\S+)/)?.[1]).find(Boolean));
+  await watcher.goto(daemon.lines.map((line) => line.match(/^to watch only: +(\S+)/)?.[1]).find(Boolean));
   await until(tab, (await step(tab)) + 5);
   const resume = await daemon.pause();
   await tab.waitForTimeout(3 * minutes);
