@@ -113,20 +113,22 @@ bench-npm: install-needs
 # --- Testing
 
 CHECK := check-format check-vet check-imports check-quick check-testnet
-TEST  := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
-	check-python check-javascript check-unit check-race check-processes check-tabs check-page
+WAITING   := check-processes check-tabs check-page
+COMPUTING := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
+	check-python check-javascript
+TEST  := check-unit check-race $(WAITING) $(COMPUTING)
 PROCESSES := long-evenings long-seeds long-deaths long-recovery long-homes long-routers long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
 LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library $(RACES) $(LIES) \
 	$(PROCESSES) long-page long-reference $(REAL_RUNS)
-.PHONY: check test long install-needs warm-up $(CHECK) $(TEST) $(LONG)
+.PHONY: check test long install-needs warm-up side-by-side waiting computing $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
 	@scripts/needs.sh report
 # The full tests include the quick ones.
-test: warm-up $(filter-out check-quick,$(CHECK)) $(TEST)
+test: warm-up $(filter-out check-quick,$(CHECK)) check-unit check-race side-by-side
 long: install-needs $(LONG)
 test long:
 	@scripts/needs.sh for "tests of networks, containers and the GPU driver" Linux || true
@@ -151,6 +153,14 @@ warm-up:
 		{ GOGC=400 go build ./... && go -C scripts tool -n staticcheck; } >/dev/null 2>&1 & \
 		scripts/needs.sh install || exit 1; \
 		{ scripts/venv.sh build/venv scripts/requirements.txt; scripts/pagetest/install.sh; } >/dev/null 2>&1 || true
+
+# The tests with processes often wait. The other steps use that time, and print their output afterwards.
+side-by-side: wasm build
+	@lane() { nice -n $$1 $(MAKE) --no-print-directory -o wasm -o build SHOAL_LEFT_OUT="$$SHOAL_LEFT_OUT" $$2; }; \
+		lane 10 computing >build/computing.log 2>&1 & lane 0 waiting; status=$$?; \
+		wait $$! || status=1; cat build/computing.log; exit $$status
+waiting: $(WAITING)
+computing: $(COMPUTING)
 
 check-format:
 	$(call step,gofmt,bad=$$("$$(go env GOROOT)/bin/gofmt" -l .) && \
@@ -224,7 +234,7 @@ check-javascript:
 REPEATS := Hosts/node,_(one|queue)|(Suite|Products|RandomShapes)/kernels-.*(unshared|1_parts)
 REPEATS := $(REPEATS)|(PlanOf|Received)Bytes/^(ddp|zero)
 check-unit: wasm
-	$(call step,tests,$(GOTEST) -skip '$(REPEATS)' $(call packages,cmd/shoal))
+	$(call step,tests,$(GOTEST) -p 4 -skip '$(REPEATS)' $(call packages,cmd/shoal))
 	$(call step,tests of scripts,cd scripts && $(GOTEST) -short ./...)
 
 # The race detector slows numeric loops thirtyfold, so kernel/ is built without it and has its own race tests. The
@@ -237,9 +247,8 @@ CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoi
 	modeldir predict safetensors session source task testing/memnet wirebench) \
 	$(addprefix ./cmd/shoal/internal/,localapi metrics tab)
 check-race:
-	$(call step,quick tests with the race detector,$(RACE) -short $(CONCURRENT) ./kernel/cpu/internal/workers,cc)
+	$(call step,quick tests with the race detector,$(RACE) -p 4 -short $(CONCURRENT) ./kernel/cpu/internal/workers,cc)
 
-# These tests start many processes, so they get the machine to themselves.
 check-processes: wasm
 	$(call step,tests with processes,$(GOTEST) -parallel 4 -skip '^TestTab' ./cmd/shoal)
 

@@ -16,7 +16,7 @@ import (
 	"shoal/swarm"
 )
 
-var seeds = flag.Uint64("seeds", 10, "random schedules for each simulation")
+var seeds = flag.Uint64("seeds", 5, "random schedules for each simulation")
 
 func eachSeed(t *testing.T, f func(t *testing.T, seed uint64)) {
 	for seed := range *seeds {

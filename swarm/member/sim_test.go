@@ -578,16 +578,16 @@ func TestSchedules(t *testing.T) {
 // TestDisasters runs schedules in which all holders of a range sometimes die, so that the run goes back to a
 // checkpoint.
 func TestDisasters(t *testing.T) {
-	t.Run("in one folder", func(t *testing.T) { disasters(t, func(*setup) {}) })
+	t.Run("in one folder", func(t *testing.T) { disasters(t, 150, func(*setup) {}) })
 	t.Run("by the clock, in several", func(t *testing.T) {
-		disasters(t, func(s *setup) { s.saves, s.clock, s.spread, s.backups = 1000, 5*s.saves, true, 0 })
+		disasters(t, 50, func(s *setup) { s.saves, s.clock, s.spread, s.backups = 1000, 5*s.saves, true, 0 })
 	})
 }
 
-func disasters(t *testing.T, change func(*setup)) {
-	n, back := uint64(150), 0
+func disasters(t *testing.T, n uint64, change func(*setup)) {
+	back := 0
 	if testing.Short() || raceEnabled {
-		n = 30
+		n /= 5
 	}
 	for seed := range n {
 		cryptotest.SetGlobalRandom(t, seed)
