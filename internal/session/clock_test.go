@@ -39,7 +39,8 @@ func TestSaveClock(t *testing.T) {
 			t.Errorf("said %q", said)
 		}
 		defer c.hold()()
-		if <-time.After(time.Hour); len(said) != 4 || !strings.HasSuffix(said[3], "since one takes 46m5s") {
+		<-time.After(time.Hour)
+		if synctest.Wait(); len(said) != 4 || !strings.HasSuffix(said[3], "since one takes 46m5s") {
 			t.Errorf("during a slow copy: %q", said)
 		}
 	})

@@ -188,7 +188,7 @@ func (k *checkpoints) tellWhatIsHere() {
 		}
 	}
 	switch s := k.s; {
-	case s.job != nil:
+	case s.job != nil, s.cfg.OnWait == nil: // nobody watches the wait
 	case whole > 0:
 		s.notice("step %d is whole in %s: to go on from it without the others, %s", whole, k.folder(), setting.OmitPeers)
 	case last > 0:
