@@ -87,14 +87,9 @@ func lastSavedIn(private, run string) string {
 }
 
 // wholeStep returns the step of the newest checkpoint that is whole in dir, or 0.
-func wholeStep(dir string) (step int) {
+func wholeStep(dir string) int {
 	entries, _ := checkpoint.List(dir)
-	for _, e := range entries {
-		if e.Whole() {
-			step = e.Step
-		}
-	}
-	return step
+	return checkpoint.NewestWhole(entries)
 }
 
 // lastStep returns the newest step of which dir has anything, or 0.

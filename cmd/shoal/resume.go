@@ -33,7 +33,11 @@ func findStopped(run *shoal.RunFile, file, given string) (best stoppedRun) {
 	dirs := []string{given}
 	if given == "" {
 		dirs = nil
-		for _, place := range append(fallbackDirs(), filepath.Dir(file)) {
+		places := fallbackDirs()
+		if beside := filepath.Dir(file); beside != "." {
+			places = append(places, beside)
+		}
+		for _, place := range places {
 			entries, _ := os.ReadDir(cmp.Or(place, "."))
 			for _, e := range entries {
 				if e.IsDir() && (place == "" || place == filepath.Dir(file) || namedByDefault(e.Name(), run)) {
@@ -74,7 +78,7 @@ func (n *nodeFlags) tellAfresh(w io.Writer, run *shoal.RunFile, file string) {
 	case found.dir == "":
 		return
 	case found.same:
-		command = n.resumeCommand(found.dir)
+		command, _, _ = strings.Cut(n.resumeCommand(found.dir), "\n") // the same `train` would start afresh again
 	default:
 		what = "a run with this name and other settings"
 		command = commandLine(append([]string{invoked(), "up", "--checkpoint", found.dir, "--resume"},

@@ -121,6 +121,16 @@ type Entry struct {
 	Err      error     // why the manifest can't be used; ErrPartial or ErrParts if it is missing
 }
 
+// NewestWhole returns the step of the last of entries that is whole, or 0.
+func NewestWhole(entries []Entry) int {
+	for _, e := range slices.Backward(entries) {
+		if e.Whole() {
+			return e.Step
+		}
+	}
+	return 0
+}
+
 var stepName = regexp.MustCompile(`^step-([0-9]{9,10})$`)
 
 func stepFolder(dir string, step int) string {

@@ -78,13 +78,14 @@ func (k *checkpoints) resumeFrom(c *checkpoint.Checkpoint) {
 // overtake makes a peer that was about to join begin a start of its own, if it has a checkpoint that is ahead of the
 // run. The members then move to that start, as they do to any that is ahead (docs/protocol.md, rule 56).
 func (k *checkpoints) overtake(ctx context.Context, start *entry) (err error) {
-	s, own := k.s, 0
-	for _, e := range k.entries() {
-		if e.Whole() && e.Manifest.ID != s.runID { // this start may have gone back from its own, for a reason
-			own = e.Step
-		}
+	s := k.s
+	if start.Run != nil || s.job != nil {
+		return nil
 	}
-	if start.Run != nil || s.job != nil || own <= s.firstStep()+closeSteps {
+	own := checkpoint.NewestWhole(slices.DeleteFunc(k.entries(), func(e checkpoint.Entry) bool {
+		return e.Whole() && e.Manifest.ID == s.runID // this start may have gone back from its own, for a reason
+	}))
+	if own <= s.firstStep()+closeSteps {
 		return nil
 	}
 	run := s.starts.ask(ctx, start.Contacts, s.starts.standing())[0]
@@ -135,10 +136,11 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 		node.Close()
 		return nil, err
 	}
-	for _, e := range k.entries() {
-		s.starts.first.Store(int64(e.Step))
+	if here := k.entries(); len(here) > 0 {
+		last := here[len(here)-1].Step
+		s.starts.first.Store(int64(last))
+		k.tellWhatIsHere(checkpoint.NewestWhole(here), last)
 	}
-	k.tellWhatIsHere()
 	s.starts.gathering.Store(true)
 	defer s.starts.gathering.Store(false)
 	defer s.watchNetwork(node)()
@@ -180,13 +182,7 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 }
 
 // tellWhatIsHere tells the user of a run that waits for its peers whether it could go on without them.
-func (k *checkpoints) tellWhatIsHere() {
-	var whole, last int
-	for _, e := range k.entries() {
-		if last = e.Step; e.Whole() {
-			whole = e.Step
-		}
-	}
+func (k *checkpoints) tellWhatIsHere(whole, last int) {
 	switch s := k.s; {
 	case s.job != nil, s.cfg.OnWait == nil: // nobody watches the wait
 	case whole > 0:
