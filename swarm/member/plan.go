@@ -228,12 +228,26 @@ func (c *Core) regrouped(arrived, left []uint64) string {
 // fillElement is what a fill sends for one element: the parameter and both moments of AdamW.
 const fillElement = 12 // bytes
 
-// fill chooses the fills of the next attempt: as many as the budget allows, but at least one.
+// fill chooses the fills of the next attempt: as many as the budget allows, but at least one. Ranges that only browsers
+// hold can't be saved, so they go to daemons first, and in a new view all at once.
 func (p *plan) fill() {
-	left := p.c.pace.budget
+	peers := p.c.placePeers(p.ids)
+	daemon := func(rank int) bool { return !peers[rank].Browser }
+	var rescues, others []place.Fill
 	for _, f := range place.Missing(p.have, p.want) {
+		if daemon(f.To) && !slices.ContainsFunc(slices.Collect(p.have.Holders(f.Range)), daemon) {
+			rescues = append(rescues, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	left, least := p.c.pace.budget, 1
+	if p.view {
+		least = max(1, len(rescues))
+	}
+	for _, f := range append(rescues, others...) {
 		left -= fillElement * p.c.st.ranges[f.Range].Size
-		if left < 0 && len(p.fills) > 0 || len(p.fills) == maxFills {
+		if left < 0 && len(p.fills) >= least || len(p.fills) == maxFills {
 			return
 		}
 		p.fills = append(p.fills, f)

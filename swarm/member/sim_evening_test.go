@@ -157,6 +157,15 @@ func TestEveningSchedules(t *testing.T) {
 	}
 }
 
+// In this schedule, a daemon leaves unconfirmed, a tab then has two ranges alone, and the last daemon stops soon after.
+func TestRangesOfTabsAreRescued(t *testing.T) {
+	const seed = 650
+	cryptotest.SetGlobalRandom(t, seed)
+	if fault := newSchedule(t, seed, longRun).evening(); fault != "" {
+		t.Fatal(fault)
+	}
+}
+
 // spreadOut records where the files of a checkpoint are: each with the owner of its range, and with the next member.
 func (w *world) spreadOut(step int) {
 	m := w.newest
