@@ -144,7 +144,7 @@ func TestWrongTurnsOnTheNextDay(t *testing.T) {
 	}
 	for _, c := range []struct{ args, says string }{
 		{file + " --checkpoint=digits-checkpoint --resume --peers=2", "starting afresh, although moved has step "},
-		{file + " --resume --peers=2", " is whole in moved: to go on from it without the others, leave out --peers"},
+		{file + " --resume --peers=2", ": to go on from it without the others, leave out --peers"},
 		{"--checkpoint=moved --resume " + slowly, "resuming from the checkpoint of step "},
 	} {
 		up = mine.start(t, append([]string{"up"}, strings.Fields(c.args)...)...)

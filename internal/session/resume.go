@@ -186,7 +186,7 @@ func (k *checkpoints) tellWhatIsHere(whole, last int) {
 	switch s := k.s; {
 	case s.job != nil, s.cfg.OnWait == nil: // nobody watches the wait
 	case whole > 0:
-		s.notice("step %d is whole in %s: to go on from it without the others, %s", whole, k.folder(), setting.OmitPeers)
+		s.notice("%s has all of step %d: to go on from it without the others, %s", k.folder(), whole, setting.OmitPeers)
 	case last > 0:
 		s.notice("%s has only a part of step %d, so this waits for peers that have the rest; if they have finished the "+
 			"run, one of them has the model", k.folder(), last)
