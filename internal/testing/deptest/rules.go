@@ -12,6 +12,7 @@ type rule struct {
 	except []string // exceptions to from
 	never  []string // what they must not import
 	deep   bool     // not even indirectly; tests are exempt
+	opaque []string // libraries whose own imports don't count
 	code   bool     // tests are exempt
 	why    string
 }
@@ -132,9 +133,9 @@ var rules = []rule{
 	},
 	{
 		from:   []string{"shoal/..."},
-		except: []string{"shoal/swarm/codec", "shoal/internal/source"},
+		except: []string{"shoal/swarm/codec", "shoal/internal/source", "shoal/internal/table"},
 		never:  []string{"github.com/klauspost/compress/..."},
-		why:    "only swarm/codec compresses, and internal/source unpacks users' files",
+		why:    "only swarm/codec compresses, and source and table unpack users' files",
 	},
 	{
 		from:  []string{"shoal/internal/tokenizer", "shoal/internal/chat"},
@@ -143,10 +144,12 @@ var rules = []rule{
 		why:   "tokenizers and templates know only text and ids",
 	},
 	{
-		from:  []string{"shoal/internal/source"},
-		never: []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"},
-		deep:  true,
-		why:   "source reads files, and knows nothing of runs",
+		from: []string{"shoal/internal/source", "shoal/internal/table"},
+		// These import net for functions that reading a table doesn't call.
+		opaque: []string{"github.com/parquet-go/parquet-go", "github.com/xuri/excelize/v2"},
+		never:  []string{"shoal", "shoal/peer/...", "shoal/swarm/...", "shoal/fsdp/...", "net"},
+		deep:   true,
+		why:    "source reads files, and knows nothing of runs",
 	},
 	{
 		from:   []string{"shoal/..."},
@@ -173,6 +176,7 @@ var rules = []rule{
 var notForBrowser = []string{
 	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/testing/deptest",
 	"shoal/internal/testing/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...",
+	"shoal/internal/source", "shoal/internal/table",
 }
 
 func matches(path string, patterns []string) bool {
@@ -226,7 +230,7 @@ func imports(pkgs map[string]*pkg, p *pkg, r rule) [][]string {
 		chain := queue[0]
 		queue = queue[1:]
 		at := pkgs[chain[len(chain)-1]]
-		if at == nil {
+		if at == nil || matches(at.ImportPath, r.opaque) {
 			continue
 		}
 		for _, to := range at.Imports {
