@@ -57,7 +57,7 @@ func ParseRunFile(text []byte) (RunFile, error) {
 // model, and replaces the defaults with those for a short fine-tuning run (see docs/run-file.md). It may read the data.
 // Call it after setting all keys; the draft's Run method then reports any that contradict the model.
 func FineTune(ctx context.Context, d *runfile.Draft) error {
-	if err := task.FineTune(ctx, d); err != nil {
+	if err := task.FineTune(ctx, d, nil); err != nil {
 		return setting.Wrap(ctx, err)
 	}
 	return nil

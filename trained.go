@@ -7,12 +7,16 @@ import (
 
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
+	"shoal/runfile"
 )
 
 // Trained is a model that a run wrote to a folder (see Config.Out), or one downloaded from Hugging Face.
 type Trained struct {
 	// OtherData allows Evaluate to use data that the run was not trained on.
 	OtherData bool
+	// Columns and SkipBad, if set, replace data.columns and data.skip_bad of the model's run in Evaluate.
+	Columns string
+	SkipBad bool
 
 	model *modeldir.Model
 }
@@ -58,7 +62,8 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	full, other, err := t.model.OpenData(ctx, cfg.session().Inputs())
+	full, other, err := t.model.OpenData(ctx, cfg.session().Inputs(),
+		runfile.Data{Columns: t.Columns, SkipBad: t.SkipBad})
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +71,11 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if other != "" && !t.OtherData {
 		return nil, setting.Invalid("data", fmt.Errorf("this is not the data that the run trained on: %s "+
 			"(%s to evaluate on it anyway)", other, setting.AllowOtherData))
+	}
+	for _, note := range full.EvalNotes() {
+		if cfg.OnNotice != nil {
+			cfg.OnNotice(note)
+		}
 	}
 	dev, err := cfg.session().Hardware().Open(full.DeviceConfig(1))
 	if err != nil {

@@ -95,6 +95,15 @@ func dataFields(d *Data) []field {
 			"maximum number of held-out samples to evaluate on; 0 for no evaluation")),
 		only(d.Source == "digits", seed("data.seed", &d.Seed, "random seed for the generated digits")),
 		only(d.Source == "tokens", width("data.width", &d.Width, "bits per token; with 8, any file is read byte by byte")),
+		only(d.Source == "chat", addedLater("", field{key: "data.columns", value: &d.Columns,
+			help:    "the columns or keys with the question and the answer, unless they have the usual names",
+			allowed: "two different names, as in QUESTION,ANSWER, or empty",
+			ok: func() bool {
+				return d.Columns == "" ||
+					d.ColumnNames() != nil && len(d.Columns) <= maxPath && !strings.ContainsFunc(d.Columns, isControl)
+			}})),
+		only(d.Source == "chat" || d.Source == "jsonl", addedLater("false", boolean("data.skip_bad", &d.SkipBad,
+			"whether to leave out records that can't be read, instead of stopping"))),
 	}
 }
 

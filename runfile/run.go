@@ -70,6 +70,9 @@ type Data struct {
 	Eval    int    `yaml:"eval"`    // maximum number of held-out samples; 0 means no evaluation
 	Seed    uint64 `yaml:"seed"`    // digits: random seed for the generated images
 	Width   int    `yaml:"width"`   // tokens: bits per token, 8, 16 or 32
+
+	Columns string `yaml:"columns"`  // chat: "QUESTION,ANSWER", the columns or keys to learn; empty for the usual names
+	SkipBad bool   `yaml:"skip_bad"` // chat, jsonl: leave out records that can't be read, instead of failing
 }
 
 // SetSource sets Data.Source. If the source changes, the rest of Data is reset to the new source's defaults.

@@ -1,6 +1,7 @@
 package runfile
 
 import (
+	"encoding/csv"
 	"slices"
 	"strings"
 )
@@ -61,6 +62,18 @@ func (d *Data) Paths() []string {
 		return nil
 	}
 	return strings.Split(strings.TrimSpace(d.Path), "\n")
+}
+
+// ColumnNames returns the two names in d.Columns, or nil.
+func (d *Data) ColumnNames() []string {
+	r := csv.NewReader(strings.NewReader(d.Columns))
+	r.TrimLeadingSpace = true
+	names, err := r.Read()
+	if err != nil || len(names) != 2 || names[0] == "" || names[1] == "" ||
+		strings.EqualFold(strings.TrimSpace(names[0]), strings.TrimSpace(names[1])) {
+		return nil
+	}
+	return names
 }
 
 // CutSource splits a string such as "text:my.txt" into a source name and a path. If data does not start with a known

@@ -38,6 +38,8 @@ var flagAdvice = strings.NewReplacer(
 	setting.AllowOtherData, "add --other-data",
 	setting.NameLink, "as in --link 100Mbit",
 	setting.ShowLogs, "--verbose shows where",
+	setting.SkipBad, "leave them out with --skip-bad",
+	setting.NameColumns, "add --columns ",
 	setting.PlanAgain, "make another with shoal plan --json",
 )
 

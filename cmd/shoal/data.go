@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"shoal/internal/checkpoint"
+	"shoal/internal/data"
 	"shoal/internal/source"
 	"shoal/runfile"
 )
@@ -24,10 +25,42 @@ func overrideData(o *overrides) {
 	o.data = o.cmd.Flags().StringArray("data", nil,
 		"training data, overriding data.`source` and data.path: digits, a path, or "+runfile.Places()+
 			"; repeat the flag for several texts")
+	o.records.add(o.cmd)
+}
+
+// recordFlags are the flags that say how tables and JSON records are read.
+type recordFlags struct {
+	columns string
+	skipBad bool
+}
+
+func (r *recordFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&r.columns, "columns", "",
+		"the columns or keys to learn, as `QUESTION,ANSWER` (default: the usual names)")
+	cmd.Flags().BoolVar(&r.skipBad, "skip-bad", false, "leave out records that can't be read, instead of stopping")
+}
+
+func (r *recordFlags) apply(d *runfile.Draft) {
+	if r.columns != "" {
+		d.Set("data.columns", r.columns)
+	}
+	if r.skipBad {
+		d.Set("data.skip_bad", true)
+	}
+}
+
+// began returns the data of the run that the command resumes, or nil. An earlier release may have read it differently.
+func (o *overrides) began() *data.Identity {
+	dir, _ := o.cmd.Flags().GetString("checkpoint") // not every command has these flags
+	if resume, _ := o.cmd.Flags().GetBool("resume"); !resume || dir == "" {
+		return nil
+	}
+	return checkpoint.DataOf(dir)
 }
 
 // setData applies the values of --data, if any, to d and fits the model to the data.
-func setData(ctx context.Context, d *runfile.Draft, data []string) error {
+func (o *overrides) setData(d *runfile.Draft) error {
+	data := *o.data
 	var kind string
 	var paths []string
 	for _, text := range data {
@@ -45,15 +78,18 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 	switch was := d.Data(); {
 	case len(data) == 0:
 		if paths = was.Paths(); was.Source == "" && len(paths) > 0 {
-			if kind, err := guessSource(d, paths); err == nil { // errors are reported when the run opens the files
+			switch kind, err := o.guessSource(d, paths); {
+			case err == nil:
 				d.DefaultSource(kind)
+			case errors.Is(err, errRecords): // other errors are reported when the run opens the files
+				return wrongInput{err}
 			}
 		}
 	case kind == "" && (was.Source == "tokens" || was.Source == "chat" && source.IsRecords(paths)):
 		// These may look like text, so don't guess.
 		d.Set("data.path", strings.Join(paths, "\n"))
 	case kind == "":
-		kind, err := guessSource(d, paths)
+		kind, err := o.guessSource(d, paths)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s",
 				strings.Join(data, " "), runfile.Places())
@@ -69,21 +105,36 @@ func setData(ctx context.Context, d *runfile.Draft, data []string) error {
 			d.Set("data.path", strings.Join(paths, "\n"))
 		}
 	}
+	o.records.apply(d)
 	if now := d.Data(); now.Width != 8 { // width 8 accepts any bytes
-		if fit, err := source.Fit(ctx, now.Source, paths); err == nil { // errors are reported later, as above
+		if fit, err := source.Fit(o.cmd.Context(), now.Source, paths); err == nil { // errors are reported later, as above
 			d.Fit(fit)
 		}
 	}
 	return nil
 }
 
+var errRecords = errors.New("records need a model that already knows the language")
+
 // guessSource returns the data.source that suits the files. Only a pretrained model can learn chats as chats.
-func guessSource(d *runfile.Draft, paths []string) (string, error) {
-	if d.From() != "" && source.IsChat(paths) {
-		return "chat", nil
+func (o *overrides) guessSource(d *runfile.Draft, paths []string) (kind string, err error) {
+	if began := o.began(); began != nil && began.Reading == 0 { // earlier releases took records for text
+		return began.Kind, nil
 	}
-	return source.Guess(paths)
+	if o.records.columns != "" || d.Data().Columns != "" || source.IsChat(paths) {
+		kind = "chat"
+	} else if kind, err = source.Guess(paths); err != nil {
+		return "", err
+	}
+	if kind == "chat" && d.From() == "" {
+		return "", fmt.Errorf("%s: %w: %s; or give it as text:FILE to learn it as raw text",
+			paths[0], errRecords, needsParent)
+	}
+	return kind, nil
 }
+
+const needsParent = "start from a trained model with --from FOLDER; " +
+	"`hf download HuggingFaceTB/SmolLM2-135M-Instruct --local-dir smol` fetches a small one"
 
 // expand expands a glob pattern, because shells don't do that after a prefix such as "text:".
 func expand(path string) []string {

@@ -72,7 +72,7 @@ func TestInitLooksAtData(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, c := range map[string]struct{ file, want string }{
 		"empty.txt": {"", "it has 0 bytes"},
-		"a.parquet": {"PAR1\x15\x04\x15\x00" + strings.Repeat("some text", 100), "it is a Parquet file"},
+		"a.parquet": {"PAR1\x15\x04\x15\x00" + strings.Repeat("some text", 100), "records need a model"},
 	} {
 		if err := os.WriteFile(name, []byte(c.file), 0o600); err != nil {
 			t.Fatal(err)

@@ -23,7 +23,7 @@ type group struct {
 }
 
 var commandGroups = []group{
-	{"Train", []string{"train", "up", "run", "testnet", "init", "plan"}},
+	{"Train", []string{"train", "show", "up", "run", "testnet", "init", "plan"}},
 	{"Join", []string{"join", "doctor", "relay"}},
 	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
 	{"Use a model", []string{"chat", "sample", "eval", "merge", "tokens"}},
@@ -32,7 +32,7 @@ var commandGroups = []group{
 
 // flagGroups serves all commands, so that a flag is under the same heading everywhere.
 var flagGroups = []group{
-	{"Model and data", []string{"run", "data", "model", "from", "lora", "qlora", "cache"}},
+	{"Model and data", []string{"run", "data", "columns", "skip-bad", "model", "from", "lora", "qlora", "cache"}},
 	{"Training", []string{"steps", "batch", "seed", "islands", "strategy", "reshard", "recompute", "packing", "timeout"}},
 	{"Peers", []string{"token-file", "peers", "rank", "at", "job", "wait", "here", "weights", "browsers", "workers",
 		"worker-speed"}},

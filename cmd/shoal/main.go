@@ -152,6 +152,7 @@ func (a *app) root() *cobra.Command {
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
 	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.runCommand(),
 		a.relayCommand(), a.doctorCommand(), a.testnetCommand(),
+		a.showCommand(),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.checkCommand(), a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.pauseCommand(), a.benchCommand(), a.tabCommand(), &cobra.Command{

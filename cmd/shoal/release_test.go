@@ -109,6 +109,31 @@ func TestReleasesResume(t *testing.T) {
 	})
 }
 
+// The second release learned answers that were marked as bad, held-out files, and a table's commas. Its checkpoints go
+// on with those samples, and a new run doesn't.
+func TestRelease2Reading(t *testing.T) {
+	skipShort(t)
+	base := downloaded(t, "llama")
+	for data, want := range map[string]string{
+		"marked.jsonl": "b9d82d04ae4a27ba97338857bec4442f8698ed6c0040b118d1ca329265e276b3",
+		"nested":       "ea3c606c35b496a8e574a05645c0cae27dde77df94b39eb4f576b420a472c1e3",
+		"table.csv":    "d4cc92f053885e4d0af961ff34ad9050cc30e6f65462a4d4f2e4222d9bedc399",
+	} {
+		data, old := filepath.Join(release2, "chats", data), t.TempDir()
+		if err := os.CopyFS(old, os.DirFS(strings.TrimSuffix(data, filepath.Ext(data))+"-checkpoints")); err != nil {
+			t.Fatal(err)
+		}
+		for dir, resumed := range map[string]bool{old: true, t.TempDir(): false} {
+			var got shoal.Report
+			out := shoalOut(t, "testnet", "--peers=1", "--from", base, "--lora", "--data", data, "--steps=6", "--resume",
+				"--checkpoint-every=4", "--checkpoint", dir, "--out=none", "--report", t.TempDir(), "--json")
+			if err := json.Unmarshal([]byte(out), &got); err != nil || (got.StateHash == want) != resumed {
+				t.Errorf("%s, from step %d: %s, %v", data, got.ResumedStep, got.StateHash, err)
+			}
+		}
+	}
+}
+
 // `shoal check` finds nothing wrong with a release's checkpoints.
 func TestReleasesCheck(t *testing.T) {
 	skipShort(t)

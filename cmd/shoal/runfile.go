@@ -14,6 +14,7 @@ import (
 
 	"shoal"
 	"shoal/internal/family"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/runfile"
@@ -187,6 +188,7 @@ type overrides struct {
 	cmd  *cobra.Command
 
 	lora, qlora bool
+	records     recordFlags
 }
 
 // override adds a flag that sets a key of the run file.
@@ -252,7 +254,7 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 		d.Set("model.from", *o.from)
 	}
 	if o.data != nil {
-		if err := setData(o.cmd.Context(), d, *o.data); err != nil {
+		if err := o.setData(d); err != nil {
 			return nil, err
 		}
 		// Name the run after its data. Runs that earlier releases accepted keep their names, so that their checkpoints
@@ -269,8 +271,8 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 		return nil, err
 	}
 	if d.From() != "" {
-		if err := shoal.FineTune(o.cmd.Context(), d); err != nil {
-			return nil, err
+		if err := task.FineTune(o.cmd.Context(), d, o.began()); err != nil {
+			return nil, setting.Wrap(o.cmd.Context(), err)
 		}
 		if data := d.Data(); data.Path != "" {
 			d.DefaultName(nameFor(&data))

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"shoal/internal/testing/reftest"
 	"shoal/runfile"
@@ -34,9 +37,10 @@ func TestTokens(t *testing.T) {
 }
 
 func TestChatsAreGuessedForAPretrainedModel(t *testing.T) {
-	for file, want := range map[string]string{"model: {from: smol}": "chat", "{}": "text"} {
+	for file, want := range map[string]string{"model: {from: smol}": "chat", "{}": ""} {
 		d := runfile.Read([]byte(file))
-		if err := setData(t.Context(), d, []string{"../../examples/log.jsonl"}); err != nil || d.Data().Source != want {
+		o := overrides{cmd: new(cobra.Command), data: &[]string{"../../examples/log.jsonl"}}
+		if err := o.setData(d); errors.Is(err, errRecords) != (want == "") || d.Data().Source != want {
 			t.Errorf("%s: got %q and %v, want %q", file, d.Data().Source, err, want)
 		}
 	}

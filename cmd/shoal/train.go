@@ -37,7 +37,7 @@ func (a *app) trainCommand() *cobra.Command {
 			"Ctrl-C pauses the run for everybody, and the same command goes on from there.",
 		Example: "  shoal train my-notes.txt\n" +
 			"  shoal train my-texts/ --steps 10000\n" +
-			"  shoal train my-chats.jsonl --from smol --lora --out tuned/",
+			"  shoal train questions.xlsx --from smol --lora --out tuned/",
 		Args: takesData,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := n.config(a)
@@ -57,6 +57,7 @@ func (a *app) trainCommand() *cobra.Command {
 	f.IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
 	o.cmd = cmd
 	overrideFrom(o)
+	o.records.add(cmd)
 	override(o, "steps", "train.steps", "number of steps (default: chosen for the data)", f.Int)
 	override(o, "seed", "train.seed", "random seed (default: 1)", f.Uint64)
 	return cmd
@@ -68,11 +69,16 @@ func takesData(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return takes(1, "a file or folder to train on")(cmd, args)
 	}
-	kind, path := runfile.CutSource(args[0])
-	if ext := strings.ToLower(filepath.Ext(path)); kind == "" && len(args) == 1 && (ext == ".yaml" || ext == ".yml") {
-		return wrongInput{fmt.Errorf("%s looks like a run file: use `shoal up`, or write text:%[1]s to train on it", path)}
+	if isRunFile(args) {
+		return wrongInput{fmt.Errorf("%s looks like a run file: use `shoal up`, or write text:%[1]s to train on it", args[0])}
 	}
 	return nil
+}
+
+func isRunFile(args []string) bool {
+	kind, path := runfile.CutSource(args[0])
+	ext := strings.ToLower(filepath.Ext(path))
+	return kind == "" && len(args) == 1 && (ext == ".yaml" || ext == ".yml")
 }
 
 func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
@@ -112,7 +118,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 // same command finds that file again.
 func trainHeader(o *overrides) string {
 	words := []string{"shoal", "train"}
-	for _, name := range []string{"from", "lora", "qlora", "steps", "seed"} {
+	for _, name := range []string{"from", "lora", "qlora", "steps", "seed", "columns", "skip-bad"} {
 		if f := o.cmd.Flags().Lookup(name); f.Changed {
 			words = append(words, "--"+name+"="+fromAnywhere(name, f.Value.String()))
 		}
@@ -155,6 +161,9 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (p
 	if err := cfg.Check(); err != nil {
 		return "", err
 	}
+	if err := showFirstSample(ctx, out, r.Run); err != nil {
+		return "", err
+	}
 	if err := printForecast(ctx, out, r, cfg); err != nil {
 		return "", err
 	}
@@ -171,8 +180,7 @@ func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
 	}
 	r, err := recipe.Choose(ctx, d)
 	if _, ok := errors.AsType[*recipe.NeedsParentError](err); ok {
-		return nil, wrongInput{fmt.Errorf("%w: start from a trained model with --from FOLDER; "+
-			"`hf download HuggingFaceTB/SmolLM2-135M-Instruct --local-dir smol` fetches a small one", err)}
+		return nil, wrongInput{fmt.Errorf("%w: %s", err, needsParent)}
 	}
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"shoal"
+	"shoal/internal/text"
 )
 
 // modelPaths names the folder of a model, and that of its adapter if it has one.
@@ -109,6 +110,7 @@ func (a *app) evalCommand() *cobra.Command {
 	var cfg shoal.Config
 	var files []string
 	var other bool
+	var records recordFlags
 	var paths modelPaths
 	cmd := &cobra.Command{
 		Use:        "eval DIR",
@@ -123,9 +125,9 @@ func (a *app) evalCommand() *cobra.Command {
 				return err
 			}
 			defer t.Close()
-			t.OtherData = other
+			t.OtherData, t.Columns, t.SkipBad = other, records.columns, records.skipBad
 			cfg.Files = strings.Join(files, "\n")
-			cfg.OnNotice = func(text string) { fmt.Fprintln(a.stderr, withFlags(text)) }
+			cfg.OnNotice = func(notice string) { fmt.Fprintln(a.stderr, text.Line(withFlags(notice))) }
 			e, err := t.Evaluate(cmd.Context(), cfg)
 			if err != nil {
 				return err
@@ -138,6 +140,7 @@ func (a *app) evalCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage)
+	records.add(cmd)
 	cmd.Flags().BoolVar(&other, "other-data", false, "allow --data to differ from the training data")
 	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
 	cmd.Flags().StringVar(&cfg.Kernel, "kernel", "", kernelUsage)

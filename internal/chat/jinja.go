@@ -21,9 +21,14 @@ var (
 	escapePattern   = regexp.MustCompile(`\\(?:u[[:xdigit:]]{4}|U[[:xdigit:]]{8}|x[[:xdigit:]]{2}|.)`)
 )
 
-func compile(source string) (t *jinja.Template, err error) {
+func compile(source string, legacy bool) (t *jinja.Template, err error) {
 	defer templateError(&err)
 	source = strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n") // as Jinja does
+	if !legacy {
+		if source, err = guard(source); err != nil {
+			return nil, err
+		}
+	}
 	var adapted strings.Builder
 	done := 0
 	for _, at := range tagPattern.FindAllStringIndex(source, -1) {
@@ -56,11 +61,19 @@ func adaptTerm(term string) string {
 	})
 }
 
-func execute(t *jinja.Template, vars map[string]jinja.Value) (text string, err error) {
+func (t *Template) execute(vars map[string]jinja.Value) (text string, err error) {
 	defer templateError(&err)
 	vars["python_json"] = jinja.NewCallable("tojson", toJSON)
 	vars["strftime_now"] = jinja.NewCallable("strftime_now", fixedDate)
-	return t.RenderValues(vars)
+	if t.legacy {
+		return t.compiled.RenderValues(vars)
+	}
+	b := newBudget(t.Source, vars)
+	b.install(vars)
+	if text, err = t.compiled.RenderValues(vars); err == nil && !b.done {
+		err = errors.New("it has a tag that Shoal doesn't support")
+	}
+	return text, err
 }
 
 // templateError must be called with defer. It attributes an error, or a panic in the library, to the template.

@@ -24,19 +24,29 @@ func fromJSON(text []byte) (jinja.Value, error) {
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	return nextValue(d), nil
+	token, _ := d.Token()
+	return nextValue(d, token), nil
 }
 
-// nextValue reads a value from valid JSON.
-func nextValue(d *json.Decoder) (v jinja.Value) {
-	switch token, _ := d.Token(); token {
+// An object also has each of its numbers as the file spells it, under spelling and the key. No list of keys shows that.
+const spelling = "\xff"
+
+// nextValue reads the value that begins with token from valid JSON.
+func nextValue(d *json.Decoder, token json.Token) (v jinja.Value) {
+	switch token {
 	case json.Delim('['):
 		for v = jinja.NewList(nil); d.More(); {
-			v.AsList().Append(nextValue(d))
+			token, _ := d.Token()
+			v.AsList().Append(nextValue(d, token))
 		}
 	case json.Delim('{'):
 		for v = jinja.NewDict(); d.More(); {
-			v.AsDict().Set(nextValue(d).AsString(), nextValue(d))
+			key, _ := d.Token()
+			token, _ := d.Token()
+			v.AsDict().Set(key.(string), nextValue(d, token))
+			if number, ok := token.(json.Number); ok {
+				v.AsDict().Data[spelling+key.(string)] = jinja.NewString(string(number))
+			}
 		}
 	default:
 		return jinja.FromGoValue(token)
@@ -66,6 +76,18 @@ type jsonStyle struct {
 	comma, colon, indent string
 	newline              string // with the current indentation
 	ascii, sorted        bool
+	python               bool // not JSON, but Python's repr
+}
+
+// printed returns what Jinja prints for v.
+func printed(v jinja.Value) string {
+	switch {
+	case v.IsString():
+		return v.AsString()
+	case v.IsUndefined():
+		return ""
+	}
+	return jsonStyle{comma: ", ", colon: ": ", python: true}.format(v)
 }
 
 func (s jsonStyle) format(v jinja.Value) string {
@@ -89,6 +111,8 @@ func (s jsonStyle) format(v jinja.Value) string {
 		return "{" + s.join(items) + "}"
 	case v.IsString():
 		return s.quote(v.AsString())
+	case s.python && (v.IsBool() || v.IsNone()):
+		return v.String()
 	case v.IsBool():
 		return strconv.FormatBool(v.AsBool())
 	case v.IsInt():
@@ -107,6 +131,9 @@ func (s jsonStyle) join(items []string) string {
 }
 
 func (s jsonStyle) quote(text string) string {
+	if s.python {
+		return pythonQuote(text)
+	}
 	var b strings.Builder
 	for _, r := range text {
 		switch i := strings.IndexRune("\"\\\b\f\n\r\t", r); {
@@ -121,6 +148,27 @@ func (s jsonStyle) quote(text string) string {
 		}
 	}
 	return `"` + b.String() + `"`
+}
+
+func pythonQuote(text string) string {
+	mark := '\''
+	if strings.Contains(text, "'") && !strings.Contains(text, `"`) {
+		mark = '"'
+	}
+	var b strings.Builder
+	for _, r := range text {
+		switch {
+		case r == mark:
+			b.WriteString(`\` + string(r))
+		case r == '\\' || r == '\n' || r == '\r' || r == '\t' || r > 0xff && !strconv.IsPrint(r):
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		case !strconv.IsPrint(r):
+			fmt.Fprintf(&b, `\x%02x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return string(mark) + b.String() + string(mark)
 }
 
 func formatFloat(f float64) string {

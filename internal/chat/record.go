@@ -15,54 +15,275 @@ type Record struct {
 	Form     string    // the keys that identify its form, such as "prompt/completion"
 	Messages []Message // unless Form is FormText
 	Text     string    // if Form is FormText
+	Remarks  []Remark
+	Unused   []Key
 
-	tools  []jinja.Value
-	fields jinja.Value // the record as the file has it
+	tools   []jinja.Value
+	options jinja.Value // variables for the template
 }
 
 // FormText is the form of a record that holds a plain text.
 const FormText = "text"
 
-// forms lists the supported forms of chats. A record is parsed as the first form that matches its keys.
-var forms = []struct {
-	keys  []string
-	parse func(record jinja.Value) ([]Message, error)
-}{
-	{[]string{"messages"}, func(v jinja.Value) ([]Message, error) { return parseMessages(v, "messages") }},
-	{[]string{"conversations"}, func(v jinja.Value) ([]Message, error) { return parseMessages(v, "conversations") }},
-	{[]string{"prompt", "completion"}, parseCompletion},
-	{[]string{"instruction", "output"}, func(v jinja.Value) ([]Message, error) { return parseTask(v, "output") }},
-	{[]string{"instruction", "response"}, func(v jinja.Value) ([]Message, error) { return parseTask(v, "response") }},
+// ErrNoForm means that a record's keys don't say what to learn.
+var ErrNoForm = errors.New("needs messages, conversations, text, or a pair such as question and answer")
+
+var (
+	// usualForms are tried first, in this order.
+	usualForms = [][]string{{"messages"}, {"conversations"}, {"prompt", "completion"}, {"instruction", "output"},
+		{"instruction", "response"}, {FormText}}
+	// Any question goes with any answer. The first of each list wins.
+	questionKeys = strings.Fields("instruction question prompt query problem input user human request " +
+		"instructions questions prompts inputs q")
+	answerKeys = strings.Fields("chosen completion output response answer solution assistant reply target bot " +
+		"completions outputs responses answers targets a")
+	listKeys = strings.Fields("conversation dialog dialogue chat chosen")
+)
+
+// A Parser reads records. Its zero value knows the usual keys.
+type Parser struct {
+	Columns []string // the keys of the question and the answer, if the user has named them
+	Legacy  bool     // read as releases did before data.Identity had a Reading
+}
+
+// FormOf returns the keys, in lower case, that a record with these keys is read by, or nil.
+func (p Parser) FormOf(keys []string) []string {
+	have := map[string]bool{}
+	for _, key := range keys {
+		have[p.fold(key)] = true
+	}
+	forms := usualForms
+	if p.Columns != nil {
+		forms = [][]string{{p.fold(p.Columns[0]), p.fold(p.Columns[1])}}
+	}
+	for _, form := range forms {
+		if have[form[0]] && have[form[len(form)-1]] {
+			return form
+		}
+	}
+	first := func(keys []string) int { return slices.IndexFunc(keys, func(key string) bool { return have[key] }) }
+	switch q, a, list := first(questionKeys), first(answerKeys), first(listKeys); {
+	case p.Columns != nil:
+	case q >= 0 && a >= 0:
+		return []string{questionKeys[q], answerKeys[a]}
+	case list >= 0:
+		return listKeys[list : list+1]
+	}
+	return nil
+}
+
+// fold makes spellings of a key equal, such as "System Prompt" and "system_prompt".
+func (p Parser) fold(key string) string {
+	if p.Legacy {
+		return key
+	}
+	return strings.Join(strings.Fields(strings.ToLower(key)), "_")
 }
 
 // Parse reads a record from a JSON object. If it recognizes the form, it sets Form even when it returns an error.
-func Parse(object []byte) (r Record, err error) {
+func (p Parser) Parse(object []byte) (Record, error) {
 	v, err := fromJSON(object)
 	if err != nil {
-		return r, err
+		return Record{}, err
 	}
 	if !v.IsDict() {
-		return r, errors.New(`it is not a JSON object, as in {"messages": [...]}`)
+		return Record{}, errors.New(`it is not a JSON object, as in {"messages": [...]}`)
 	}
-	r.fields = v
-	for _, form := range forms {
-		if slices.ContainsFunc(form.keys, func(key string) bool { return !has(v, key) }) {
+	r := reader{Parser: p, object: v, left: map[string]string{}}
+	keys := slices.DeleteFunc(slices.Clone(v.AsDict().Keys), func(key string) bool { return !has(v, key) })
+	for _, key := range keys {
+		if folded := p.fold(key); r.left[folded] == "" || folded == key {
+			r.left[folded] = key
+		}
+	}
+	form := p.FormOf(keys)
+	if keys = keys[:min(len(keys), 10)]; form == nil && p.Columns != nil {
+		return Record{}, noForm{fmt.Errorf("it has values for %.40q, but needs %.40q", keys, p.Columns)}
+	} else if form == nil {
+		return Record{}, fmt.Errorf("it has values for %.40q, but %w", keys, ErrNoForm)
+	}
+	r.Form = strings.Join(form, "/")
+	if r.Form == FormText {
+		r.Text, err = getText(v, r.take(FormText))
+	} else {
+		err = r.readChat(form)
+	}
+	r.Unused = unusedKeys(v, r.taken...)
+	return r.Record, err
+}
+
+type noForm struct{ error }
+
+func (noForm) Is(target error) bool { return target == ErrNoForm }
+
+// A reader reads one record, and keeps track of the keys that it uses.
+type reader struct {
+	Parser
+	Record
+	object jinja.Value
+	left   map[string]string // the keys that have a value and were not taken yet, by their folded names
+	taken  []string
+}
+
+// take returns the first of the keys that the record has, as the record spells it, or "".
+func (r *reader) take(names ...string) string {
+	for _, name := range names {
+		if key := r.left[name]; key != "" {
+			delete(r.left, name)
+			r.taken = append(r.taken, key)
+			return key
+		}
+	}
+	return ""
+}
+
+func (r *reader) readChat(form []string) (err error) {
+	if len(form) == 1 {
+		r.Messages, err = r.messages(r.object, r.take(form[0]))
+	} else {
+		err = r.readPair(form[0], form[1])
+	}
+	if err == nil && !r.Legacy {
+		err = r.readExtras(slices.Contains(form, "chosen"))
+	}
+	if err != nil {
+		return err
+	}
+	key := r.left["system"]
+	if key == "" && !r.Legacy {
+		key = cmp.Or(r.left["system_prompt"], r.left["system_message"])
+	}
+	if key != "" && get(r.object, key).IsTruthy() {
+		system, err := getText(r.object, key)
+		if r.System() == "" {
+			if err != nil {
+				return err
+			}
+			r.Messages = slices.Insert(r.Messages, 0, Message{Role: "system", Content: system})
+		}
+		if r.System() == system {
+			r.take(r.fold(key))
+		}
+	}
+	if key := r.take("tools"); key != "" {
+		r.tools, err = getList(r.object, key)
+	}
+	return err
+}
+
+// readPair reads a question and its answer. Each is a text or a list of messages.
+func (r *reader) readPair(questionKey, answerKey string) error {
+	question, questionErr := r.side(r.take(questionKey), "user")
+	answer, answerErr := r.side(r.take(answerKey), "assistant")
+	if err := cmp.Or(questionErr, answerErr); err != nil {
+		return err
+	}
+	for i := range question {
+		question[i].ignored = true
+	}
+	if r.Form == "prompt/completion" && r.Columns == nil {
+		r.Messages = append(question, answer...)
+		return nil
+	}
+	if len(question) == 1 && r.Columns == nil {
+		if err := r.addInputs(&question[0].Content); err != nil {
+			return err
+		}
+	}
+	if len(question) > 0 && slices.ContainsFunc(answer, func(m Message) bool {
+		return m.Role == "user" && m.Content == question[len(question)-1].Content
+	}) { // the answer is the whole chat
+		question = nil
+	}
+	history, err := r.history()
+	r.Messages = slices.Concat(history, question, answer)
+	return err
+}
+
+// side reads the question or the answer of a pair.
+func (r *reader) side(key, role string) ([]Message, error) {
+	v := get(r.object, key)
+	if v.IsList() && v.AsList().Len() > 0 && isMessage(v.AsList().Get(0)) || isMessage(v) {
+		return r.messages(r.object, key)
+	}
+	text, err := r.text(r.object, key, role)
+	return []Message{{Role: role, Content: text}}, err
+}
+
+// addInputs adds the texts that Alpaca and Dolly keep apart from the instruction.
+func (r *reader) addInputs(question *string) error {
+	keys := []string{r.take("input")}
+	if key := r.left["context"]; key != "" && get(r.object, key).IsString() {
+		keys = append(keys, r.take("context"))
+	}
+	for _, key := range keys {
+		if key == "" {
 			continue
 		}
-		r.Form = strings.Join(form.keys, "/")
-		if r.Messages, err = form.parse(v); err == nil {
-			err = r.addSystemAndTools(v)
+		input, err := r.text(r.object, key, "user")
+		if err != nil {
+			return err
 		}
-		return r, err
+		if *question != "" && input != "" {
+			*question += "\n\n"
+		}
+		*question += input
 	}
-	if !has(v, "text") {
-		keys := slices.DeleteFunc(v.AsDict().Keys, func(key string) bool { return !has(v, key) })
-		return r, fmt.Errorf("it has values for %.40q, but needs messages, conversations, prompt and completion, "+
-			"instruction and output, or text", keys[:min(len(keys), 10)])
+	return nil
+}
+
+// history reads the earlier turns of a pair.
+func (r *reader) history() (messages []Message, err error) {
+	key := r.take("history")
+	if key == "" {
+		return nil, nil
 	}
-	r.Form = FormText
-	r.Text, err = getText(v, "text")
-	return r, err
+	turns, err := getList(r.object, key)
+	if len(turns) > 0 && isMessage(turns[0]) {
+		return r.messages(r.object, key)
+	}
+	for _, turn := range turns {
+		if !turn.IsList() || turn.AsList().Len() != 2 ||
+			!turn.AsList().Get(0).IsString() || !turn.AsList().Get(1).IsString() {
+			return nil, fmt.Errorf(`%q must be a list of pairs, as in [["Hi", "Hello"]]`, key)
+		}
+		messages = append(messages, Message{Role: "user", Content: turn.AsList().Get(0).AsString()},
+			Message{Role: "assistant", Content: turn.AsList().Get(1).AsString()})
+	}
+	return messages, err
+}
+
+// readExtras reads the keys that say more about a chat's answer. chosen says that it is the better one of a pair.
+func (r *reader) readExtras(chosen bool) error {
+	if n := len(r.Messages); n > 0 && r.Messages[n-1].Role != "assistant" && r.left["chosen"] != "" {
+		answer, err := r.side(r.take("chosen"), "assistant")
+		if err != nil {
+			return err
+		}
+		r.Messages, chosen = append(r.Messages, answer...), true
+	}
+	if chosen && r.take("rejected") != "" {
+		r.remark("learned the chosen answer of", "Shoal doesn't train on preferences, so the rejected one is left out")
+	}
+	if n := len(r.Messages); n > 0 && r.Messages[n-1].Role == "assistant" && r.Messages[n-1].thought == "" {
+		for _, name := range thoughtKeys {
+			if key := r.left[name]; key != "" && get(r.object, key).IsString() {
+				r.Messages[n-1].setThought(r.take(name), get(r.object, key).AsString())
+				break
+			}
+		}
+	}
+	for _, key := range r.object.AsDict().Keys {
+		if learn, ok := readMark(r.fold(key), get(r.object, key)); ok && r.take(r.fold(key)) != "" && !learn {
+			for i := range r.Messages {
+				r.Messages[i].ignored, r.Messages[i].mark = true, key
+			}
+		}
+	}
+	if key := r.left["chat_template_kwargs"]; key != "" && unquote(get(r.object, key)).IsDict() {
+		r.options = unquote(get(r.object, r.take("chat_template_kwargs")))
+	}
+	return nil
 }
 
 // System returns the system text that the chat begins with, or "".
@@ -71,112 +292,4 @@ func (r *Record) System() string {
 		return ""
 	}
 	return r.Messages[0].Content
-}
-
-// addSystemAndTools reads the keys that a chat of any form may have.
-func (r *Record) addSystemAndTools(v jinja.Value) (err error) {
-	if get(v, "system").IsTruthy() && r.System() == "" {
-		system, err := getText(v, "system")
-		if err != nil {
-			return err
-		}
-		r.Messages = slices.Insert(r.Messages, 0, Message{Role: "system", Content: system})
-	}
-	r.tools, err = getList(v, "tools")
-	return err
-}
-
-// parseCompletion reads a prompt and a completion. Each is a text or a list of messages.
-func parseCompletion(v jinja.Value) ([]Message, error) {
-	side := func(key, role string) ([]Message, error) {
-		if get(v, key).IsList() {
-			return parseMessages(v, key)
-		}
-		text, err := getText(v, key)
-		return []Message{{Role: role, Content: text}}, err
-	}
-	prompt, err := side("prompt", "user")
-	if err != nil {
-		return nil, err
-	}
-	for i := range prompt {
-		prompt[i].ignored = true
-	}
-	completion, err := side("completion", "assistant")
-	return append(prompt, completion...), err
-}
-
-// inputKeys returns the keys whose texts follow a record's instruction.
-func inputKeys(v jinja.Value) (keys []string) {
-	if has(v, "input") {
-		keys = append(keys, "input")
-	}
-	if get(v, "context").IsString() {
-		keys = append(keys, "context")
-	}
-	return keys
-}
-
-// parseTask reads an instruction and its answer, as Alpaca and Dolly have them.
-func parseTask(v jinja.Value, answerKey string) ([]Message, error) {
-	if get(v, "history").IsTruthy() {
-		return nil, errors.New(`"history" is not supported: write chats of several turns as "messages"`)
-	}
-	question, questionErr := getText(v, "instruction")
-	answer, answerErr := getText(v, answerKey)
-	for _, key := range inputKeys(v) {
-		input, err := getText(v, key)
-		if err != nil {
-			return nil, err
-		}
-		if question != "" && input != "" {
-			question += "\n\n"
-		}
-		question += input
-	}
-	messages := []Message{{Role: "user", Content: question}, {Role: "assistant", Content: answer}}
-	return messages, cmp.Or(questionErr, answerErr)
-}
-
-// get returns the value under a key. Null counts as missing, because exported tables have every key in every row.
-func get(object jinja.Value, key string) jinja.Value {
-	if object.IsDict() {
-		if v, ok := object.AsDict().Get(key); ok {
-			return v
-		}
-	}
-	return jinja.None()
-}
-
-func has(object jinja.Value, key string) bool { return !get(object, key).IsNone() }
-
-func getText(object jinja.Value, key string) (string, error) {
-	switch v := get(object, key); {
-	case v.IsString():
-		return v.AsString(), nil
-	case v.IsNone():
-		return "", fmt.Errorf("%q is missing", key)
-	}
-	return "", fmt.Errorf("%q must be a string: put it in quotes", key)
-}
-
-// getList returns the optional list under a key.
-func getList(object jinja.Value, key string) ([]jinja.Value, error) {
-	switch v := unquote(get(object, key)); {
-	case v.IsList():
-		return v.AsList().Items, nil
-	case v.IsTruthy():
-		return nil, fmt.Errorf("%q must be a list", key)
-	}
-	return nil, nil
-}
-
-// unquote decodes JSON inside a string, which is how many data sets store tools and arguments.
-func unquote(v jinja.Value) jinja.Value {
-	if v.IsString() {
-		if inner, err := fromJSON([]byte(v.AsString())); err == nil {
-			return inner
-		}
-	}
-	return v
 }

@@ -1,7 +1,6 @@
 package chat
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,30 +16,44 @@ type Sample struct {
 
 // Prompt returns the tokens after which the model writes its answer to messages.
 func (t *Template) Prompt(messages []Message) ([]int32, error) {
-	if err := t.check(messages, nil); err != nil {
+	r := &Record{Messages: messages}
+	if err := t.check(r); err != nil {
 		return nil, err
 	}
-	text, err := t.render(messages, nil, true)
+	text, err := t.render(r, messages, true)
 	return t.Tokenizer.Encode(text), err
 }
 
 // Samples tokenizes a chat. Each answer is learned up to and including its end token, and is preceded by exactly the
 // prompt that generation would use. A chat usually yields one sample. It yields several if the template rewrites
 // earlier turns, as Qwen3's does. A chat without an answer yields no samples.
-func (t *Template) Samples(r Record) ([]Sample, error) {
-	if err := t.check(r.Messages, r.tools); err != nil {
+//
+// Samples adds to r.Remarks and r.Unused. It doesn't cut the samples, but of the answers that begin after context
+// tokens, it renders only the last. Otherwise the time would grow with the square of a chat's length.
+func (t *Template) Samples(r *Record, context int) ([]Sample, error) {
+	if err := t.check(r); err != nil {
 		return nil, err
 	}
+	last := len(r.Messages) - 1
+	for last >= 0 && !r.learns(last) {
+		last--
+	}
+	t.inspectChat(r, last)
 	var samples []Sample
-	var covered string // the text of the last sample
-	for i := range r.Messages {
-		if !r.learns(i) {
+	var covered string  // the text of the last sample
+	var long, over bool // the last prompt was too long; all later ones will be
+	inspected := 0
+	for i := range last + 1 {
+		// A template may drop earlier reasoning when the user speaks, so only then can a prompt get shorter.
+		asked := i > 0 && r.Messages[i-1].Role == "user"
+		if !r.learns(i) || i < last && (over || long && !asked) {
 			continue
 		}
-		prompt, whole, err := t.renderAnswer(r.Messages[:i+1], r.tools)
+		prompt, answer, err := t.renderAnswer(r, i)
 		if err != nil {
 			return nil, fmt.Errorf("message %d: %w", i+1, err)
 		}
+		whole := prompt + answer
 		// No token spans an end token, so tokenizing can resume at the last one.
 		from := len(covered) - len(t.Tokenizer.Token(t.End))
 		if covered == "" || !strings.HasPrefix(prompt, covered) {
@@ -51,8 +64,20 @@ func (t *Template) Samples(r Record) ([]Sample, error) {
 			return nil, fmt.Errorf(`message %d: the tokenizer splits %q: set "normalized" to false for it in tokenizer.json`,
 				i+1, t.Tokenizer.Token(t.End))
 		}
-		samples[len(samples)-1].extend(ids, commonPrefix(ids, t.Tokenizer.Encode(prompt[from:])))
-		covered = whole
+		s, start := &samples[len(samples)-1], commonPrefix(ids, t.Tokenizer.Encode(prompt[from:]))
+		s.extend(ids, start)
+		covered, long = whole, len(s.IDs)-len(ids)+start > context
+		if over = long && asked; long {
+			continue
+		}
+		if inspected == 0 && !shows(prompt, texts(jinja.NewList(r.tools), "type")...) {
+			r.remark("lost text of", "the model's chat template drops a part of a tool's description")
+		}
+		for ; inspected < i; inspected++ {
+			t.inspectMessage(r, r.Messages[inspected], prompt, false)
+		}
+		t.inspectMessage(r, r.Messages[i], answer, true)
+		inspected++
 	}
 	return samples, nil
 }
@@ -64,31 +89,6 @@ func (s *Sample) extend(ids []int32, answer int) {
 	}
 }
 
-// renderAnswer renders messages, the last of which is an answer. It returns the text up to and including that answer's
-// end token, and also the text that precedes the answer.
-func (t *Template) renderAnswer(messages []Message, tools []jinja.Value) (prompt, whole string, err error) {
-	earlier := messages[:len(messages)-1]
-	prompt, promptErr := t.render(earlier, tools, true)
-	whole, wholeErr := t.render(messages, tools, false)
-	if err := cmp.Or(promptErr, wholeErr); err != nil {
-		return "", "", err
-	}
-	start := commonPrefix([]byte(prompt), []byte(whole))
-	if start < len(prompt) { // harmless if only the opening of the answer differs, as with a forced <think>
-		history, err := t.render(earlier, tools, false)
-		if err != nil || start < commonPrefix([]byte(prompt), []byte(history)) {
-			return "", "", cmp.Or(err, errors.New("the chat template changes a question once it is answered: "+
-				"put another template into the model's folder, as chat_template.jinja"))
-		}
-	}
-	end := t.Tokenizer.Token(t.End)
-	answer, _, found := strings.Cut(whole[start:], end)
-	if !found {
-		return "", "", fmt.Errorf("the chat template doesn't end this answer with %q: remove the chat", end)
-	}
-	return whole[:start], whole[:start+len(answer)+len(end)], nil
-}
-
 func commonPrefix[T comparable](a, b []T) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
@@ -97,10 +97,10 @@ func commonPrefix[T comparable](a, b []T) (n int) {
 }
 
 // check refuses a chat that the model would not see as it was written.
-func (t *Template) check(messages []Message, tools []jinja.Value) error {
-	dropsTools := len(tools) > 0 && !strings.Contains(t.Source, "tools")
-	for i, m := range messages {
-		if err := t.checkText(m.value()); err != nil {
+func (t *Template) check(r *Record) error {
+	dropsTools := len(r.tools) > 0 && !strings.Contains(t.Source, "tools")
+	for i, m := range r.Messages {
+		if err := t.checkText(m.value(thoughtKeys[:1])); err != nil {
 			return fmt.Errorf("message %d %w", i+1, err)
 		}
 		dropsTools = dropsTools || has(m.fields, "tool_calls") && !strings.Contains(t.Source, "tool_calls")
@@ -109,7 +109,7 @@ func (t *Template) check(messages []Message, tools []jinja.Value) error {
 		return errors.New("the model's chat template would drop this chat's tools: " +
 			"write them into the messages' text, or use a model that supports tools")
 	}
-	if err := t.checkText(jinja.NewList(tools)); err != nil {
+	if err := t.checkText(jinja.NewList(append([]jinja.Value{r.options}, r.tools...))); err != nil {
 		return fmt.Errorf("a tool %w", err)
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/ardanlabs/jinja"
@@ -19,7 +21,10 @@ type Template struct {
 	Default   bool   // the model has no template, so Source is Shoal's
 	End       int32  // the token that ends an answer
 
-	compiled *jinja.Template
+	compiled    *jinja.Template
+	legacy      bool
+	words       map[string]bool // of Source
+	thoughtKeys []string        // those that it reads
 }
 
 // ErrNoTemplate means that a model has no chat template and cannot use the default one.
@@ -35,15 +40,33 @@ const defaultTemplate = `{% for message in messages %}` +
 	`{% if add_generation_prompt %}{{ 'Assistant:\n' }}{% endif %}`
 
 // Load reads the tokenizer and the chat template in a model's folder.
-func Load(folder fs.FS) (*Template, error) {
+func Load(folder fs.FS) (*Template, error) { return load(folder, false) }
+
+// LoadLegacy is like Load, but the template works as it did before data.Identity had a Reading.
+func LoadLegacy(folder fs.FS) (*Template, error) { return load(folder, true) }
+
+func load(folder fs.FS, legacy bool) (*Template, error) {
 	tok, err := tokenizer.Load(folder)
 	if err != nil {
 		return nil, err
 	}
-	t := &Template{Tokenizer: tok}
-	if t.Source, err = readSource(folder); err != nil {
+	source, err := readSource(folder)
+	if err != nil {
 		return nil, err
 	}
+	return newTemplate(tok, source, legacy)
+}
+
+// Legacy returns t as LoadLegacy would have loaded it.
+func (t *Template) Legacy() (*Template, error) { return newTemplate(t.Tokenizer, t.Source, true) }
+
+// Plain returns the template that the model would get if it had none.
+func (t *Template) Plain() (*Template, error) { return newTemplate(t.Tokenizer, "", t.legacy) }
+
+var wordPattern = regexp.MustCompile(`\w+`)
+
+func newTemplate(tok *tokenizer.Tokenizer, source string, legacy bool) (t *Template, err error) {
+	t = &Template{Tokenizer: tok, Source: source, legacy: legacy, words: map[string]bool{}}
 	if t.Source == "" {
 		if _, ok := tok.EOS(); !ok {
 			return nil, ErrNoTemplate
@@ -53,7 +76,11 @@ func Load(folder fs.FS) (*Template, error) {
 			t.Source = "{{ bos_token }}" + t.Source
 		}
 	}
-	if t.compiled, err = compile(t.Source); err == nil {
+	for _, word := range wordPattern.FindAllString(t.Source, -1) {
+		t.words[word] = true
+	}
+	t.thoughtKeys = slices.DeleteFunc(slices.Clone(thoughtKeys), func(key string) bool { return !t.reads(key) })
+	if t.compiled, err = compile(t.Source, legacy); err == nil {
 		t.End, err = t.findEnd()
 	}
 	if err != nil {
@@ -61,6 +88,9 @@ func Load(folder fs.FS) (*Template, error) {
 	}
 	return t, nil
 }
+
+// reads reports whether the template may use a key or a variable.
+func (t *Template) reads(name string) bool { return t.words[name] }
 
 // readSource returns the folder's template, or "" if it has none.
 func readSource(folder fs.FS) (string, error) {
@@ -98,14 +128,16 @@ func (s *sourceOrList) UnmarshalJSON(b []byte) error {
 	return errors.New(`no chat_template is named "default"`)
 }
 
+// probe is a chat that shows how a template lays out its turns.
+var probe = []Message{{Role: "user", Content: "A probing question"}, {Role: "assistant", Content: "A probing answer"}}
+
 // findEnd returns the first control token after an answer. In base models, it often differs from eos_token.
 func (t *Template) findEnd() (int32, error) {
-	const answer = "A probing answer"
-	text, err := t.render([]Message{{Role: "user", Content: "Hi"}, {Role: "assistant", Content: answer}}, nil, false)
+	text, err := t.render(&Record{}, probe, false)
 	if err != nil {
 		return 0, err
 	}
-	_, after, _ := strings.Cut(text, answer)
+	_, after, _ := strings.Cut(text, probe[1].Content)
 	id, found := t.Tokenizer.FindControl(after)
 	if !found {
 		return 0, errors.New("the chat template puts no control token after an answer, so the model could never stop")
@@ -113,19 +145,22 @@ func (t *Template) findEnd() (int32, error) {
 	return id, nil
 }
 
-// render lays out messages. If prompt is set, it adds the text that opens the assistant's turn.
-func (t *Template) render(messages []Message, tools []jinja.Value, prompt bool) (string, error) {
+// render lays out messages with the tools and options of r. If prompt is set, it opens the assistant's turn.
+func (t *Template) render(r *Record, messages []Message, prompt bool) (string, error) {
 	list := make([]jinja.Value, len(messages))
 	for i, m := range messages {
-		list[i] = m.value()
+		list[i] = m.value(t.thoughtKeys)
 	}
 	vars := map[string]jinja.Value{"messages": jinja.NewList(list), "add_generation_prompt": jinja.NewBool(prompt),
 		"tools": jinja.None(), "documents": jinja.None()}
-	if len(tools) > 0 {
-		vars["tools"] = jinja.NewList(tools)
+	if len(r.tools) > 0 {
+		vars["tools"] = jinja.NewList(r.tools)
+	}
+	for _, option := range unusedKeys(r.options, "messages", "add_generation_prompt") {
+		vars[option.Name] = get(r.options, option.Name)
 	}
 	for name, token := range t.Tokenizer.Named() {
 		vars[name] = jinja.NewString(token)
 	}
-	return execute(t.compiled, vars)
+	return t.execute(vars)
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,7 +41,7 @@ func withTemplate(path string) *Template {
 
 func records(path string) (list []Record) {
 	for line := range bytes.Lines(must(os.ReadFile(path))) {
-		list = append(list, must(Parse(line)))
+		list = append(list, must(Parser{}.Parse(line)))
 	}
 	return list
 }
@@ -54,10 +53,12 @@ func compareRendered(t *testing.T, output []byte) {
 		t.Fatalf("no cases: %v", err)
 	}
 	for path, texts := range rendered {
-		template := withTemplate(path)
+		source := strings.ReplaceAll(string(must(os.ReadFile(path))), "\n", "\r\n")
+		template := &Template{Tokenizer: must(Load(folder())).Tokenizer, Source: source,
+			compiled: must(compile(source, false)), thoughtKeys: thoughtKeys[:1]}
 		for i, r := range records("testdata/chats.jsonl") {
-			got, err := template.render(r.Messages, r.tools, r.Messages[len(r.Messages)-1].Role != "assistant")
-			if want := strings.ReplaceAll(texts[i], "<|eot_id|>", "<|im_end|>"); got != want {
+			got, err := template.render(&r, r.Messages, r.Messages[len(r.Messages)-1].Role != "assistant")
+			if want := texts[i]; got != want {
 				t.Errorf("%s, chat %d: %v\n got %q\nwant %q", path, i+1, err, got, want)
 			}
 		}
@@ -68,13 +69,15 @@ func TestRendersAsTransformers(t *testing.T) {
 	compareRendered(t, must(os.ReadFile("testdata/rendered.json")))
 }
 
-// The Jinja library's module holds the templates of real models.
 func TestReferenceTemplates(t *testing.T) {
 	reftest.Program(t, "python")
-	module := must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/ardanlabs/jinja").Output())
-	dir := filepath.Join(strings.TrimSpace(string(module)), "testdata", "templates")
+	dir := filepath.Dir(realTemplates(t)[0])
 	qwen, llama := filepath.Join(dir, "Qwen3-8B-Q8_0.jinja"), filepath.Join(dir, "Llama-3.2-1B-Instruct-GGUF.jinja")
-	compareRendered(t, reftest.Python(t, "render_chats.py", qwen, llama))
+	others := []string{"GLM-5.2", "NVIDIA-Nemotron-3-Super", "Qwen3.5-35B-A3B-Q8_0", "gemma-4-26B-A4B-it-UD-Q8_K_XL"}
+	for i, name := range others {
+		others[i] = filepath.Join(dir, name+".jinja")
+	}
+	compareRendered(t, reftest.Python(t, "render_chats.py", append(others, qwen, llama)...))
 
 	for _, c := range []struct {
 		path    string
@@ -86,7 +89,7 @@ func TestReferenceTemplates(t *testing.T) {
 		{llama, 3, []string{`[{"name": "tide", "parameters": {"port": "Hull", "day": 2.0}}$]`, "[High.$]"}},
 	} {
 		template := withTemplate(c.path)
-		got := show(template, must(template.Samples(records("testdata/chats.jsonl")[c.chat])))
+		got := show(template, must(template.Samples(&records("testdata/chats.jsonl")[c.chat], anyLength)))
 		for _, want := range c.learned {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s: %q lacks %q", c.path, got, want)

@@ -45,7 +45,7 @@ func openChats(s *store, shape Shape) (train, held Samples, err error) {
 		return &a, &b, nil
 	}
 	if b.file == a.file {
-		n := a.Len() - a.Len()/10
+		n := TrainingChats(a.Len())
 		a.offsets, b.offsets = a.offsets[:n+1], a.offsets[n:]
 	}
 	if b.offsets = b.offsets[:min(b.Len(), shape.Eval)+1]; b.Len() == 0 {
@@ -53,6 +53,9 @@ func openChats(s *store, shape Shape) (train, held Samples, err error) {
 	}
 	return &a, &b, nil
 }
+
+// TrainingChats returns how many of n samples are trained on, if no others are held out.
+func TrainingChats(n int) int { return n - n/10 }
 
 func newChats(s *store, file int, shape Shape) (chats, error) {
 	c := chats{s, file, shape.Vocab, shape.Context, []int64{0}}

@@ -124,9 +124,9 @@ func (l *Local) add(ctx context.Context, name string, f *localFile) error {
 // Manifest describes the files as they were when opened. The caller must not modify it.
 func (l *Local) Manifest() *Manifest { return &l.manifest }
 
-// SetText records how the files were made from text; see Identity. Call it before the manifest is shared.
-func (l *Local) SetText(tokenized bool, chat *Chat) {
-	l.manifest.Tokenized, l.manifest.Chat = tokenized, chat
+// Describe records how the files were made; see Identity. Call it before the manifest is shared.
+func (l *Local) Describe(reading int, tokenized bool, chat *Chat) {
+	l.manifest.Reading, l.manifest.Tokenized, l.manifest.Chat = reading, tokenized, chat
 }
 
 // Path returns the path of a file in the manifest.

@@ -38,7 +38,13 @@ type Identity struct {
 	Tokenized bool `json:"tokenized,omitempty"`
 	// Chat is set if the data set holds chats. It follows from the files and the parent, so it is not hashed.
 	Chat *Chat `json:"chat,omitempty"`
+	// Reading is the version of the rules by which the user's files were read. It isn't hashed, since the files show
+	// any difference. Releases 1 and 2 lack it.
+	Reading int `json:"reading,omitempty"`
 }
+
+// Reading is the current version of the rules for reading a user's files.
+const Reading = 1
 
 // String returns the identity's canonical text, which is part of the run id.
 func (id Identity) String() string { return fmt.Sprintf("%s %s", id.Kind, id.root()) }

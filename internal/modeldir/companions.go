@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"shoal/internal/data"
 	"shoal/internal/family"
@@ -109,6 +110,13 @@ func (c *companions) describeChat(chat *data.Chat) error {
 	}
 	if chat.Template != "" {
 		tokenizer["chat_template"] = chat.Template
+		delete(c.files, pretrained.TemplateFile) // the parent's own would win
+		delete(c.files, "chat_template.json")
+	}
+	// For this class, transformers builds a tokenizer of its own, which differs from tokenizer.json after a control token.
+	if config, _ := parseObject(c.files, pretrained.TokenizerConfigFile); strings.HasPrefix(
+		fmt.Sprintf("%s", config["tokenizer_class"]), `"LlamaTokenizer`) {
+		tokenizer["tokenizer_class"] = "PreTrainedTokenizerFast"
 	}
 	return cmp.Or(err, c.set(pretrained.GenerationFile, generation), c.set(pretrained.TokenizerConfigFile, tokenizer))
 }

@@ -1,6 +1,7 @@
 package modeldir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +19,9 @@ import (
 
 // OpenData returns the task that evaluates the model on in.Files. If these are the model's training data, the task uses
 // only the held-out part. Any other data is used in full. The result `other` describes how the data differs from the
-// training data, if that is known.
-func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, other string, err error) {
+// training data, if that is known. Columns and SkipBad of records override those of the model's run.
+func (m *Model) OpenData(ctx context.Context, in task.Inputs, records runfile.Data) (
+	t *task.Task, other string, err error) {
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"
 	run.LoRA, run.Train.Frozen = runfile.LoRA{}, "" // adapters are merged as the parameters are read
@@ -32,10 +34,14 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs) (t *task.Task, oth
 		if err != nil {
 			return nil, "", err
 		}
+		if records.Columns != "" {
+			kind = "chat"
+		}
 		if !m.own() || kind != run.Data.Source {
 			run.SetSource(kind)
 		}
 	}
+	run.Data.Columns, run.Data.SkipBad = cmp.Or(records.Columns, run.Data.Columns), run.Data.SkipBad || records.SkipBad
 	if !m.own() {
 		in.Original = &data.Identity{} // differs from all data
 	}

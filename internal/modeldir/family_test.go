@@ -95,7 +95,7 @@ func trainAndSave(t *testing.T, run runfile.Run, in task.Inputs) (dir string, re
 
 // useModel checks that the saved model has the held-out loss with which its run ended.
 func useModel(t *testing.T, m *Model, in task.Inputs, trained *fsdp.Result) {
-	full, _, err := m.OpenData(t.Context(), in)
+	full, _, err := m.OpenData(t.Context(), in, runfile.Data{})
 	check(t, err)
 	defer full.Close()
 	got, err := m.Evaluate(t.Context(), openCPU(t), full)

@@ -36,7 +36,11 @@ func (m *Model) loadTemplate() (*template, error) {
 	if !m.Continues() || m.byteTokens() {
 		return nil, nil
 	}
-	t, err := chat.Load(m.folder)
+	load := chat.Load
+	if d := m.Config.Data; d != nil && d.Chat != nil && d.Reading == 0 { // it gets the prompts that it was trained on
+		load = chat.LoadLegacy
+	}
+	t, err := load(m.folder)
 	if errors.Is(err, chat.ErrNoTemplate) || err == nil && t.Default {
 		return nil, nil
 	}

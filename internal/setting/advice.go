@@ -34,5 +34,7 @@ const (
 	AllowOtherData = "set Trained.OtherData"
 	NameLink       = "in PlanConfig.Link"
 	ShowLogs       = "Config.Verbose shows where"
+	SkipBad        = "leave them out with data.skip_bad"
+	NameColumns    = "set data.columns to "
 	PlanAgain      = "make another with MakePlan"
 )

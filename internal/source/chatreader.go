@@ -3,24 +3,29 @@ package source
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"shoal/internal/chat"
 	"shoal/internal/data"
+	"shoal/internal/text"
 )
 
 // A chatReader turns files of chats into samples that fit the context, and keeps track of what it finds.
 type chatReader struct {
+	*Files
 	template *chat.Template
-	context  int
+	earlier  *chat.Template // as earlier releases rendered it; nil if there is nothing to compare
+	endNote  string
 
-	in     *input // the current file
-	offset int64  // of the current record
-	form   string // of the current file
+	file *recordFile
+	line int    // of the current record
+	form string // of the current file
 
 	forms   []string // of all files
 	records int
@@ -28,125 +33,285 @@ type chatReader struct {
 	longest int    // the context that the longest sample needs
 	filled  int    // records with a text or an answer that is not empty
 	unused  unusedKeys
-
-	unanswered, empty, rewritten, cut, tooLong tally
+	bad     badLines
+	tallies []tally
+	notes   []string
 }
 
-// A tally counts the chats that meet some condition, such as being too long.
+// A tally counts the chats to which a remark applies.
 type tally struct {
+	chat.Remark
 	n     int
 	first string // the file and line of the first such chat
 }
 
-func newChatReader(parent fs.FS, context int) (*chatReader, error) {
-	if parent == nil {
+// The limit of the context is added to the reasons that end in a space.
+var (
+	cut       = chat.Remark{What: "cut off the end of", Why: "longer than "}
+	tooLong   = chat.Remark{What: "left out", Why: "no answer begins within "}
+	blank     = chat.Remark{What: "left out", Why: "the question or the answer is empty"}
+	rewritten = chat.Remark{What: "made several samples from", Why: "the chat template rewrites earlier turns"}
+	empty     = chat.Remark{What: "found an empty answer in", Why: "the model learns to say nothing there"}
+	complete  = chat.Remark{What: "added no second special token to", Why: "the text has its own at the start or end"}
+	corrected = chat.Remark{What: "corrected the samples of", Why: "earlier releases of Shoal read such records wrongly"}
+)
+
+const (
+	maxChat  = 4 << 20 // bytes; sixteen times what the longest context holds
+	compared = 1000    // records are also read as earlier releases did, to tell the user of any difference
+)
+
+func (f *Files) newChatReader() (*chatReader, error) {
+	if f.Parent == nil {
 		return nil, errors.New("data: chats need a tokenizer: set model.from to a pretrained model that has one")
 	}
-	if context < 1 {
-		return nil, fmt.Errorf("data: model.context is %d: a sample has at least 1 token", context)
+	if f.Context < 1 {
+		return nil, fmt.Errorf("data: model.context is %d: a sample has at least 1 token", f.Context)
 	}
-	if bytes, err := learnedBytes(parent); err != nil || bytes {
+	if bytes, err := learnedBytes(f.Parent); err != nil || bytes {
 		return nil, cmp.Or(err, errors.New("model.from: this model reads bytes and has no token to end an answer, "+
 			"so it can't learn chats: start from a pretrained model, or give the data as text:FILE"))
 	}
-	template, err := chat.Load(parent)
+	r, load := &chatReader{Files: f, bad: badLines{skip: f.SkipBad}}, chat.Load
+	if f.legacy {
+		load = chat.LoadLegacy
+	}
+	var err error
+	if r.template, err = load(f.Parent); err == nil && !f.legacy {
+		err = r.ensureEnd()
+		r.earlier, _ = r.template.Legacy() // if they refused it, they made no samples
+	}
 	if err != nil {
 		return nil, fmt.Errorf("model.from: %w", err)
 	}
-	return &chatReader{template: template, context: context, unused: unusedKeys{}}, nil
+	return r, nil
+}
+
+// ensureEnd replaces a template whose answers end with a token that the model can't learn to write. Base models often
+// come with the template of their chat version.
+func (r *chatReader) ensureEnd() (err error) {
+	t := r.template
+	if began := r.Began; began != nil && began.Chat != nil && !r.EvalOnly { // the weights may not be at hand
+		if began.Chat.Template != "" && !t.Default {
+			r.template, err = t.Plain()
+		}
+		return err
+	}
+	if !r.untrained(t.End) {
+		return nil
+	}
+	untrained := fmt.Sprintf("the chat template ends answers with %s, which the model was never trained on",
+		t.Tokenizer.Token(t.End))
+	plain, err := t.Plain()
+	if err != nil || !r.FixedHead || r.untrained(plain.End) {
+		r.endNote = untrained + ", so it may not learn to stop: start from the model's chat version"
+		return nil
+	}
+	r.template, r.endNote = plain, fmt.Sprintf(`%s, so it learns a plain one with "User:", `+
+		`"Assistant:" and %s`, untrained, t.Tokenizer.Token(plain.End))
+	return nil
+}
+
+// untrained reports whether the parent can't tell a token from others. Tuning on chats moves a token only a little: the
+// likeness of SmolLM2's falls from 0.9999 to 0.991. So one that the model calls its end token gets more trust.
+func (r *chatReader) untrained(id int32) bool {
+	limit := 0.99
+	if eos, ok := r.template.Tokenizer.EOS(); ok && eos == id {
+		limit = 0.999
+	}
+	return r.Likeness != nil && r.Likeness(id) > limit
 }
 
 // read passes the samples of the files to emit. It is an error if there are none.
 func (r *chatReader) read(ctx context.Context, paths []string, emit func(chat.Sample) error) error {
-	before, found := *r, false
+	filled, before, found := r.filled, slices.Clone(r.tallies), false
 	for _, path := range paths {
 		if err := r.readFile(ctx, path, func(s chat.Sample) error { found = true; return emit(s) }); err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
+	added := slices.DeleteFunc(slices.Clone(r.tallies), func(t tally) bool { return slices.Contains(before, t) })
+	has := func(remark chat.Remark) bool {
+		return slices.ContainsFunc(added, func(t tally) bool { return t.Remark == remark })
+	}
 	switch {
-	case r.empty.n > before.empty.n && r.filled == before.filled:
-		return fmt.Errorf("data: %s: every answer is empty, so the model would learn to say nothing: fill them in", paths[0])
-	case found:
+	case found && (r.filled > filled || !has(empty)):
 		return nil
-	case r.tooLong.n > before.tooLong.n:
+	case r.bad.check() != nil:
+		return r.bad.check()
+	case has(empty) && r.filled == filled, has(blank) && len(added) == 1:
+		return fmt.Errorf("data: %s: every answer is empty, so the model would learn to say nothing: fill them in", paths[0])
+	case has(tooLong):
 		return fmt.Errorf("data: %s: no answer begins within model.context, which is %d: set it to %d",
-			paths[0], r.context, r.longest)
-	case r.unanswered.n > before.unanswered.n:
+			paths[0], r.Context, r.longest)
+	case has(chat.Unanswered):
 		return fmt.Errorf("data: %s: no chat has an answer to learn: add messages with the role assistant", paths[0])
+	case len(added) > 0:
+		return fmt.Errorf("data: %s: no chat has an answer to learn: %s", paths[0], added[len(added)-1].Why)
+	}
+	if r.file.table {
+		return fmt.Errorf("data: %s: it has no rows below the names of its columns", paths[0])
 	}
 	return fmt.Errorf("data: %s: it has no chats: %s", paths[0], onePerLine)
 }
 
 func (r *chatReader) readFile(ctx context.Context, path string, emit func(chat.Sample) error) (err error) {
-	if r.in, err = openText(ctx, path); err != nil {
+	if r.file, err = r.openChats(ctx, path); err != nil {
 		return err
 	}
-	defer r.in.Close()
-	r.form = ""
-	return r.in.eachRecord(func(offset int64, value []byte) error {
-		r.offset = offset
-		samples, err := r.samples(value)
-		for i := 0; i < len(samples) && err == nil; i++ {
-			err = emit(samples[i])
+	defer func() { r.file.Close() }()
+	r.form, r.notes = "", append(r.notes, r.file.notes...)
+	return r.file.each(ctx, func(line int, value []byte, bad error) error {
+		var samples []chat.Sample
+		if r.line = line; bad == nil {
+			samples, bad = r.samples(value)
 		}
-		return cmp.Or(err, ctx.Err())
+		switch {
+		case errors.Is(bad, chat.ErrRunaway):
+			return r.file.errorf("%s: %w", r.file.place(line), bad)
+		case bad != nil:
+			return r.bad.add(r.file, line, bad)
+		}
+		r.bad.good++
+		for _, s := range samples {
+			if err := emit(s); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
-// samples returns the samples of one record.
-func (r *chatReader) samples(value []byte) ([]chat.Sample, error) {
-	record, err := chat.Parse(value)
-	if err != nil {
+// parse reads a record. It returns nil for a table's row that is not filled in.
+func (r *chatReader) parse(value []byte) (*chat.Record, error) {
+	switch {
+	case !utf8.Valid(value):
+		return nil, text.ErrNotUTF8
+	case r.file.table && value[0] == '"':
+		return nil, rowError(value)
+	case len(value) > maxChat && !r.legacy && !isLongText(value):
+		return nil, fmt.Errorf("it has more than %d MiB: cut it into shorter chats", maxChat>>20)
+	}
+	record, err := r.parser().Parse(value)
+	switch {
+	case errors.Is(err, chat.ErrNoForm) && r.file.table:
+		return nil, nil
+	case errors.Is(err, chat.ErrNoForm) && r.bad.good == 0 && r.Columns == nil:
+		var object map[string]json.RawMessage
+		json.Unmarshal(value, &object) // Parse has checked it
+		keys := slices.Sorted(maps.Keys(object))
+		return nil, fmt.Errorf("its keys are %.40q: %s", keys[:min(len(keys), 10)], r.nameColumns(nil))
+	case err != nil:
 		return nil, err
 	}
-	if r.form = cmp.Or(r.form, record.Form); record.Form != r.form {
+	if r.form = cmp.Or(r.form, record.Form); (record.Form == chat.FormText) != (r.form == chat.FormText) {
 		return nil, fmt.Errorf("it has %s, but the lines before have %s: use one form per file", record.Form, r.form)
 	}
-	if !slices.Contains(r.forms, r.form) {
-		r.forms = append(r.forms, r.form)
+	return &record, nil
+}
+
+// isLongText reports whether a record is a plain text, without the memory that it takes to parse one.
+func isLongText(value []byte) bool {
+	var record struct{ Text, Messages, Conversations, Completion, Output, Response present }
+	return json.Unmarshal(value, &record) == nil && bool(record.Text &&
+		!(record.Messages || record.Conversations || record.Completion || record.Output || record.Response))
+}
+
+// present is set if a JSON key has a value.
+type present bool
+
+func (p *present) UnmarshalJSON(value []byte) error {
+	*p = string(value) != "null"
+	return nil
+}
+
+// samples returns the samples of one record.
+func (r *chatReader) samples(value []byte) (samples []chat.Sample, err error) {
+	record, err := r.parse(value)
+	switch {
+	case err != nil:
+		return nil, err
+	case record == nil:
+		r.records++
+		r.count(blank)
+		return nil, nil
+	case record.Form == chat.FormText:
+		samples, err = r.splitText(record.Text)
+	default:
+		if samples, err = r.template.Samples(record, r.Context); err == nil {
+			r.compare(value, record, samples)
+			samples = r.fit(samples)
+		}
 	}
-	if r.records++; r.records == 1 {
+	if err == nil {
+		r.inspect(record)
+	}
+	return samples, err
+}
+
+// compare makes sure that the user hears of it if earlier releases made other samples from a record.
+func (r *chatReader) compare(value []byte, record *chat.Record, samples []chat.Sample) {
+	if r.earlier == nil || r.records >= compared || r.file.table || r.Columns != nil || len(record.Remarks) > 0 {
+		return
+	}
+	old, err := chat.Parser{Legacy: true}.Parse(value)
+	if err != nil {
+		return
+	}
+	oldSamples, err := r.earlier.Samples(&old, r.Context)
+	if err == nil && !slices.EqualFunc(samples, oldSamples, func(a, b chat.Sample) bool {
+		return slices.Equal(a.IDs, b.IDs) && slices.Equal(a.Learned, b.Learned)
+	}) {
+		r.count(corrected)
+	}
+}
+
+// inspect keeps what the user should hear about a record.
+func (r *chatReader) inspect(record *chat.Record) {
+	if !slices.Contains(r.forms, record.Form) {
+		r.forms = append(r.forms, record.Form)
+	}
+	if r.records++; r.unused.records == 0 {
 		r.system = record.System()
 	} else if r.system != record.System() {
 		r.system = ""
 	}
-	r.inspect(record)
-	if record.Form == chat.FormText {
-		return r.splitText(record.Text), nil
+	r.unused.add(record.Unused)
+	for _, remark := range record.Remarks {
+		r.count(remark)
 	}
-	samples, err := r.template.Samples(record)
-	if err != nil {
-		return nil, err
+	all, blank := record.Answers()
+	if blank > 0 {
+		r.count(empty)
 	}
-	return r.fit(samples), nil
-}
-
-// inspect looks for what the user may have overlooked in a record.
-func (r *chatReader) inspect(record chat.Record) {
-	for _, key := range r.template.UnusedKeys(record) {
-		r.unused.add(key)
-	}
-	all, empty := record.Answers()
-	if empty > 0 {
-		r.count(&r.empty)
-	}
-	if all > empty || record.Text != "" {
+	if all > blank || record.Text != "" {
 		r.filled++
 	}
 }
 
 // splitText cuts a text into as many samples as it needs. All of its tokens are learned.
-func (r *chatReader) splitText(text string) (samples []chat.Sample) {
-	t := r.template.Tokenizer
-	ids := slices.Concat(t.Prefix(), t.Encode(text), endOfText(t))
+func (r *chatReader) splitText(text string) (samples []chat.Sample, err error) {
+	var ids []int32
+	w := tokenWriter{t: r.template.Tokenizer, legacy: r.legacy, emit: func(more []int32) error {
+		ids = append(ids, more...)
+		return nil
+	}}
+	if r.legacy || len(text) <= maxChat {
+		err = w.wrap(func(emit func([]int32) error) error { return emit(w.t.Encode(text)) })
+	} else {
+		err = w.add(strings.NewReader(text))
+	}
+	if w.complete > 0 {
+		r.count(complete)
+	}
 	r.longest = max(r.longest, len(ids)-1)
+	learned := slices.Repeat([]bool{true}, min(len(ids), r.Context+1))
 	for len(ids) > 1 {
-		n := min(len(ids), r.context+1)
-		samples = append(samples, chat.Sample{IDs: ids[:n], Learned: slices.Repeat([]bool{true}, n)})
+		n := min(len(ids), r.Context+1)
+		samples = append(samples, chat.Sample{IDs: ids[:n], Learned: learned[:n]})
 		ids = ids[n-1:]
 	}
-	return samples
+	return samples, err
 }
 
 // fit cuts the samples of one chat to the context, and drops those that are left with nothing to learn.
@@ -154,7 +319,7 @@ func (r *chatReader) fit(samples []chat.Sample) (kept []chat.Sample) {
 	needed := 0
 	for _, s := range samples {
 		needed = max(needed, len(s.IDs)-1) // the last token is only predicted
-		n := min(len(s.IDs), r.context+1)
+		n := min(len(s.IDs), r.Context+1)
 		for n > 1 && !s.Learned[n-1] {
 			n--
 		}
@@ -165,22 +330,24 @@ func (r *chatReader) fit(samples []chat.Sample) (kept []chat.Sample) {
 	r.longest = max(r.longest, needed)
 	switch {
 	case len(samples) == 0:
-		r.count(&r.unanswered)
 	case len(kept) == 0:
-		r.count(&r.tooLong)
-	case needed > r.context:
-		r.count(&r.cut)
+		r.count(tooLong)
+	case needed > r.Context:
+		r.count(cut)
 	}
 	if len(kept) > 1 {
-		r.count(&r.rewritten)
+		r.count(rewritten)
 	}
 	return kept
 }
 
-// count adds the current record to t.
-func (r *chatReader) count(t *tally) {
-	if t.n++; t.n == 1 {
-		t.first = fmt.Sprintf("line %d of %s", r.in.lineAt(r.offset), r.in.Path)
+// count adds the current record to the tally of a remark.
+func (r *chatReader) count(remark chat.Remark) {
+	const maxTallies = 30 // a remark may name a key, and records may use ids as keys
+	if i := slices.IndexFunc(r.tallies, func(t tally) bool { return t.Remark == remark }); i >= 0 {
+		r.tallies[i].n++
+	} else if len(r.tallies) < maxTallies {
+		r.tallies = append(r.tallies, tally{remark, 1, r.file.place(r.line) + " of " + r.file.Path})
 	}
 }
 
@@ -214,23 +381,23 @@ func (r *chatReader) usage() *data.Chat {
 	return c
 }
 
-func (r *chatReader) notes() (notes []string) {
-	add := func(t tally, what, why string) {
-		if t.n > 0 {
-			notes = append(notes, fmt.Sprintf("%s %d of %d chats, first at %s: %s", what, t.n, r.records, t.first, why))
+func (r *chatReader) allNotes() []string {
+	notes := append(r.notes, r.bad.notes()...)
+	for _, t := range r.tallies {
+		if strings.HasSuffix(t.Why, " ") {
+			t.Why += fmt.Sprintf("model.context, which is %d (%d would fit all)", r.Context, r.longest)
 		}
+		notes = append(notes, fmt.Sprintf("%s %d of %d chats, first at %s: %s", t.What, t.n, r.records, t.first, t.Why))
 	}
-	limit := fmt.Sprintf("model.context, which is %d (%d would fit all)", r.context, r.longest)
-	add(r.cut, "cut off the end of", "longer than "+limit)
-	add(r.tooLong, "left out", "no answer begins within "+limit)
-	add(r.unanswered, "left out", "no answer from the assistant")
-	add(r.rewritten, "made several samples from", "the chat template rewrites earlier answers")
-	add(r.empty, "found an empty answer in", "the model learns to say nothing there")
 	notes = append(notes, r.unused.notes("move it into a prompt or an answer")...)
 	if len(r.system) > maxSystem {
 		notes = append(notes, "the system text has more than 32 KiB, so it is not stored with the model")
 	}
-	if r.template.Default && r.hasChats() {
+	switch {
+	case !r.hasChats():
+	case r.endNote != "":
+		notes = append(notes, r.endNote)
+	case r.template.Default && r.Began == nil:
 		notes = append(notes, `the model has no chat template, so it learns a plain one with "User:" and "Assistant:"`)
 	}
 	return notes

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -12,78 +13,93 @@ import (
 
 	"shoal/internal/chat"
 	"shoal/internal/data"
+	"shoal/internal/table"
 )
 
 // chats converts files of chats. It returns two parts for training, and two more if files are held out.
 func (f *Files) chats(ctx context.Context, s *Set) (parts []data.Part, err error) {
-	r, err := newChatReader(f.Parent, f.Context)
+	r, err := f.newChatReader()
 	if err != nil {
 		return nil, err
 	}
-	lists, rest, err := gatherChats(f.Paths)
+	files, err := f.gatherChats()
 	if err != nil {
 		return nil, err
 	}
-	for i, paths := range lists {
+	var seen overlap
+	var firstHeld int
+	for i, paths := range [][]string{files.train, files.held} {
+		if len(paths) == 0 || err != nil {
+			break
+		}
 		tokens, lengths := newSpool(ctx), newSpool(ctx)
-		err := r.read(ctx, paths, func(sample chat.Sample) error { return writeSample(tokens, lengths, sample) })
+		firstHeld = len(seen)
+		err = r.read(ctx, paths, func(sample chat.Sample) error { return writeSample(tokens, lengths, &seen, sample) })
 		parts = append(parts, tokens.input(paths[0]).Part, lengths.input(paths[0]).Part)
-		if err != nil {
-			for _, p := range parts {
-				p.Close()
-			}
-			return nil, err
-		}
 		if i == 0 { // held-out chats don't shape the model
-			s.Contents, s.chat = r.contents(), r.usage()
+			s.Contents, s.chat, firstHeld = r.contents(), r.usage(), data.TrainingChats(len(seen))
 		}
 	}
-	s.Notes = append(s.Notes, r.notes()...)
-	s.noteSkipped(f.Paths[0], rest)
+	if err = cmp.Or(err, r.bad.check()); err != nil {
+		for _, p := range parts {
+			p.Close()
+		}
+		return nil, err
+	}
+	s.Notes = slices.Concat(s.Notes, files.notes(), r.allNotes(), seen.notes(firstHeld, "chats"))
+	s.noteSkipped(f.Paths[0], files.rest)
 	return parts, nil
 }
 
-func writeSample(tokens, lengths *spool, s chat.Sample) error {
-	marked := make([]uint32, len(s.IDs))
+func writeSample(tokens, lengths *spool, seen *overlap, s chat.Sample) error {
+	b := make([]byte, 0, 4*len(s.IDs))
 	for i, id := range s.IDs {
-		if marked[i] = uint32(id); s.Learned[i] {
-			marked[i] |= data.Learned
+		marked := uint32(id)
+		if s.Learned[i] {
+			marked |= data.Learned
 		}
+		b = binary.LittleEndian.AppendUint32(b, marked)
 	}
-	if err := binary.Write(tokens, binary.LittleEndian, marked); err != nil {
+	seen.add(b)
+	if _, err := tokens.Write(b); err != nil {
 		return err
 	}
-	return binary.Write(lengths, binary.LittleEndian, uint32(len(marked)))
+	return binary.Write(lengths, binary.LittleEndian, uint32(len(s.IDs)))
 }
 
 // IsChat reports whether the files at paths hold chats rather than plain texts.
 func IsChat(paths []string) bool {
-	lists, _, err := gatherChats(paths)
+	files, err := (&Files{Paths: paths}).gatherChats()
 	if err != nil {
 		return false
 	}
-	_, head, err := peek(lists[0][0])
+	if form := tableForm(files.train[0], chat.Parser{}); form != nil {
+		return form[0] != chat.FormText && mostlyRecords(slices.Concat(files.train, files.held, files.rest))
+	}
+	_, head, err := peek(files.train[0])
 	return err == nil && hasChats(string(head))
 }
 
-// IsRecords reports whether the files at paths are meant to hold JSON records, valid or not.
+// IsRecords reports whether the files at paths are meant to hold records, valid or not.
 func IsRecords(paths []string) bool {
 	if len(paths) == 0 {
 		return false
 	}
-	lists, _, err := gatherChats(paths)
-	if err != nil {
-		return false
-	}
-	_, head, err := peek(lists[0][0])
-	return err == nil && meantAsJSON(lists[0][0], string(head))
+	files, err := (&Files{Paths: paths}).gatherChats()
+	return err == nil && holdsRecords(files.train[0])
+}
+
+// holdsRecords reports whether a file is a table, or is meant to be JSON.
+func holdsRecords(path string) bool {
+	_, head, err := peek(path)
+	return err == nil && (meantAsJSON(path, string(head)) || tableFormat(path, knows(chat.Parser{})) != table.None)
 }
 
 // chatKeys matches the JSON keys of a chat. It works on a partial record, so it also recognizes a damaged or very long
 // chat.
 var chatKeys = regexp.MustCompile(`[{,\s]"(messages|conversations|prompt|completion|instruction)"\s*:\s*["\[]`)
 
-// hasChats reports whether a file that starts with head holds chats.
+// hasChats reports whether a file that starts with head holds chats as JSON.
 func hasChats(head string) bool {
 	if pythonDict.MatchString(head) { // reading it as chats says what is wrong
 		return chatKeys.MatchString(strings.ReplaceAll(head, "'", `"`))
@@ -92,53 +108,86 @@ func hasChats(head string) bool {
 		return false
 	}
 	var first chat.Record
-	in := input{data.Part{Bytes: []byte(head)}, int64(len(head))}
-	_ = in.eachRecord(func(_ int64, value []byte) error { // errors are reported when the file is read
-		first, _ = chat.Parse(value)
+	file := recordFile{input: &input{data.Part{Bytes: []byte(head)}, int64(len(head))}, limit: maxRecord}
+	file.each(context.Background(), func(_ int, value []byte, bad error) error { // reading reports any error
+		if bad != nil {
+			return nil
+		}
+		first, _ = chat.Parser{}.Parse(value)
 		return errors.New("one is enough")
 	})
-	return first.Form != chat.FormText && chatKeys.MatchString(head)
+	return first.Form != chat.FormText && (first.Form != "" || chatKeys.MatchString(head))
 }
 
 // heldOutSuffix matches the suffix that marks a held-out file, such as "-held" in log-held.jsonl.
 var heldOutSuffix = regexp.MustCompile(`(?i)[-_.](held|held[-_]?out|val|valid|validation|dev|eval|test)(\.|$)`)
 
-// gatherChats returns the list of training files, followed by that of the held-out files if there are any.
-func gatherChats(paths []string) (lists [][]string, rest []string, err error) {
-	all, held, rest, err := gather(paths)
+// gatherChats is like gather, but leaves out what lies beside the chats in a folder.
+func (f *Files) gatherChats() (*selection, error) {
+	s, err := gatherPairs(f.Paths)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	names := map[string]bool{}
-	for _, path := range all {
+	for _, path := range s.train {
 		names[filepath.Base(path)] = true
 	}
-	var train []string
-	for _, path := range slices.Concat(all, held) {
+	all := slices.Concat(s.train, s.held)
+	beside, held := f.besideChats(all), s.held
+	s.train = nil
+	for _, path := range all {
 		name := filepath.Base(path)
 		switch twin := heldOutSuffix.ReplaceAllString(name, "$2"); {
-		case !slices.Contains(paths, path) && isBesideChats(path):
-			rest = append(rest, path)
+		case beside[path]:
+			s.rest = append(s.rest, path)
 			held = slices.DeleteFunc(held, func(p string) bool { return p == path })
 		case slices.Contains(held, path):
 		case twin != name && names[twin]:
 			held = append(held, path)
 		default:
-			train = append(train, path)
+			s.train = append(s.train, path)
 		}
 	}
-	switch {
-	case len(train) == 0:
-		return nil, nil, fmt.Errorf("data: %s has no JSON files: %s", paths[0], onePerLine)
-	case len(held) == 0:
-		return [][]string{train}, rest, nil
+	if s.held = held; len(s.train) == 0 {
+		return nil, fmt.Errorf("data: %s has no JSON files and no tables: %s", f.Paths[0], onePerLine)
 	}
-	return [][]string{train, held}, rest, nil
+	if !f.legacy {
+		s.splitUnpaired(false)
+	}
+	return s, nil
 }
 
-// isBesideChats reports whether a file in a folder is clearly not meant to hold chats, such as a README or a picture.
-func isBesideChats(path string) bool {
-	is, head, err := peek(path)
-	json, _ := isJSON(string(head))
-	return err == nil && (is.media || is.plain && !json && filepath.Ext(path) != ".jsonl")
+// besideChats returns the files from folders that are clearly not meant to hold chats, such as a README or a picture.
+// Beside chats as JSON, a text is never a table. Beside tables, other JSON only describes them.
+func (f *Files) besideChats(paths []string) map[string]bool {
+	var tables, others []string
+	beside, anyJSON := map[string]bool{}, false
+	for _, path := range paths {
+		is, head, err := peek(path)
+		json, texts := isJSON(string(head))
+		switch {
+		case slices.Contains(f.Paths, path) || err != nil:
+		case is.media:
+			beside[path] = true
+		case is.plain && !json && filepath.Ext(path) != ".jsonl":
+			if beside[path] = true; tableFormat(path, knows(f.parser())) != table.None {
+				tables = append(tables, path)
+			}
+		case is.table != table.None:
+			tables = append(tables, path)
+		case texts || hasChats(string(head)) || filepath.Ext(path) == ".jsonl":
+			anyJSON = true
+		case json:
+			others = append(others, path)
+		}
+	}
+	if !anyJSON && len(tables) > 0 {
+		for _, path := range others {
+			beside[path] = true
+		}
+		for _, path := range tables {
+			beside[path] = false
+		}
+	}
+	return beside
 }

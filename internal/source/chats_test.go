@@ -183,7 +183,9 @@ func TestNotesOnRecords(t *testing.T) {
 		{"jsonl", `{"text": "t", "output": "o", "meta": {"id": 1}}`, `under "output":`},
 		{"text", `{'text': 't'}`, "json.dumps"},
 		{"text", `{text: "t"}`, "as plain text"},
-		{"text", `{"question": "q", "answer": "a"}`, `"prompt" and "completion"`},
+		{"chat", `{"question": "q", "answer": "a", "ok": true}`, `the values under "ok" are not used`},
+		{"chat", `{"instruction": "q", "Input": "i", "output": "a"}`, "corrected the samples of 1 of 1"},
+		{"text", `{"ask": "q", "tell": "a"}`, `"prompt" and "completion"`},
 	} {
 		path := filepath.Join(put(t, map[string]string{"f.jsonl": c[1]}), "f.jsonl")
 		_, s, err := contents(t, Files{Kind: c[0], Paths: []string{path}, Parent: tinyParent, Context: 40})

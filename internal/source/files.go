@@ -130,30 +130,47 @@ func split(paths []string) (train, held, rest []string) {
 	return train, held, rest
 }
 
-// gather expands paths to lists of training and held-out files. If paths is just one folder, its entries are split by
-// name. Subfolders, and folders listed with other paths, are not split: all their files go in the same list.
-func gather(paths []string) (train, held, rest []string, err error) {
+// gather expands paths to training and held-out files.
+func (f *Files) gather() (*selection, error) {
+	s, err := gatherPairs(f.Paths)
+	if err == nil && !f.legacy {
+		s.splitUnpaired(f.Kind != "tokens" && f.Kind != "jsonl")
+	}
+	return s, err
+}
+
+// gatherPairs is gather for names that pair up. If paths is just one folder, its entries are split by name. Subfolders,
+// and folders listed with other paths, are not split: all their files go in the same list.
+func gatherPairs(paths []string) (*selection, error) {
 	whole := len(paths) == 1 && isFolder(paths[0])
 	if whole {
 		folder := paths[0]
 		names, err := entries(folder)
 		if err != nil {
-			return nil, nil, nil, err
+			return nil, err
 		}
 		if paths = nil; len(names) == 0 {
-			return nil, nil, nil, fmt.Errorf("data: %s: there is nothing in it", folder)
+			return nil, fmt.Errorf("data: %s: there is nothing in it", folder)
 		}
 		for _, name := range names {
 			paths = append(paths, filepath.Join(folder, name))
 		}
 	}
-	train, held, rest = split(paths)
-	for _, list := range []*[]string{&train, &held} {
+	s := &selection{parts: map[string]string{}}
+	s.train, s.held, s.rest = split(paths)
+	for _, list := range []*[]string{&s.train, &s.held} {
 		var all []string
 		for _, path := range *list {
 			some, err := files(path)
 			if err != nil {
-				return nil, nil, nil, err
+				return nil, err
+			}
+			root, _ := filepath.EvalSymlinks(path) // files has checked it
+			for _, file := range some {
+				s.parts[file] = partOfPath(filepath.Base(path))
+				if file != path {
+					s.parts[file] = partOfPath(filepath.Join(filepath.Base(path), strings.TrimPrefix(file, root)))
+				}
 			}
 			all = append(all, some...)
 		}
@@ -162,10 +179,10 @@ func gather(paths []string) (train, held, rest []string, err error) {
 		}
 		*list = all
 	}
-	if len(train) == 0 {
-		return nil, nil, nil, errors.New("data: there are no files in these folders")
+	if len(s.train) == 0 {
+		return nil, errors.New("data: there are no files in these folders")
 	}
-	return train, held, rest, nil
+	return s, nil
 }
 
 // withoutMedia separates picture, sound and video files from the others.

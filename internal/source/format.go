@@ -14,6 +14,8 @@ import (
 	"golang.org/x/text/encoding"
 	utf "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"shoal/internal/table"
 )
 
 // A format is a file's type, as detected from its first bytes. The zero value means unknown bytes.
@@ -23,6 +25,7 @@ type format struct {
 
 	unpack  func(in *input) (io.Reader, error) // set if the file is compressed
 	text    encoding.Encoding                  // set for UTF-16 or UTF-32, or token ids that look like them
+	table   table.Format                       // set if it can only be a table
 	hasBOM  bool                               // the text has a byte order mark
 	plain   bool                               // text in UTF-8 or another byte-based encoding
 	numbers bool                               // integers of 2, 4 or 8 bytes
@@ -74,10 +77,10 @@ var binarySignatures = []signature{
 	{0, "7z\xbc\xaf\x27\x1c", format{what: "a 7z archive", advice: "unpack it and give the folder"}},
 	{0, "Rar!\x1a\x07", format{what: "a RAR archive", advice: "unpack it and give the folder"}},
 
-	{0, "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", format{what: "a Word or Excel document", advice: "save it as plain text"}},
+	{0, "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", format{what: "a Word or Excel document, old or with a password",
+		advice: "save it as plain text, or a table as xlsx without a password"}},
 	{60, "BOOKMOBI", format{what: "an e-book", advice: "save it as plain text"}},
-	{0, "PAR1", format{what: "a Parquet file",
-		advice: `write its texts as JSON Lines, in pandas with to_json(FILE, orient="records", lines=True)`}},
+	{0, "PAR1", format{table: table.Parquet, what: "a Parquet file", advice: forTables}},
 	{0, "ARROW1", format{what: "an Arrow file", advice: "write its texts as JSON Lines"}},
 	{0, "\xff\xff\xff\xff\x10\x00\x00\x00", format{what: "an Arrow file", advice: "write its texts as JSON Lines"}},
 	{0, "SQLite format 3\x00", format{what: "an SQLite database", advice: "export it as text"}},
@@ -142,7 +145,7 @@ func detect(in *input) (format, error) {
 	if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 		return format{}, in.errorf("%w", err)
 	}
-	return formatOf(head, in.size), nil
+	return in.refine(formatOf(head, in.size), head), nil
 }
 
 // formatOf returns the format of a file of size bytes that starts with head.
@@ -193,6 +196,8 @@ func matchSignature(head []byte, list []signature) (format, bool) {
 	}
 	return format{}, false
 }
+
+const forTables = `give it as chat:FILE, or as jsonl:FILE if it has a column "text"`
 
 const wantsText = "give the text or tokens to learn from"
 

@@ -12,7 +12,9 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 
+	"shoal/internal/chat"
 	"shoal/internal/data"
 	"shoal/internal/median"
 )
@@ -26,19 +28,26 @@ func Guess(paths []string) (kind string, err error) {
 		if _, err := findIdx(paths[0]); err == nil { // the path may be a file name prefix
 			return "mnist", nil
 		}
-		if a, err := openImageFolder(paths[0]); err == nil && a.pictures() {
+		if a, err := openImageFolder(context.Background(), paths[0], false); err == nil && a.pictures() ||
+			errors.As(err, new(labelError)) {
 			return "images", nil
 		}
 	}
-	train, _, _, err := gather(paths)
+	files, err := gatherPairs(paths)
 	if err != nil {
 		return "", err
 	}
+	train := files.train
 	folder := isFolder(paths[0])
 	if kind, err = guessTexts(train, len(paths) == 1 && folder); err != nil {
 		return "", err
 	}
 	switch {
+	case kind == "text" && mostlyRecords(train): // as raw text, the model would learn their commas and braces
+		if i := slices.IndexFunc(train, holdsRecords); i >= 0 && holdsTexts(train[i]) {
+			return "jsonl", nil
+		}
+		return "chat", nil
 	case kind == "" && len(paths) == 1 && !folder: // Open will report what the file really is
 		return "text", nil
 	case kind == "":
@@ -49,13 +58,39 @@ func Guess(paths []string) (kind string, err error) {
 	return kind, nil
 }
 
+// mostlyRecords reports whether tables and JSON make up most of the files' bytes.
+func mostlyRecords(paths []string) bool {
+	var balance int64
+	for i := 0; i < len(paths); i += len(paths)/enoughFiles + 1 {
+		switch st, err := os.Stat(paths[i]); {
+		case err != nil, len(paths) > 1 && isDocumentation(paths[i]):
+		case holdsRecords(paths[i]):
+			balance += st.Size() + 1
+		default:
+			balance -= st.Size()
+		}
+	}
+	return balance > 0
+}
+
+// holdsTexts reports whether a table's or a JSON file's records are plain texts.
+func holdsTexts(path string) bool {
+	if form := tableForm(path, chat.Parser{}); form != nil {
+		return form[0] == chat.FormText
+	}
+	_, head, _ := peek(path) // reading reports any error
+	return !hasChats(string(head)) && withText.MatchString(strings.ToLower(string(head)))
+}
+
+// enoughFiles is how many files of a folder are looked at to guess its kind.
+const enoughFiles = 1000
+
 // guessTexts returns the kind that most of the data has, or "" if there are only media files. A little JSON in a folder
 // of other text does not make it "jsonl".
 func guessTexts(paths []string, folder bool) (kind string, err error) {
-	const enough = 1000
 	var tokens, lines, texts int64 // bytes
 	var first error
-	for i := 0; i < len(paths); i += len(paths)/enough + 1 {
+	for i := 0; i < len(paths); i += len(paths)/enoughFiles + 1 {
 		st, err := os.Stat(paths[i])
 		if err != nil {
 			return "", fmt.Errorf("data: %w", err)
@@ -98,7 +133,7 @@ func peek(path string) (is format, head []byte, err error) {
 		if _, err := in.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 			return is, nil, in.errorf("%w", err)
 		}
-		if is = formatOf(head, in.size); is.unpack == nil {
+		if is = in.refine(formatOf(head, in.size), head); is.unpack == nil {
 			break
 		}
 		r, err := is.unpack(in)
@@ -137,20 +172,20 @@ func Fit(ctx context.Context, kind string, paths []string) (map[string]int, erro
 	case kind == "mnist" && len(paths) == 1:
 		return fitIdx(ctx, paths[0])
 	case kind == "images" && len(paths) == 1:
-		return fitImageFolder(paths[0])
+		return fitImageFolder(ctx, paths[0])
 	}
 	return nil, nil
 }
 
 // fitTokens derives the vocabulary size and the token width from the largest id.
 func fitTokens(ctx context.Context, paths []string) (map[string]int, error) {
-	train, held, _, err := gather(paths)
+	files, err := gatherPairs(paths)
 	if err != nil {
 		return nil, err
 	}
 	largest := uint64(0)
-	for _, path := range append(train, held...) {
-		in, a, err := openArray(ctx, path, 16, 0)
+	for _, path := range append(files.train, files.held...) {
+		in, a, err := openArray(ctx, path, 16, 0, false)
 		if err != nil {
 			return nil, err
 		}
@@ -206,9 +241,9 @@ func fitIdx(ctx context.Context, path string) (map[string]int, error) {
 
 // fitImageFolder derives the settings from a sample of the pictures. The image size is their median size, at most 64
 // pixels.
-func fitImageFolder(path string) (map[string]int, error) {
+func fitImageFolder(ctx context.Context, path string) (map[string]int, error) {
 	const enough, largest = 1000, 64
-	a, err := openImageFolder(path)
+	a, err := openImageFolder(ctx, path, false)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,8 @@ type imageFolder struct {
 	classes     []string
 	train, held []picture
 	rest        []string // skipped paths
+	notes       []string
+	legacy      bool
 }
 
 type picture struct {
@@ -27,10 +29,35 @@ type picture struct {
 	class int
 }
 
-// openImageFolder lists the pictures at path. The class folders are either directly in path, or in separate folders for
-// training and held-out data. If nothing is held out that way, every tenth picture of each class is.
-func openImageFolder(path string) (*imageFolder, error) {
-	a := &imageFolder{path: path}
+// A labelError means that there are pictures, but their classes are unclear.
+type labelError struct{ error }
+
+// openImageFolder lists the pictures at path, by their folders or else by a table of labels.
+func openImageFolder(ctx context.Context, path string, legacy bool) (*imageFolder, error) {
+	a, err := openClassFolders(path, legacy)
+	onlyParts := err == nil && !slices.ContainsFunc(a.classes, func(name string) bool { return partOfPath(name) == "" })
+	if legacy || err == nil && !a.oneClass() && !onlyParts {
+		return a, err
+	}
+	if labelled, err := openLabelled(ctx, path); err != nil {
+		return nil, labelError{err}
+	} else if labelled != nil {
+		return labelled, nil
+	}
+	if onlyParts && slices.ContainsFunc(a.classes, func(name string) bool { return partOfPath(name) != partTrain }) {
+		return nil, labelError{fmt.Errorf(
+			"data: %s: %.40q are parts of a data set, not classes: put a folder for each class in them", path, a.classes)}
+	}
+	return a, err
+}
+
+// oneClass reports whether all training pictures have the same class.
+func (a *imageFolder) oneClass() bool { return a.train[0].class == a.train[len(a.train)-1].class }
+
+// openClassFolders lists the pictures at path. The class folders are either directly in path, or in separate folders
+// for training and held-out data. If nothing is held out that way, every tenth picture of each class is.
+func openClassFolders(path string, legacy bool) (*imageFolder, error) {
+	a := &imageFolder{path: path, legacy: legacy}
 	folders, err := subfolders(path)
 	if err != nil {
 		return nil, err
@@ -46,6 +73,9 @@ func openImageFolder(path string) (*imageFolder, error) {
 		folders = inner
 	}
 	train, held, rest := split(folders)
+	if held == nil && !legacy {
+		train, held, rest = a.splitUnpaired(folders)
+	}
 	if held != nil {
 		a.rest = rest
 		if folders, err = subfolders(train...); err != nil {
@@ -77,6 +107,20 @@ func openImageFolder(path string) (*imageFolder, error) {
 		return nil, fmt.Errorf("data: %s: there is nothing in its folders", path)
 	}
 	return a, nil
+}
+
+// splitUnpaired splits folders such as Training_Set and Test_Data. A class called "train" has no folders in it.
+func (a *imageFolder) splitUnpaired(folders []string) (train, held, rest []string) {
+	s := selection{parts: map[string]string{}}
+	s.train, s.rest = partition(folders, func(folder string) bool {
+		inner, _ := subfolders(folder) // listing the pictures reports any error
+		s.parts[folder], _ = partOf(folder)
+		return s.parts[folder] != "" && len(inner) > 0
+	})
+	if s.splitUnpaired(false); s.held != nil {
+		a.notes = s.notes()
+	}
+	return s.train, s.held, s.rest
 }
 
 // subfolders returns the direct subfolders of the given folders.
@@ -139,9 +183,11 @@ func (a *imageFolder) parts(ctx context.Context, size, channels int) (parts []da
 			}
 		}
 	}()
-	unread := 0
+	unread, firstHeld := 0, 0
+	d := decoder{size: size, channels: channels, legacy: a.legacy}
 	for i, list := range [][]picture{a.train, a.held} {
-		images, labels, bad, err := decodeAll(ctx, list, size, channels)
+		firstHeld = len(d.seen)
+		images, labels, bad, err := d.decodeAll(ctx, list)
 		if err != nil {
 			return parts, err
 		}
@@ -163,13 +209,16 @@ func (a *imageFolder) parts(ctx context.Context, size, channels int) (parts []da
 			parts = append(parts, data.Part{Path: a.path, Bytes: []byte(strings.Join(a.classes, "\n") + "\n")})
 		}
 	}
+	if n := d.stretched.Load(); n > 0 {
+		a.notes = append(a.notes, fmt.Sprintf("lossy WebP pictures get their true colors, unlike in earlier releases: %d", n))
+	}
+	a.notes = append(a.notes, d.seen.notes(firstHeld, "pictures")...)
 	return parts, nil
 }
 
 // decodeAll decodes pictures in parallel. bad lists the unreadable ones, each with the reason.
-func decodeAll(
-	ctx context.Context, list []picture, size, channels int,
-) (images, labels *input, bad []string, err error) {
+func (d *decoder) decodeAll(ctx context.Context, list []picture) (images, labels *input, bad []string, err error) {
+	size, channels := d.size, d.channels
 	pixels, classes := newSpool(ctx), newSpool(ctx)
 	defer func() {
 		if err != nil {
@@ -188,7 +237,7 @@ func decodeAll(
 		for range runtime.GOMAXPROCS(0) {
 			wait.Go(func() {
 				for i := range next {
-					read[i], failed[i] = readFile(block[i].path, size, channels)
+					read[i], failed[i] = d.readFile(block[i].path)
 				}
 			})
 		}
@@ -203,6 +252,7 @@ func decodeAll(
 				continue
 			}
 			count++
+			d.seen.add(b)
 			if _, err = pixels.Write(b); err == nil {
 				_, err = classes.Write(binary.BigEndian.AppendUint32(nil, uint32(block[i].class)))
 			}
@@ -218,11 +268,11 @@ func decodeAll(
 	return pixels.input(""), classes.input(""), bad, err
 }
 
-func readFile(path string, size, channels int) ([]byte, error) {
+func (d *decoder) readFile(path string) ([]byte, error) {
 	in, err := openInput(path)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	return readPicture(in, size, channels)
+	return d.read(in)
 }

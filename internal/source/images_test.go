@@ -49,7 +49,8 @@ func encodePNG(t testing.TB, img image.Image) string {
 
 func read(t testing.TB, file string, size, channels int) ([]byte, error) {
 	t.Helper()
-	return readPicture(&input{data.Part{Path: "file", Bytes: []byte(file)}, int64(len(file))}, size, channels)
+	d := decoder{size: size, channels: channels}
+	return d.read(&input{data.Part{Path: "file", Bytes: []byte(file)}, int64(len(file))})
 }
 
 // Decoded pictures are the same on every processor and with every Go release.
@@ -246,7 +247,7 @@ func TestImages(t *testing.T) {
 	}
 	f.Classes = 1
 	if _, err := Open(t.Context(), f); err == nil ||
-		!strings.Contains(err.Error(), "has folders for 2 classes, but model.classes is 1") {
+		!strings.Contains(err.Error(), "has 2 classes, but model.classes is 1") {
 		t.Errorf("too many classes: %v", err)
 	}
 }
@@ -270,7 +271,7 @@ func TestAlbums(t *testing.T) {
 			"the training data has no such class"},
 		{"no folders", map[string]string{"1.png": p}, "", 0, 0, "has no folders: put the pictures of each class in a folder"},
 	} {
-		a, err := openImageFolder(put(t, c.files))
+		a, err := openImageFolder(t.Context(), put(t, c.files), false)
 		if c.want != "" {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: error is %v, want one with %q", c.name, err, c.want)

@@ -12,6 +12,10 @@ import (
 	_ "image/jpeg"
 	_ "image/png"
 	"io"
+	"regexp"
+	"runtime"
+	"sync"
+	"sync/atomic"
 
 	_ "golang.org/x/image/bmp"
 	_ "golang.org/x/image/tiff"
@@ -21,9 +25,36 @@ import (
 // maxPixels limits the size of a picture to decode.
 const maxPixels = 1 << 28
 
-// readPicture crops a picture to its central square and resizes it to (channels, size, size). The channels are red,
+// pictureName matches the name of a picture's file.
+var pictureName = regexp.MustCompile(`(?i)\.(png|jpe?g|jfif|gif|bmp|tiff?|webp|heic|avif)$`)
+
+// A picture may take much memory only if its file is large too. Pictures above largePicture are decoded one at a time.
+const largePicture, hugePicture, maxGrowth = 32 << 20, 256 << 20, 100
+
+// A decoder reads pictures. It is safe for concurrent use, except for seen.
+type decoder struct {
+	size, channels int
+	legacy         bool
+
+	large     sync.Mutex
+	stretched atomic.Int64 // lossy WebP pictures
+	seen      overlap
+}
+
+// pixelBytes returns about how much memory a decoded pixel takes.
+func pixelBytes(m color.Model) int64 {
+	switch m {
+	case color.RGBA64Model, color.NRGBA64Model, color.CMYKModel:
+		return 8
+	case color.GrayModel, color.Gray16Model:
+		return 2
+	}
+	return 4
+}
+
+// read crops a picture to its central square and resizes it to (channels, size, size). The channels are red,
 // green and blue, or just brightness. It uses only integer arithmetic, so the result is the same on every machine.
-func readPicture(in *input, size, channels int) ([]byte, error) {
+func (d *decoder) read(in *input) ([]byte, error) {
 	is, err := detect(in)
 	switch {
 	case err != nil:
@@ -42,35 +73,62 @@ func readPicture(in *input, size, channels int) ([]byte, error) {
 	if cfg.Width < 1 || cfg.Height < 1 || cfg.Width > maxPixels/cfg.Height {
 		return nil, fmt.Errorf("it has %d x %d pixels: at most %d are allowed", cfg.Width, cfg.Height, maxPixels)
 	}
-	img, _, err := image.Decode(in.from(0))
+	need := int64(cfg.Width*cfg.Height) * pixelBytes(cfg.ColorModel)
+	if need > max(hugePicture, maxGrowth*in.size) && !d.legacy {
+		return nil, fmt.Errorf("it claims %d x %d pixels in only %d bytes: if it isn't damaged, make it smaller",
+			cfg.Width, cfg.Height, in.size)
+	}
+	if need > largePicture {
+		d.large.Lock()
+		defer d.large.Unlock()
+		defer runtime.GC() // or the next one would need as much again
+	}
+	img, kind, err := image.Decode(in.from(0))
 	if err != nil {
 		return nil, fmt.Errorf("it is damaged or an unsupported variant: save it as PNG or JPEG (%w)", err)
 	}
-	return orient(resize(square(img), size, channels), size, channels, orientation(in.from(0))), nil
+	if kind == "webp" && !d.legacy && stretch(img) {
+		d.stretched.Add(1)
+	}
+	return orient(resize(img, d.size, d.channels), d.size, d.channels, orientation(in.from(0))), nil
 }
 
-// square crops img to its central square, on a white background.
-func square(img image.Image) *image.RGBA {
+// stretch widens the colors of a lossy WebP picture, and reports whether it is one. Its brightness runs from 16 to 235,
+// and its color from 16 to 240, but Go converts it like a JPEG, where both run from 0 to 255.
+func stretch(img image.Image) bool {
+	planes, ok := img.(*image.YCbCr)
+	if withAlpha, has := img.(*image.NYCbCrA); has {
+		planes = &withAlpha.YCbCr
+	} else if !ok {
+		return false
+	}
+	widen := func(plane []byte, from, span, to int) {
+		for i, v := range plane {
+			plane[i] = byte(min(max((2*((int(v)-from)*255+to*span)+span)/(2*span), 0), 255))
+		}
+	}
+	widen(planes.Y, 16, 219, 0)
+	widen(planes.Cb, 128, 224, 128)
+	widen(planes.Cr, 128, 224, 128)
+	return true
+}
+
+// resize resizes the central square of img, on a white background, to (channels, size, size). Each output pixel is the
+// mean of the input pixels that it covers, weighted by area.
+func resize(img image.Image, size, channels int) []byte {
 	b := img.Bounds()
 	side := min(b.Dx(), b.Dy())
-	from := b.Min.Add(image.Pt((b.Dx()-side)/2, (b.Dy()-side)/2))
-	out := image.NewRGBA(image.Rect(0, 0, side, side))
-	draw.Draw(out, out.Rect, image.NewUniform(color.White), image.Point{}, draw.Src)
-	draw.Draw(out, out.Rect, img, from, draw.Over)
-	return out
-}
-
-// resize resizes the square img to (channels, size, size). Each output pixel is the mean of the input pixels that it
-// covers, weighted by area.
-func resize(img *image.RGBA, size, channels int) []byte {
-	side := img.Rect.Dx()
+	corner := b.Min.Add(image.Pt((b.Dx()-side)/2, (b.Dy()-side)/2))
+	line := image.NewRGBA(image.Rect(0, 0, side, 1))
 	all := uint64(side) * uint64(side)
 	out := make([]byte, channels*size*size)
 	sums, row := make([][3]uint64, size), make([][3]uint64, size)
 	for y := range size {
 		clear(sums)
 		cover(y, side, size, func(from int, down uint64) {
-			sumRow(img.Pix[from*img.Stride:], side, row)
+			draw.Draw(line, line.Rect, image.White, image.Point{}, draw.Src)
+			draw.Draw(line, line.Rect, img, corner.Add(image.Pt(0, from)), draw.Over)
+			sumRow(line.Pix, side, row)
 			for x := range row {
 				for c := range 3 {
 					sums[x][c] += down * row[x][c]

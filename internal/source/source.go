@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 
+	"shoal/internal/chat"
 	"shoal/internal/data"
 	"shoal/internal/text"
 	"shoal/internal/tokenizer"
@@ -26,16 +28,35 @@ type Files struct {
 	Classes         int // images: the model's number of classes
 	Context         int // chat: the most tokens in a sample
 
+	Columns []string // chat: the keys of the question and the answer; nil for the usual ones
+	SkipBad bool     // chat, jsonl: leave out bad records instead of failing
+
 	// Parent is the folder of the model that the run starts from, or nil. Its tokenizer encodes texts and chats.
 	Parent fs.FS
+	// Likeness, if not nil, is pretrained.Likeness for the parent.
+	Likeness func(id int32) float64
+	// FixedHead says that the run doesn't train the parent's head, so it can't learn a token that is like others.
+	FixedHead bool
+	// EvalOnly says that nothing is trained on the data.
+	EvalOnly bool
 
 	// Notice, if not nil, is called with a message before a slow operation.
 	Notice func(text string)
-	// Began identifies the data set that the run or model started with, or is nil. A file whose raw bytes match it is
-	// not converted, because earlier releases trained on raw files.
+	// Began identifies the data set that the run or model started with, or is nil. If an earlier release's way of
+	// reading gives that data set, the files are read in that way.
 	Began *data.Identity
 
 	tokenizer *tokenizer.Tokenizer // for texts; nil if each byte is a token
+	legacy    bool                 // read as releases did before data.Identity had a Reading
+}
+
+func (f *Files) parser() chat.Parser { return chat.Parser{Columns: f.Columns, Legacy: f.legacy} }
+
+func (f *Files) maxRecord() int64 {
+	if f.legacy {
+		return maxLegacyRecord
+	}
+	return maxRecord
 }
 
 // Set is an open data set, with information for the user.
@@ -60,10 +81,22 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 		return nil, err
 	}
 	f.announceTokenizing()
+	if f.legacy = f.Began != nil && f.Began.Kind == f.Kind && f.Began.Reading == 0; f.legacy {
+		if s, err := f.open(ctx); err == nil && f.Began.Compare(s.Manifest().Identity) == "" {
+			return s, nil
+		} else if err == nil {
+			s.Close()
+		}
+		f.legacy = false
+	}
+	return f.open(ctx)
+}
+
+func (f *Files) open(ctx context.Context) (*Set, error) {
 	s := &Set{Name: f.name()}
 	parts, err := f.parts(ctx, s)
 	if err != nil && f.Kind != "chat" && isFolder(f.Paths[0]) && ctx.Err() == nil {
-		if kind, unknown := Guess(f.Paths); unknown == nil && kind != f.Kind {
+		if kind, unknown := Guess(f.Paths); unknown == nil && kind != f.Kind && !f.legacy {
 			err = fmt.Errorf("%w (it looks like %s:DIR)", err, kind)
 		}
 	}
@@ -73,7 +106,11 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	if s.Local, err = data.NewLocal(ctx, f.Kind, parts...); err != nil {
 		return nil, err
 	}
-	s.SetText(f.tokenizer != nil, s.chat)
+	reading := data.Reading
+	if f.legacy {
+		reading = 0
+	}
+	s.Describe(reading, f.tokenizer != nil, s.chat)
 	return s, nil
 }
 
@@ -125,18 +162,24 @@ func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error
 		if f.Kind == "mnist" {
 			return openIdx(ctx, f.Paths[0])
 		}
-		a, err := openImageFolder(f.Paths[0])
+		a, err := openImageFolder(ctx, f.Paths[0], f.legacy)
 		if err != nil {
 			return nil, err
 		}
+		if a.oneClass() && !f.legacy && !f.EvalOnly {
+			return nil, fmt.Errorf("data: %s: all pictures have the class %.40q, so there is nothing to learn: put each "+
+				"class in a folder of its own, or add labels.csv with the columns file_name and label",
+				a.path, a.classes[a.train[0].class])
+		}
 		if len(a.classes) > f.Classes {
-			return nil, fmt.Errorf("data: %s has folders for %d classes, but model.classes is %d",
+			return nil, fmt.Errorf("data: %s has %d classes, but model.classes is %d",
 				a.path, len(a.classes), f.Classes)
 		}
 		if n := len(a.train) + len(a.held); n >= manyPictures && f.Notice != nil {
 			f.Notice(fmt.Sprintf("reading %d pictures, which takes a while", n))
 		}
 		parts, err := a.parts(ctx, f.Image, f.Channels)
+		s.Notes = append(s.Notes, a.notes...)
 		s.noteSkipped(a.path, a.rest)
 		return parts, err
 	case "texts", "jsonl", "tokens":
@@ -157,9 +200,16 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 	if text := in.remark(); text != "" {
 		s.Notes = append(s.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
 	}
+	if files, err := f.gather(); err == nil {
+		s.Notes = append(s.Notes, files.notes()...)
+	}
 	if f.tokenizer != nil {
 		content := text.Clean(in.from(0))
-		in, err = in.convert(ctx, func(w io.Writer) error { return tokenWriter{w, f.tokenizer}.add(content) })
+		in, err = in.convert(ctx, func(to io.Writer) error {
+			w := f.tokenWriter(to)
+			defer func() { s.Notes = append(s.Notes, noteComplete(w.complete)...) }()
+			return w.add(content)
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -169,13 +219,14 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 
 // concatenate joins the training files into one part and the held-out files, if any, into another.
 func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err error) {
-	train, held, rest, err := gather(f.Paths)
+	files, err := f.gather()
 	if err != nil {
 		return nil, err
 	}
 	folder := len(f.Paths) == 1 && isFolder(f.Paths[0])
-	unused := unusedKeys{}
-	for _, list := range [][]string{train, held} {
+	texts := corpus{Files: f, folder: folder, bad: badLines{skip: f.SkipBad}}
+	rest := files.rest
+	for _, list := range [][]string{files.train, files.held} {
 		if f.Kind == "tokens" && folder && f.Width != 8 {
 			var texts []string
 			list, texts = withoutTexts(list)
@@ -196,25 +247,24 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		}
 		var in *input
 		if f.Kind == "tokens" {
-			in, err = openTokens(ctx, list, f.Width, f.Vocab)
+			in, err = openTokens(ctx, list, f.Width, f.Vocab, f.legacy)
 		} else {
-			texts := corpus{paths: list, lines: f.Kind == "jsonl", folder: folder, tokenizer: f.tokenizer, unused: unused}
-			in, err = texts.join(ctx)
-			rest, s.Notes = append(rest, texts.rest...), append(s.Notes, texts.notes...)
+			in, err = texts.join(ctx, list)
 		}
 		if err != nil {
 			break
 		}
 		parts = append(parts, in.Part)
 	}
-	if err != nil {
+	if err = cmp.Or(err, texts.bad.check()); err != nil {
 		for _, p := range parts {
 			p.Close()
 		}
 		return nil, err
 	}
-	s.Notes = append(s.Notes, unused.notes(useKnownKeys)...)
-	s.noteSkipped(f.Paths[0], rest)
+	s.Notes = slices.Concat(s.Notes, files.notes(), texts.notes, texts.bad.notes(), texts.unused.notes(useKnownKeys),
+		noteComplete(texts.complete))
+	s.noteSkipped(f.Paths[0], append(rest, texts.rest...))
 	return parts, nil
 }
 
@@ -242,19 +292,9 @@ func openIdx(ctx context.Context, path string) (parts []data.Part, err error) {
 
 // noteSkipped adds a note about skipped files.
 func (s *Set) noteSkipped(where string, rest []string) {
-	const shown = 3
-	if len(rest) == 0 {
-		return
+	if len(rest) > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("left out of %s: %s", where, someNames(rest, where)))
 	}
-	var names []string
-	for _, path := range rest[:min(shown, len(rest))] {
-		names = append(names, strings.TrimPrefix(strings.TrimPrefix(path, where), string(filepath.Separator)))
-	}
-	more := ""
-	if len(rest) > shown {
-		more = fmt.Sprintf(" and %d more", len(rest)-shown)
-	}
-	s.Notes = append(s.Notes, fmt.Sprintf("left out of %s: %s%s", where, strings.Join(names, ", "), more))
 }
 
 // name returns a display name for the files.

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/csv"
@@ -16,8 +15,8 @@ import (
 	"strings"
 
 	"shoal/internal/chat"
+	"shoal/internal/table"
 	"shoal/internal/text"
-	"shoal/internal/tokenizer"
 )
 
 // openText opens a text file. It decompresses the file and converts UTF-16 and UTF-32 to UTF-8. Other encodings are
@@ -29,10 +28,7 @@ func openText(ctx context.Context, path string) (*input, error) {
 	}
 	switch {
 	case is.text != nil:
-		return in.convert(ctx, func(w io.Writer) error {
-			_, err := io.Copy(w, is.text.NewDecoder().Reader(in.from(0)))
-			return err
-		})
+		return in.decode(ctx, is)
 	case is.what != "":
 		err = notTextError(fmt.Sprintf("it is %s: %s", is.what, is.advice))
 	case is.numbers:
@@ -48,6 +44,14 @@ func openText(ctx context.Context, path string) (*input, error) {
 	}
 	in.Close()
 	return nil, in.errorf("%w", err)
+}
+
+// decode converts UTF-16 or UTF-32 to UTF-8, and closes in.
+func (in *input) decode(ctx context.Context, is format) (*input, error) {
+	return in.convert(ctx, func(w io.Writer) error {
+		_, err := io.Copy(w, is.text.NewDecoder().Reader(in.from(0)))
+		return err
+	})
 }
 
 // A notTextError says why a file cannot be used as text. In a folder, such files are skipped.
@@ -95,28 +99,30 @@ func (j *joiner) add(document io.Reader) error {
 
 // A corpus is a list of text files to be joined.
 type corpus struct {
-	paths  []string
-	lines  bool // the files are JSON Lines; use each value's "text"
+	*Files
 	folder bool // the user named a folder, not individual files
 
-	tokenizer *tokenizer.Tokenizer // nil if each byte is a token
-
-	rest   []string // skipped files, with the reason unless it is obvious
-	notes  []string
-	unused unusedKeys
+	rest     []string // skipped files, with the reason unless it is obvious
+	notes    []string
+	remarked bool // a file has got a remark; the others are probably similar
+	complete int  // texts that have their own special tokens
+	unused   unusedKeys
+	bad      badLines
 }
 
 // join concatenates the files, treating each as a document.
-func (f *corpus) join(ctx context.Context) (*input, error) {
+func (c *corpus) join(ctx context.Context, paths []string) (*input, error) {
 	s := newSpool(ctx)
 	var j documentWriter = &joiner{w: s}
-	if f.tokenizer != nil {
-		j = tokenWriter{s, f.tokenizer}
+	if c.tokenizer != nil {
+		w := c.tokenWriter(s)
+		defer func() { c.complete += w.complete }()
+		j = w
 	}
 	var read, left int64 // bytes on disk
 	var first error
-	for _, path := range f.paths {
-		err := f.add(ctx, j, path)
+	for _, path := range paths {
+		err := c.add(ctx, j, path, len(paths) == 1)
 		var bad notTextError
 		size := int64(0)
 		if st, err := os.Stat(path); err == nil {
@@ -125,8 +131,8 @@ func (f *corpus) join(ctx context.Context) (*input, error) {
 		switch {
 		case err == nil:
 			read += size
-		case f.folder && errors.As(err, &bad):
-			f.rest = append(f.rest, strings.TrimPrefix(err.Error(), "data: "))
+		case c.folder && errors.As(err, &bad):
+			c.rest = append(c.rest, strings.TrimPrefix(err.Error(), "data: "))
 			left += size
 			first = cmp.Or(first, err)
 		default:
@@ -138,45 +144,52 @@ func (f *corpus) join(ctx context.Context) (*input, error) {
 		s.discard()
 		return nil, first
 	}
-	return s.input(f.paths[0]), nil
+	return s.input(paths[0]), nil
 }
 
-// add appends a file's text.
-func (f *corpus) add(ctx context.Context, j documentWriter, path string) error {
+// add appends a file's text. alone says that there is no other file.
+func (c *corpus) add(ctx context.Context, j documentWriter, path string, alone bool) error {
+	lines := c.Kind == "jsonl"
+	format := table.None
+	if lines && !c.legacy {
+		format = tableFormat(path, hasTextKey)
+	}
+	if format != table.None &&
+		(alone || format > table.TSV || slices.Equal(tableForm(path, chat.Parser{}), []string{chat.FormText})) {
+		file, err := openTable(ctx, path, format, hasTextKey)
+		if errors.As(err, new(*table.HeaderError)) {
+			return fmt.Errorf(`%w: call the one with the texts "text"`, err)
+		} else if err != nil {
+			return err
+		}
+		defer func() { file.Close() }()
+		return c.joinLines(ctx, j, file)
+	}
 	in, err := openText(ctx, path)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	file := &recordFile{input: in, limit: c.maxRecord()}
+	defer func() { file.Close() }()
+	switch json, _ := isJSON(in.head()); {
+	case lines && alone && !json && pythonDict.MatchString(in.head()):
+		return in.errorf("it %s", isPython)
+	case lines && (json || alone):
+		return c.joinLines(ctx, j, file)
+	case lines && c.folder && companion(path):
+		c.rest = append(c.rest, path)
+		return nil
+	}
+	if !c.remarked {
+		if text := in.remark(); text != "" {
+			c.notes, c.remarked = append(c.notes, path+" "+text), true
+		}
+	}
 	content := in.from(0)
-	if f.tokenizer != nil {
+	if c.tokenizer != nil {
 		content = text.Clean(content)
 	}
-	json, _ := isJSON(in.head())
-	switch {
-	case f.lines && len(f.paths) == 1 && !json && pythonDict.MatchString(in.head()):
-		err = errors.New("it " + isPython)
-	case f.lines && (json || len(f.paths) == 1):
-		if f.tokenizer != nil { // the JSON decoder would silently replace invalid UTF-8
-			if _, err = io.Copy(io.Discard, content); err != nil {
-				break
-			}
-		}
-		var note string
-		if note, err = joinLines(in.from(0), j, f.unused); note != "" {
-			f.notes = append(f.notes, fmt.Sprintf("%s: %s", path, note))
-		}
-	case f.lines && f.folder && companion(path):
-		f.rest = append(f.rest, path)
-	default:
-		if len(f.notes) == 0 { // one note is enough; the other files are probably similar
-			if text := in.remark(); text != "" {
-				f.notes = append(f.notes, path+" "+text)
-			}
-		}
-		err = j.add(content)
-	}
-	if err != nil {
+	if err := j.add(content); err != nil {
 		return in.errorf("%w", err)
 	}
 	return nil
@@ -188,118 +201,12 @@ func companion(path string) bool {
 	for _, packed := range []string{".gz", ".bz2", ".zst", ".zip"} {
 		name = strings.TrimSuffix(name, packed)
 	}
-	for _, word := range []string{"readme", "licen", "copying", "notice", "changelog", "citation", "contributing"} {
-		if strings.HasPrefix(name, word) {
-			return true
-		}
-	}
-	return !slices.Contains([]string{".txt", ".text", ".md"}, filepath.Ext(name))
+	return isDocumentation(name) || !slices.Contains([]string{".txt", ".text", ".md"}, filepath.Ext(name))
 }
 
-// maxLine is the maximum size of a JSON value in bytes. Each value is read into memory.
-const maxLine = 1 << 30
-
-// joinLines reads JSON Lines or a JSON array. It writes each value's "text" field, or the value itself if it is a
-// string. note describes any values that have no text.
-func joinLines(r io.Reader, j documentWriter, unused unusedKeys) (note string, err error) {
-	b := bufio.NewReaderSize(r, 1<<16)
-	if mark, _ := b.Peek(3); string(mark) == "\xef\xbb\xbf" {
-		b.Discard(3)
-	}
-	limited := &io.LimitedReader{R: b}
-	d := json.NewDecoder(limited)
-	limited.N = maxLine
-	list := false
-	for {
-		c, err := b.ReadByte()
-		if err != nil {
-			return "", errors.New("it has no JSON")
-		}
-		if !strings.ContainsRune(" \t\r\n", rune(c)) {
-			b.UnreadByte()
-			list = c == '['
-			break
-		}
-	}
-	if list {
-		if _, err := d.Token(); err != nil {
-			return "", err
-		}
-	}
-	values, without, other := 0, 0, 0 // other counts values without text, except nulls
-	first, lacks := 0, ""             // the first value without text, and what it has instead
-	for !list || d.More() {
-		limited.N = maxLine
-		var value json.RawMessage
-		err := d.Decode(&value)
-		if errors.Is(err, io.EOF) && !list {
-			break
-		}
-		values++
-		if limited.N == 0 {
-			return "", fmt.Errorf("value %d has more than %d bytes", values, maxLine)
-		}
-		var text, lack string
-		if err == nil {
-			text, lack, err = textOf(value, unused)
-		}
-		if err != nil {
-			return "", fmt.Errorf("value %d is not a JSON object, as in {\"text\": \"...\"}: %w", values, err)
-		}
-		if lack != "" {
-			if without++; without == 1 {
-				first, lacks = values, lack
-			}
-			if lack != isNull {
-				other++
-			}
-			continue
-		}
-		if err := j.add(strings.NewReader(text)); err != nil {
-			return "", err
-		}
-	}
-	switch wrong := fmt.Sprintf("value %d has no text under the key \"text\", %s", first, lacks); {
-	case without == 0:
-		return "", nil
-	case without == values:
-		return "", notTextError(wrong)
-	case 2*other >= values: // it looks like a mistake
-		return "", errors.New(wrong)
-	}
-	return fmt.Sprintf("%d of %d values have no text under the key \"text\" and are left out, the first is value %d",
-		without, values, first), nil
-}
-
-const isNull = "but null"
-
-// textOf returns a value's text. If there is none, lack describes what the value has instead.
-func textOf(value json.RawMessage, unused unusedKeys) (text, lack string, err error) {
-	if value[0] == '"' {
-		return text, "", json.Unmarshal(value, &text)
-	}
-	var object map[string]json.RawMessage
-	if err := json.Unmarshal(value, &object); err != nil {
-		return "", "", err
-	}
-	raw, ok := object["text"]
-	switch {
-	case ok && raw[0] == '"':
-		for key, other := range object {
-			if key != "text" && !unused[key] && chat.HasText(other) {
-				unused.add(key)
-			}
-		}
-		return text, "", json.Unmarshal(raw, &text)
-	case ok || object == nil:
-		return "", fmt.Sprintf("but %.40s", cmp.Or(string(raw), "null")), nil
-	}
-	var keys []string
-	for key := range object {
-		keys = append(keys, fmt.Sprintf("%.40q", key))
-	}
-	slices.Sort(keys)
-	return "", fmt.Sprintf("its keys are %.200s: rename the one with the text", strings.Join(keys, ", ")), nil
+func isDocumentation(path string) bool {
+	return slices.ContainsFunc(strings.Fields("readme licen copying notice changelog citation contributing"),
+		func(word string) bool { return strings.HasPrefix(strings.ToLower(filepath.Base(path)), word) })
 }
 
 // object matches the start of a JSON object, and withText matches a "text" field.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"shoal/internal/data"
 	"shoal/internal/tokenizer"
@@ -41,21 +42,58 @@ func learnedBytes(model fs.FS) (bool, error) {
 
 func isText(kind string) bool { return kind == "text" || kind == "texts" || kind == "jsonl" }
 
-// A tokenWriter writes documents as little-endian 32-bit ids. Each ends with the model's end-of-text token.
+// A tokenWriter turns documents into ids. Each ends with the model's end-of-text token.
 type tokenWriter struct {
-	w io.Writer
-	t *tokenizer.Tokenizer
+	t        *tokenizer.Tokenizer
+	emit     func(ids []int32) error
+	legacy   bool
+	complete int // documents that had a special token of their own at the start or the end
 }
 
-func (w tokenWriter) add(document io.Reader) error {
-	write := func(ids []int32) error { return binary.Write(w.w, binary.LittleEndian, ids) }
-	if err := write(w.t.Prefix()); err != nil {
+// tokenWriter returns one that writes little-endian 32-bit ids.
+func (f *Files) tokenWriter(w io.Writer) *tokenWriter {
+	return &tokenWriter{t: f.tokenizer, legacy: f.legacy,
+		emit: func(ids []int32) error { return binary.Write(w, binary.LittleEndian, ids) }}
+}
+
+func (w *tokenWriter) add(document io.Reader) error {
+	return w.wrap(func(emit func([]int32) error) error { return w.t.EncodeReader(document, emit) })
+}
+
+// wrap puts the special tokens around the ids that encode emits, unless a text was formatted with them beforehand.
+func (w *tokenWriter) wrap(encode func(emit func([]int32) error) error) error {
+	prefix, end := w.t.Prefix(), endOfText(w.t)
+	eos, hasEOS := w.t.EOS()
+	begins, ends := false, false
+	err := encode(func(ids []int32) error {
+		if len(prefix) > 0 && len(ids) > 0 {
+			if begins = !w.legacy && ids[0] == prefix[0]; !begins {
+				ids = append(prefix, ids...)
+			}
+			prefix = nil
+		}
+		for _, id := range slices.Backward(ids) {
+			if strings.TrimSpace(w.t.Decode([]int32{id})) != "" { // templates put a newline after the end token
+				ends = !w.legacy && hasEOS && id == eos
+				break
+			}
+		}
+		return w.emit(ids)
+	})
+	if begins || ends {
+		w.complete++
+	}
+	if err != nil || ends {
 		return err
 	}
-	if err := w.t.EncodeReader(document, write); err != nil {
-		return err
+	return w.emit(append(prefix, end...))
+}
+
+func noteComplete(n int) []string {
+	if n == 0 {
+		return nil
 	}
-	return write(endOfText(w.t))
+	return []string{fmt.Sprintf("texts that already have the start or the end token get no second one: %d", n)}
 }
 
 // endOfText returns the ids that separate documents.
@@ -74,9 +112,12 @@ func (f *Files) announceTokenizing() {
 	if f.Notice == nil || f.tokenizer == nil && f.Kind != "chat" {
 		return
 	}
-	train, held, _, _ := gather(f.Paths)
+	files, err := f.gather()
+	if err != nil {
+		return
+	}
 	size := int64(0)
-	for _, path := range slices.Concat(train, held) {
+	for _, path := range slices.Concat(files.train, files.held) {
 		if st, err := os.Stat(path); err == nil {
 			size += st.Size()
 		}

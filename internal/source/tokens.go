@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
+
+	"github.com/x448/float16"
 )
 
 // An array describes the layout of the numbers in a file.
@@ -27,10 +30,10 @@ func (a array) plain(width int) bool {
 
 // openTokens joins the token files at paths into one file of little-endian ids of width bits. A single file that
 // already has this layout is used as it is.
-func openTokens(ctx context.Context, paths []string, width, vocab int) (*input, error) {
+func openTokens(ctx context.Context, paths []string, width, vocab int, legacy bool) (*input, error) {
 	var s *spool
 	for _, path := range paths {
-		in, a, err := openArray(ctx, path, width, vocab)
+		in, a, err := openArray(ctx, path, width, vocab, legacy)
 		if err == nil && len(paths) == 1 && a.plain(width) {
 			return in, nil
 		}
@@ -53,7 +56,7 @@ func openTokens(ctx context.Context, paths []string, width, vocab int) (*input, 
 
 // openArray opens a file of token ids and returns its layout. Without a header, it guesses the layout from the
 // positions of zero bytes.
-func openArray(ctx context.Context, path string, width, vocab int) (in *input, a array, err error) {
+func openArray(ctx context.Context, path string, width, vocab int, legacy bool) (in *input, a array, err error) {
 	if width == 8 { // any file can be read as bytes
 		if in, err = openInput(path); err == nil {
 			a = array{count: in.size, size: 1, order: binary.LittleEndian}
@@ -73,7 +76,13 @@ func openArray(ctx context.Context, path string, width, vocab int) (in *input, a
 		err = fmt.Errorf("it is %s: write token ids with numpy.save, or as bare numbers of %d bits", is.what, width)
 	default:
 		var ok bool
-		if a, ok = llmcHeader(in); !ok {
+		if a, ok = llmcHeader(in); ok {
+			break
+		}
+		if bits := floatBits([]byte(in.head())); bits > 0 && !legacy {
+			err = fmt.Errorf("it holds float%d numbers, but token ids are whole numbers: save them with astype(numpy.uint16)",
+				bits)
+		} else {
 			a, err = guessLayout(in, width, vocab)
 		}
 	}
@@ -232,6 +241,36 @@ func llmcDate(head []byte) bool {
 	}
 	date := binary.LittleEndian.Uint32(head)
 	return date == 20240520 || date == 20240801
+}
+
+// floatBits returns the width of the numbers in head if they are floats with the values of ids, or else 0. As a float,
+// a small integer is a tiny fraction, so real ids never pass for these.
+func floatBits(head []byte) int {
+	const enough = 8 // different numbers
+	for _, size := range []int{8, 4, 2} {
+		for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+			seen := map[float64]bool{}
+			for b := range slices.Chunk(head[:len(head)/size*size], size) {
+				bits := array{size: size, order: order}.number(b)
+				f := math.Float64frombits(bits)
+				if size == 4 {
+					f = float64(math.Float32frombits(uint32(bits)))
+				} else if size == 2 {
+					f = float64(float16.Frombits(uint16(bits)).Float32())
+				}
+				if !(f >= 0 && f < 1<<24 && f == math.Trunc(f)) {
+					seen = nil
+					break
+				}
+				seen[f] = true
+			}
+			// Ids from 25,600 to 31,743 are whole numbers as float16 too, but a text has others.
+			if len(seen) >= enough {
+				return 8 * size
+			}
+		}
+	}
+	return 0
 }
 
 // guessLayout returns the layout of a file of ids without a header. It assumes little-endian ids of width bits unless

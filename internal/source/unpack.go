@@ -3,6 +3,7 @@ package source
 import (
 	"archive/zip"
 	"bufio"
+	"bytes"
 	"compress/bzip2"
 	"compress/gzip"
 	"context"
@@ -10,16 +11,25 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"shoal/internal/data"
+	"shoal/internal/table"
 )
 
 // maxLayers limits nested compression, because a crafted file can decompress to itself.
 const maxLayers = 4
 
 // open opens and decompresses a file, and returns the format of its contents.
-func open(ctx context.Context, name string) (in *input, is format, err error) {
+func open(ctx context.Context, name string) (*input, format, error) {
+	return openUpTo(ctx, name, data.MaxFileSize)
+}
+
+// openUpTo is like open, for a table that may unpack to limit bytes.
+func openUpTo(ctx context.Context, name string, limit int64) (in *input, is format, err error) {
 	if in, err = openInput(name); err != nil {
 		return nil, is, err
 	}
@@ -32,10 +42,13 @@ func open(ctx context.Context, name string) (in *input, is format, err error) {
 		}
 		if in, err = in.convert(ctx, func(w io.Writer) error {
 			r, err := is.unpack(in)
-			if err == nil {
-				_, err = io.Copy(w, r)
+			if err != nil {
+				return err
 			}
-			return err
+			if n, err := io.Copy(w, io.LimitReader(r, limit+1)); err != nil || n <= limit {
+				return err
+			}
+			return table.ErrTooLarge
 		}); err != nil {
 			return nil, is, err
 		}
@@ -94,12 +107,10 @@ func unzip(in *input) (io.Reader, error) {
 		switch base := path.Base(f.Name); {
 		case strings.HasPrefix(f.Name, "word/"):
 			return nil, notTextError("it is a Word document: save it as plain text")
-		case strings.HasPrefix(f.Name, "xl/"):
-			return nil, notTextError("it is an Excel sheet: save it as text or CSV")
 		case strings.HasPrefix(f.Name, "ppt/"):
 			return nil, notTextError("it is a PowerPoint presentation: save it as plain text")
 		case f.Name == "mimetype":
-			return nil, notTextError("it is an e-book or a LibreOffice document: save it as plain text")
+			return nil, notTextError("it is an e-book or a LibreOffice document: save it as plain text, or a table as xlsx")
 		case base == "data.pkl":
 			return nil, notTextError("it is a PyTorch file: export it as text, or save token ids with numpy.save")
 		case f.FileInfo().IsDir(), strings.HasPrefix(f.Name, "__MACOSX/"), strings.HasPrefix(base, "."):
@@ -118,4 +129,16 @@ func unzip(in *input) (io.Reader, error) {
 		return nil, fmt.Errorf("zip: %w", err)
 	}
 	return &offsetReader{r: r, name: "zip"}, nil
+}
+
+// refine tells an xlsx file from other zip archives, which takes more than its start.
+func (in *input) refine(is format, head []byte) format {
+	if is.unpack == nil || !bytes.HasPrefix(head, []byte("PK")) {
+		return is
+	}
+	z, err := zip.NewReader(in, in.size)
+	if err == nil && slices.ContainsFunc(z.File, func(f *zip.File) bool { return strings.HasPrefix(f.Name, "xl/") }) {
+		return format{table: table.XLSX, what: "an Excel sheet", advice: forTables}
+	}
+	return is
 }

@@ -38,6 +38,7 @@ func (t *Task) openData(ctx context.Context, in Inputs) (err error) {
 	shape := data.Shape{Image: m.Image, Channels: m.Channels, Classes: m.Classes,
 		Context: m.Context, Vocab: m.Vocab, Width: d.Width, Eval: d.Eval}
 	shape.All = in.EvalOnly && in.Original != nil && in.Original.Compare(t.Manifest.Identity) != ""
+	t.otherData = shape.All
 	train, held, err := data.Open(ctx, t.Manifest, from, shape)
 	if err != nil {
 		return err
@@ -123,6 +124,13 @@ func (t *Task) DataSummary() []string {
 		}
 		line := fmt.Sprintf("%s: %s images of %d x %[3]d, %s",
 			t.files, grouped(int64(t.Data.Len())), t.Run.Model.Image, held)
+		if len(t.Classes) > 0 {
+			const shown = 20
+			line += fmt.Sprintf("; classes: %.500s", strings.Join(t.Classes[:min(shown, len(t.Classes))], ", "))
+			if len(t.Classes) > shown {
+				line += fmt.Sprintf(" and %d more", len(t.Classes)-shown)
+			}
+		}
 		return append([]string{line}, t.notes...)
 	}
 	if t.Eval != nil {
@@ -139,6 +147,14 @@ func (t *Task) DataSummary() []string {
 			"model.vocab is %d, but text has only 256 byte values: with model.vocab: 256 the model is smaller", v))
 	}
 	return notes
+}
+
+// EvalNotes returns what the user should know about the files, if they are not those that the model was trained on.
+func (t *Task) EvalNotes() []string {
+	if !t.otherData {
+		return nil
+	}
+	return t.notes
 }
 
 // grouped formats n with commas between thousands.

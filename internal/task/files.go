@@ -4,16 +4,25 @@ package task
 
 import (
 	"context"
+	"os"
 
+	"shoal/fsdp"
+	"shoal/internal/pretrained"
 	"shoal/internal/source"
 )
 
 // openPaths opens the run's files on this machine.
 func (t *Task) openPaths(ctx context.Context, paths []string, in *Inputs) error {
 	m, d := t.Run.Model, t.Run.Data
-	set, err := source.Open(ctx, source.Files{Kind: d.Source, Paths: paths, Width: d.Width, Vocab: m.Vocab,
-		Context: m.Context, Parent: t.Parent,
-		Image: m.Image, Channels: m.Channels, Classes: m.Classes, Began: in.Original, Notice: in.OnNotice})
+	files := source.Files{Kind: d.Source, Paths: paths, Width: d.Width, Vocab: m.Vocab, Context: m.Context,
+		Columns: d.ColumnNames(), SkipBad: d.SkipBad, Parent: t.Parent, EvalOnly: in.EvalOnly,
+		Image: m.Image, Channels: m.Channels, Classes: m.Classes, Began: in.Original, Notice: in.OnNotice}
+	if m.From != "" { // t.Parent may lack the weights
+		files.Likeness = func(id int32) float64 { return pretrained.Likeness(os.DirFS(m.From), int(id)) }
+		frozen, _ := fsdp.FrozenBy(t.Run.Train.Frozen) // the run is valid
+		files.FixedHead = t.Run.LoRA.On() || frozen != nil && frozen(pretrained.HeadOf(t.network))
+	}
+	set, err := source.Open(ctx, files)
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,9 @@ const (
 	assumedSamples = 400        // if the data is not named yet
 )
 
-// FineTune implements shoal.FineTune. Errors in the draft are left for Draft.Run to report.
-func FineTune(ctx context.Context, d *runfile.Draft) error {
+// FineTune implements shoal.FineTune. Errors in the draft are left for Draft.Run to report. began is the data of the
+// run that is to be resumed, or nil.
+func FineTune(ctx context.Context, d *runfile.Draft, began *data.Identity) error {
 	if d.From() == "" {
 		return nil
 	}
@@ -57,7 +58,7 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 		d.Default("train.schedule", "constant")
 		d.Default("lora.base", storedForm(parent))
 	}
-	samples, err := fitToData(ctx, d, run)
+	samples, err := fitToData(ctx, d, run, began)
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func fitBatch(d *runfile.Draft, run runfile.Run, samples int) error {
 
 // fitToData counts the samples and, for chats, chooses the context length. It reads the data only if a default depends
 // on it.
-func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples int, err error) {
+func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *data.Identity) (samples int, err error) {
 	measure := run.Data.Source == "chat" && !d.Has("model.context")
 	complete := d.Has("train.steps") && d.Has("train.batch") && d.Has("train.microbatch") && d.Has("train.eval_every") &&
 		d.Has("data.eval")
@@ -115,7 +116,7 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run) (samples 
 	if measure {
 		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
 	}
-	t, err := New(ctx, run, Inputs{DataOnly: true})
+	t, err := New(ctx, run, Inputs{DataOnly: true, Original: began})
 	if err != nil {
 		return 0, err
 	}

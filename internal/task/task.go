@@ -31,6 +31,7 @@ type Task struct {
 	files       string                 // names the local files in messages
 	contents    string                 // what they hold, if they are chats
 	notes       []string               // remarks about the files for the user
+	otherData   bool                   // a model is evaluated on files that it wasn't trained on
 	Classes     []string               // class names by label; only for folders of images
 	Frozen      func(name string) bool // nil if no parameter is frozen
 	Fingerprint string                 // hash of run file, model and data
