@@ -220,7 +220,7 @@ func (b *budget) times(a arguments) (jinja.Value, error) {
 	case x.IsFloat() && y.IsFloat():
 		return jinja.NewFloat(x.AsFloat() * y.AsFloat()), nil
 	case !x.IsString() || !y.IsInt():
-		return x, errors.New(`Shoal supports "*" only for numbers and to repeat a text`)
+		return x, errors.New(`"*" is supported only for numbers and to repeat a text`)
 	}
 	n := min(max(y.AsInt(), 0), b.largest+1)
 	if err := b.spend(n * shallowSize(x)); err != nil {
@@ -232,7 +232,7 @@ func (b *budget) times(a arguments) (jinja.Value, error) {
 func modulo(_ *budget, a arguments) (jinja.Value, error) {
 	x, y := a.list[0], a.list[1]
 	if !x.IsInt() || !y.IsInt() || y.AsInt() == 0 {
-		return x, errors.New(`Shoal supports "%" only for whole numbers`)
+		return x, errors.New(`"%" is supported only for whole numbers`)
 	}
 	return jinja.NewInt((x.AsInt()%y.AsInt() + y.AsInt()) % y.AsInt()), nil
 }
@@ -251,7 +251,7 @@ var methods = map[string]function{
 	"split": func(b *budget, a arguments) (jinja.Value, error) {
 		s, separator, n := printed(a.first()), a.get(1, "sep"), a.count(2, "maxsplit")
 		if !separator.IsString() || separator.AsString() == "" {
-			return jinja.None(), errors.New("Shoal supports arguments of split only with a separator")
+			return jinja.None(), errors.New("arguments of split are supported only with a separator")
 		}
 		if err := b.spend(int64(len(s) + strings.Count(s, separator.AsString())*itemBytes/4)); err != nil {
 			return jinja.None(), err
@@ -266,7 +266,7 @@ var methods = map[string]function{
 		s := printed(a.first())
 		at := strings.Index(s, printed(a.get(1, "")))
 		if len(a.list) > 2 {
-			return jinja.None(), errors.New("Shoal supports find only with one argument")
+			return jinja.None(), errors.New("find is supported only with one argument")
 		} else if at >= 0 {
 			at = utf8.RuneCountInString(s[:at])
 		}
@@ -278,7 +278,7 @@ var methods = map[string]function{
 func affix(has func(s, affix string) bool) function {
 	return func(_ *budget, a arguments) (jinja.Value, error) {
 		if len(a.list) != 2 {
-			return jinja.None(), errors.New("Shoal supports startswith and endswith only with one argument")
+			return jinja.None(), errors.New("startswith and endswith are supported only with one argument")
 		}
 		choices := a.list[1:]
 		if choices[0].IsList() {

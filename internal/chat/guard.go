@@ -55,7 +55,7 @@ func guard(source string) (string, error) {
 		inner := &blocks[len(blocks)-1]
 		switch word := e.peek(); {
 		case word == "+" || strings.HasSuffix(body, "+"):
-			return "", errors.New(`Shoal doesn't support "+" at the edge of a tag`)
+			return "", errors.New(`"+" at the edge of a tag is not supported`)
 		case whole[1] == '{':
 			t.body[0] = "shoal_print(" + e.all() + ")"
 		case word == "if" || word == "elif":
@@ -156,8 +156,11 @@ func (e *expression) loop() string {
 // sequence rewrites the tokens up to a closing bracket, or one of ends.
 func (e *expression) sequence(ends ...string) string {
 	out := []string{""}
-	for !e.at("", ")", "]", "}") && !e.at(ends...) {
-		if e.at(keywords...) || !atomPattern.MatchString(e.peek()) {
+	for value := false; !e.at("", ")", "]", "}") && !e.at(ends...); {
+		if !value && e.at("-") && len(e.tokens) > 1 && e.tokens[1][0] >= '0' && e.tokens[1][0] <= '9' {
+			e.tokens = slices.Concat([]string{"(", "0"}, e.tokens[:2], []string{")"}, e.tokens[2:]) // as in -7 % 3
+		}
+		if value = !e.at(keywords...) && atomPattern.MatchString(e.peek()); !value {
 			out = append(out, e.next())
 			continue
 		}
@@ -190,7 +193,7 @@ func (e *expression) product() string {
 		case "%":
 			left = "shoal_modulo(" + left + ", " + right + ")"
 		case "**":
-			e.fail(`Shoal doesn't support "**"`)
+			e.fail(`"**" is not supported`)
 		default:
 			left = "(" + left + " " + operator + " " + right + ")"
 		}

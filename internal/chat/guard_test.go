@@ -55,6 +55,7 @@ func TestWhatTheLibraryGetsWrong(t *testing.T) {
 		"{{ none }} {{ 1.0 }} {{ 'a' ~ none }} {{ missing }}":                               "None 1.0 aNone ",
 		`{{ {'a': "it's\n", 'b': [true]} }}`:                                                `{'a': "it's\n", 'b': [True]}`,
 		"{{ 2 + 3 * 4 % 5 }} {{ 8 // 2 * 3 }} {{ 2 * 'a' + 'b' 'c' }} {{ 'éa'.find('a') }}": "4 12 aabc 1",
+		"{{ -7 % 3 }} {{ 1 -7 % 3 }} {{ 'abc'[-1] }} {{ 'abc'[::-1] }} {{ -1.5 }}":          "2 0 c cba -1.5",
 		"a {%- for i in 'xy' -%} b {%- endfor -%} c":                                        "abbc",
 	} {
 		if got, err := rendered(source); got != want {
@@ -63,9 +64,9 @@ func TestWhatTheLibraryGetsWrong(t *testing.T) {
 	}
 	for source, want := range map[string]string{
 		"{%+ if true %}b{% endif +%}c":            `"+" at the edge`,
-		"{{ '%s-%d' % ('a', 1) }}":                `"%" only for whole numbers`,
+		"{{ '%s-%d' % ('a', 1) }}":                `"%" is supported only for whole numbers`,
 		"{{ 'a' + undefined_name }}":              "missing",
-		"{{ [1] * 2 }}":                           `"*" only for`,
+		"{{ [1] * 2 }}":                           `"*" is supported only for`,
 		"a{% endif %}b":                           "unknown statement",
 		"{{ " + strings.Repeat("(", 9999) + " }}": "too many brackets",
 	} {

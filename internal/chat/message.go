@@ -85,7 +85,11 @@ func spelled(object jinja.Value, names ...string) string {
 }
 
 func isMessage(v jinja.Value) bool {
-	return spelled(v, "role", "from") != "" && spelled(v, "content", "value", "text", "tool_calls") != ""
+	return spelled(v, "role", "from") != "" && spelled(v, "content", "value", "text", "parts", "tool_calls") != ""
+}
+
+func isChat(v jinja.Value) bool {
+	return v.IsList() && v.AsList().Len() > 0 && isMessage(v.AsList().Get(0))
 }
 
 // messages reads the list of messages under a key.
@@ -108,7 +112,7 @@ func (r *reader) messages(record jinja.Value, key string) (messages []Message, e
 }
 
 func (r *reader) message(v jinja.Value) (m Message, err error) {
-	roleKey, contentKeys := cmp.Or(spelled(v, "role", "from"), "role"), []string{"content", "value", "text"}
+	roleKey, contentKeys := cmp.Or(spelled(v, "role", "from"), "role"), []string{"content", "value", "text", "parts"}
 	if roleKey == "from" {
 		contentKeys = []string{"value", "content", "text"}
 	}

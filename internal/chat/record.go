@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,11 +34,13 @@ var (
 	usualForms = [][]string{{"messages"}, {"conversations"}, {"prompt", "completion"}, {"instruction", "output"},
 		{"instruction", "response"}, {FormText}}
 	// Any question goes with any answer. The first of each list wins.
-	questionKeys = strings.Fields("instruction question prompt query problem input user human request " +
-		"instructions questions prompts inputs q")
-	answerKeys = strings.Fields("chosen completion output response answer solution assistant reply target bot " +
-		"completions outputs responses answers targets a")
-	listKeys = strings.Fields("conversation dialog dialogue chat chosen")
+	questionKeys = strings.Fields("instruction question prompt query problem input request message " +
+		"instructions questions prompts inputs")
+	answerKeys = strings.Fields("chosen completion output response answer solution reply target " +
+		"completions outputs responses answers targets")
+	// rareForms come last. Their keys often mean something else.
+	rareForms = [][]string{{"q", "a"}, {"user", "assistant"}, {"human", "assistant"}, {"user", "bot"}, {"human", "bot"},
+		{"conversation"}, {"dialog"}, {"dialogue"}, {"chat"}, {"contents"}, {"chosen"}}
 )
 
 // A Parser reads records. Its zero value knows the usual keys.
@@ -52,22 +55,20 @@ func (p Parser) FormOf(keys []string) []string {
 	for _, key := range keys {
 		have[p.fold(key)] = true
 	}
-	forms := usualForms
-	if p.Columns != nil {
+	first := func(keys []string) string { // "" is no key
+		if i := slices.IndexFunc(keys, func(key string) bool { return have[key] }); i >= 0 {
+			return keys[i]
+		}
+		return ""
+	}
+	forms := slices.Concat(usualForms, [][]string{{first(questionKeys), first(answerKeys)}}, rareForms)
+	if delete(have, ""); p.Columns != nil {
 		forms = [][]string{{p.fold(p.Columns[0]), p.fold(p.Columns[1])}}
 	}
 	for _, form := range forms {
 		if have[form[0]] && have[form[len(form)-1]] {
 			return form
 		}
-	}
-	first := func(keys []string) int { return slices.IndexFunc(keys, func(key string) bool { return have[key] }) }
-	switch q, a, list := first(questionKeys), first(answerKeys), first(listKeys); {
-	case p.Columns != nil:
-	case q >= 0 && a >= 0:
-		return []string{questionKeys[q], answerKeys[a]}
-	case list >= 0:
-		return listKeys[list : list+1]
 	}
 	return nil
 }
@@ -85,6 +86,9 @@ func (p Parser) Parse(object []byte) (Record, error) {
 	v, err := fromJSON(object)
 	if err != nil {
 		return Record{}, err
+	}
+	if isChat(v) {
+		v = jinja.FromGoValue(map[string]any{"messages": v.AsList().Items})
 	}
 	if !v.IsDict() {
 		return Record{}, errors.New(`it is not a JSON object, as in {"messages": [...]}`)
@@ -173,6 +177,9 @@ func (r *reader) readChat(form []string) (err error) {
 
 // readPair reads a question and its answer. Each is a text or a list of messages.
 func (r *reader) readPair(questionKey, answerKey string) error {
+	if has(get(r.object, r.left[questionKey]), "0") && has(get(r.object, r.left[answerKey]), "0") {
+		return errors.New(`it is a whole table: write it with to_json(FILE, orient="records", lines=True)`)
+	}
 	question, questionErr := r.side(r.take(questionKey), "user")
 	answer, answerErr := r.side(r.take(answerKey), "assistant")
 	if err := cmp.Or(questionErr, answerErr); err != nil {
@@ -203,12 +210,20 @@ func (r *reader) readPair(questionKey, answerKey string) error {
 // side reads the question or the answer of a pair.
 func (r *reader) side(key, role string) ([]Message, error) {
 	v := get(r.object, key)
-	if v.IsList() && v.AsList().Len() > 0 && isMessage(v.AsList().Get(0)) || isMessage(v) {
+	switch choices := texts(get(v, "text")); {
+	case isChat(v), isMessage(v), r.Legacy && v.IsList(), !r.Legacy && isChat(unquote(v)):
 		return r.messages(r.object, key)
+	case !r.Legacy && v.IsString() && pythonChat.MatchString(v.AsString()):
+		return nil, fmt.Errorf("%.40q has messages in Python's notation: write them with json.dumps", key)
+	case has(v, "answer_start") && len(choices) > 0: // as SQuAD has it
+		r.remark("learned the first answer of", fmt.Sprintf("%.40q lists answers and their places", key))
+		return []Message{{Role: role, Content: choices[0]}}, nil
 	}
 	text, err := r.text(r.object, key, role)
 	return []Message{{Role: role, Content: text}}, err
 }
+
+var pythonChat = regexp.MustCompile(`^\[\{'(role|from|content)': ['"]`)
 
 // addInputs adds the texts that Alpaca and Dolly keep apart from the instruction.
 func (r *reader) addInputs(question *string) error {
@@ -239,7 +254,7 @@ func (r *reader) history() (messages []Message, err error) {
 		return nil, nil
 	}
 	turns, err := getList(r.object, key)
-	if len(turns) > 0 && isMessage(turns[0]) {
+	if isChat(jinja.NewList(turns)) {
 		return r.messages(r.object, key)
 	}
 	for _, turn := range turns {
@@ -279,6 +294,9 @@ func (r *reader) readExtras(chosen bool) error {
 				r.Messages[i].ignored, r.Messages[i].mark = true, key
 			}
 		}
+	}
+	if printed(get(r.object, r.left["label"])) == "0" {
+		r.remark("learned the answer of", `its "label" is 0; if that means a bad answer, write false instead`)
 	}
 	if key := r.left["chat_template_kwargs"]; key != "" && unquote(get(r.object, key)).IsDict() {
 		r.options = unquote(get(r.object, r.take("chat_template_kwargs")))

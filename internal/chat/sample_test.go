@@ -68,6 +68,9 @@ func TestForms(t *testing.T) {
 		{`{"messages": "[{\"role\":\"user\",\"content\":\"q\"},{\"role\":\"chatgpt\",\"content\":\"a\"}]"}`, learned},
 		{messages(`{"role": "user", "content": [{"type": "text", "value": "q"}]}`, answer), learned},
 		{`{"query": "q", "response": "a", "history": [["q", "a"]]}`, learned + "\n" + learned},
+		{`{"User": "alice", "Message": "q", "Response": "a"}`, learned},
+		{`{"question": "q", "answers": {"text": ["a", "b"], "answer_start": [3, 4]}}`, learned},
+		{`{"prompt": "q", "completion": "[{\"role\": \"assistant\", \"content\": \"a\"}]"}`, learned},
 		{`{"question": 1, "answer": 1.50}`, "^user\n1$\n^assistant\n[1.50$]"},
 		{`{"question": "q", "answer": {"z": true, "a": 1}}`, "^user\nq$\n^assistant\n" + `[{"z": true, "a": 1}$]`},
 
@@ -205,6 +208,8 @@ func TestRefusedChats(t *testing.T) {
 		{`"q"`, "not a JSON object"},
 		{`{"prompt": "q", "completion": null}`, `values for ["prompt"]`},
 		{`{"text": {"a": "b"}}`, `"text" must be a string`},
+		{`{"prompt": "q", "completion": "[{'role': 'assistant', 'content': 'a'}]"}`, "json.dumps"},
+		{`{"question": {"0": "q"}, "answer": {"0": "a"}}`, `orient="records"`},
 		{`{"messages": "q"}`, "must be a list"},
 		{`{"instruction": "q", "output": "a", "history": [["q"]]}`, "a list of pairs"},
 		{messages(question, "7"), `message 2: "role" is missing`},

@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/chat"
 	"shoal/internal/data"
+	"shoal/internal/setting"
 	"shoal/internal/text"
 )
 
@@ -389,7 +390,8 @@ func (r *chatReader) allNotes() []string {
 		}
 		notes = append(notes, fmt.Sprintf("%s %d of %d chats, first at %s: %s", t.What, t.n, r.records, t.first, t.Why))
 	}
-	notes = append(notes, r.unused.notes("move it into a prompt or an answer")...)
+	notes = append(notes, r.unused.notes("move it into a question or an answer, or "+setting.NameColumns+
+		"QUESTION,ANSWER")...)
 	if len(r.system) > maxSystem {
 		notes = append(notes, "the system text has more than 32 KiB, so it is not stored with the model")
 	}

@@ -28,16 +28,22 @@ func Guess(paths []string) (kind string, err error) {
 		if _, err := findIdx(paths[0]); err == nil { // the path may be a file name prefix
 			return "mnist", nil
 		}
-		if a, err := openImageFolder(context.Background(), paths[0], false); err == nil && a.pictures() ||
-			errors.As(err, new(labelError)) {
+		a, err := openImageFolder(context.Background(), paths[0], false)
+		if errors.As(err, new(labelError)) { // Open says so, if these are pictures at all
+			all, _ := files(paths[0])
+			pictures, _ := partition(all, pictureName.MatchString)
+			if 2*len(pictures) > len(all) {
+				return "images", nil
+			}
+		} else if err == nil && a.pictures() {
 			return "images", nil
 		}
 	}
-	files, err := gatherPairs(paths)
+	found, err := gatherPairs(paths)
 	if err != nil {
 		return "", err
 	}
-	train := files.train
+	train := found.train
 	folder := isFolder(paths[0])
 	if kind, err = guessTexts(train, len(paths) == 1 && folder); err != nil {
 		return "", err

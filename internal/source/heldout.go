@@ -3,6 +3,7 @@ package source
 // This file decides by their names which files are held out.
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"path/filepath"
@@ -21,16 +22,28 @@ type selection struct {
 // partOfPath returns the part that the last of a path's names refers to that refers to any.
 func partOfPath(path string) string {
 	for _, name := range slices.Backward(strings.Split(filepath.ToSlash(path), "/")) {
-		if part, _ := partOf(name); part != "" {
-			return part
+		for _, word := range words.FindAllString(name, -1) {
+			word = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(word), "set"), "data")
+			if part := cmp.Or(partNames[word], morePartNames[word]); part != "" {
+				return part
+			}
 		}
 	}
 	return ""
 }
 
+// words matches the words of a name, also in faqTest.
+var words = regexp.MustCompile(`(?i:h[eo]ld[-_ ]?out)|\p{Lu}?\p{Ll}+|\p{Lu}+`)
+
+// morePartNames are not used to pair names, because that would change which files earlier runs have paired.
+var morePartNames = map[string]string{"evaluation": partVal, "held": partVal, "holdout": partVal, "heldout": partVal,
+	"hold-out": partVal, "hold_out": partVal, "hold out": partVal, "held-out": partVal, "held_out": partVal,
+	"held out": partVal}
+
 // onlyHeldOut matches a name that says nothing but that it is held out, such as validation.jsonl or test-00001.parquet.
 var onlyHeldOut = regexp.MustCompile(
-	`(?i)^(val|valid|validation|dev|eval|test|testing)([-_ ]?(set|data))?([-_]?\d[^.]*)?(\.\w+)*$`)
+	`(?i)^(val|valid|validation|dev|eval|evaluation|test|testing|h[eo]ld[-_ ]?out)([-_ ]?(set|data))?` +
+		`([-_]?\d[^.]*)?(\.\w+)*$`)
 
 // splitUnpaired holds out files although no names pair up. Among many texts, a few may have such words in their names
 // by chance, so there all must have them.

@@ -36,12 +36,16 @@ type labelError struct{ error }
 func openImageFolder(ctx context.Context, path string, legacy bool) (*imageFolder, error) {
 	a, err := openClassFolders(path, legacy)
 	onlyParts := err == nil && !slices.ContainsFunc(a.classes, func(name string) bool { return partOfPath(name) == "" })
-	if legacy || err == nil && !a.oneClass() && !onlyParts {
+	enough := err == nil && !a.oneClass() && !onlyParts
+	if legacy || enough && !hasTable(path) {
 		return a, err
 	}
-	if labelled, err := openLabelled(ctx, path); err != nil {
+	switch labelled, err := openLabelled(ctx, path); {
+	case err != nil && enough:
+		a.notes = append(a.notes, "the classes are the folders, because a table of labels can't be used: "+err.Error())
+	case err != nil:
 		return nil, labelError{err}
-	} else if labelled != nil {
+	case labelled != nil && (!enough || labelled.adds(a)):
 		return labelled, nil
 	}
 	if onlyParts && slices.ContainsFunc(a.classes, func(name string) bool { return partOfPath(name) != partTrain }) {
@@ -77,7 +81,9 @@ func openClassFolders(path string, legacy bool) (*imageFolder, error) {
 		train, held, rest = a.splitUnpaired(folders)
 	}
 	if held != nil {
-		a.rest = rest
+		if a.rest = rest; !legacy {
+			train, held = undoubled(train), undoubled(held)
+		}
 		if folders, err = subfolders(train...); err != nil {
 			return nil, err
 		}
@@ -91,6 +97,7 @@ func openClassFolders(path string, legacy bool) (*imageFolder, error) {
 		}
 	}
 	slices.Sort(a.classes)
+	a.noteInnerClasses(folders)
 	if len(a.classes) == 0 {
 		return nil, fmt.Errorf("data: %s has no folders: put the pictures of each class in a folder of their own", path)
 	}
@@ -114,13 +121,42 @@ func (a *imageFolder) splitUnpaired(folders []string) (train, held, rest []strin
 	s := selection{parts: map[string]string{}}
 	s.train, s.rest = partition(folders, func(folder string) bool {
 		inner, _ := subfolders(folder) // listing the pictures reports any error
-		s.parts[folder], _ = partOf(folder)
+		s.parts[folder] = partOfPath(filepath.Base(folder))
 		return s.parts[folder] != "" && len(inner) > 0
 	})
 	if s.splitUnpaired(false); s.held != nil {
 		a.notes = s.notes()
 	}
 	return s.train, s.held, s.rest
+}
+
+// undoubled replaces each folder that only holds one of the same name, as unpacking often leaves it.
+func undoubled(folders []string) []string {
+	for i, folder := range folders {
+		if inner, _ := subfolders(folder); len(inner) == 1 && filepath.Base(inner[0]) == filepath.Base(folder) {
+			folders[i] = inner[0]
+		}
+	}
+	return folders
+}
+
+// noteInnerClasses adds a note if all class folders have the same subfolders, which may be the real classes.
+func (a *imageFolder) noteInnerClasses(folders []string) {
+	var first []string
+	for i, folder := range folders {
+		inner, _ := subfolders(folder) // listing the pictures reports any error
+		for k := range inner {
+			inner[k] = filepath.Base(inner[k])
+		}
+		if len(inner) < 2 || i > 0 && !slices.Equal(inner, first) {
+			return
+		}
+		first = inner
+	}
+	if first != nil {
+		a.notes = append(a.notes, fmt.Sprintf("each class has the folders %s: if these are the classes, "+
+			"call the outer folders train and val, or merge them", someNames(first, "")))
+	}
 }
 
 // subfolders returns the direct subfolders of the given folders.
@@ -144,7 +180,7 @@ func (a *imageFolder) list(folders []string) (list []picture, err error) {
 	for _, folder := range folders {
 		class := slices.Index(a.classes, filepath.Base(folder))
 		if class < 0 {
-			return nil, fmt.Errorf("data: %s: the training data has no such class", folder)
+			return nil, labelError{fmt.Errorf("data: %s: the training data has no such class", folder)}
 		}
 		paths, err := files(folder)
 		if err != nil {

@@ -44,8 +44,6 @@ func hasLabels(names []string) bool {
 	return file != ""
 }
 
-var labelsName = strings.Fields(".csv .tsv .xlsx .parquet .jsonl")
-
 // openLabelled lists the pictures at path by the tables of labels in it. It returns nil if there are none.
 func openLabelled(ctx context.Context, path string) (*imageFolder, error) {
 	path, err := filepath.EvalSymlinks(path) // as files does
@@ -53,9 +51,7 @@ func openLabelled(ctx context.Context, path string) (*imageFolder, error) {
 		return nil, nil
 	}
 	all, _ := files(path) // the other ways to read it report any error
-	tables, others := partition(all, func(p string) bool {
-		return slices.Contains(labelsName, strings.ToLower(filepath.Ext(p)))
-	})
+	tables, others := partition(all, mayHoldLabels)
 	pictures, rest := partition(others, func(p string) bool { return pictureName.MatchString(p) })
 	if len(tables) == 0 || len(pictures) <= len(tables) {
 		return nil, nil
@@ -99,6 +95,31 @@ func openLabelled(ctx context.Context, path string) (*imageFolder, error) {
 		a.notes = append(a.notes, "labelled, but not found: "+someNames(l.missing, ""))
 	}
 	return a, nil
+}
+
+// hasTable reports whether a folder has a file that may be a table of labels.
+func hasTable(folder string) bool {
+	names, _ := entries(folder) // listing the pictures reports any error
+	return slices.ContainsFunc(names, mayHoldLabels)
+}
+
+func mayHoldLabels(path string) bool {
+	return slices.Contains(strings.Fields(".csv .tsv .xlsx .parquet .jsonl"), strings.ToLower(filepath.Ext(path)))
+}
+
+// adds reports whether a has classes for most of the pictures of b that b doesn't show, by whatever names.
+func (a *imageFolder) adds(b *imageFolder) bool {
+	class, pairs := map[string]int{}, map[[2]int]bool{}
+	for _, p := range slices.Concat(a.train, a.held) {
+		class[p.path] = p.class
+	}
+	all := slices.Concat(b.train, b.held)
+	for _, p := range all {
+		if c, ok := class[p.path]; ok {
+			pairs[[2]int{c, p.class}] = true
+		}
+	}
+	return 2*len(class) > len(all) && (len(pairs) > len(a.classes) || len(pairs) > len(b.classes))
 }
 
 // A labeller matches the rows of tables to pictures.
@@ -155,7 +176,7 @@ func cell(value json.RawMessage) (text string) {
 func (l *labeller) add(table, name, label string) error {
 	name = filepath.FromSlash(strings.ReplaceAll(name, `\`, "/"))
 	found := l.named[filepath.Join(filepath.Dir(table), name)]
-	part, _ := partOf(table)
+	part := partOfPath(filepath.Base(table))
 	if found == nil {
 		if found = l.named[filepath.Base(name)]; len(found) > 1 { // train.csv means the one in the folder train
 			found, _ = partition(found, func(p string) bool { return l.parts[p] == part })

@@ -21,6 +21,12 @@ func TestClassesOfPictures(t *testing.T) {
 		{"train/1.png train/2.png test/1.png", "metadata.jsonl", `{"file_name": "train/1.png", "label": 1}` +
 			`{"file_name": "train/2.png", "label": 0}{"file_name": "test/1.png", "label": 1}`, "0 1 [0 1] [1]", "come from"},
 		{"Training_Set/red/1.png Training_Set/blue/1.png Test_Data/red/1.png", "", "", "blue red [0 1] [1]", "held out"},
+		{"TrainSet/a/1.png TrainSet/b/1.png TestSet/b/1.png", "", "", "a b [0 1] [1]", "held out"},
+		{"train/train/a/1.png train/train/b/1.png test/test/b/1.png", "", "", "a b [0 1] [1]", ""},
+		{"x/1.png x/2.png y/3.png", "a.csv", "file,label\n1.png,a\n2.png,b\n3.png,b", "a b [0 1 1] []", "come from"},
+		{"x/1.png y/2.png", "a.csv", "file,label\n1.png,b\n2.png,a", "x y [0 1] []", ""},
+		{"x/a/1.png x/b/1.png y/a/1.png y/b/1.png", "", "", "x y [0 0 1 1] []", "each class has the folders a, b"},
+		{"train/a/1.png train/b/1.png val/A/1.png", "", "", "", "has no such class"},
 		{"train/1.png bus/1.png", "", "", "bus train [0 1] []", ""},
 		{"i/1.png i/2.png", "", "", "", `all pictures have the class "i"`},
 		{"i/1.png i/2.png", "labels.csv", "file,label\n1.png,red\n2.png,red", "", `all pictures have the class "red"`},

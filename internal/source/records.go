@@ -61,7 +61,7 @@ func (r *recordFile) skip(offset int64) (int64, byte) {
 // each calls f with each value, or with what is wrong in its place. After a broken line, it goes on with the next.
 func (r *recordFile) each(ctx context.Context, f func(line int, value []byte, bad error) error) error {
 	start, first := r.skip(0)
-	list := first == '['
+	list := first == '[' && !r.listPerLine(start)
 	for done := int64(-1); start < r.size; {
 		limited := &io.LimitedReader{R: r.from(start), N: r.limit}
 		d := json.NewDecoder(limited)
@@ -109,6 +109,13 @@ func (r *recordFile) each(ctx context.Context, f func(line int, value []byte, ba
 		start = r.nextRecord(offset)
 	}
 	return nil
+}
+
+// listPerLine reports whether the first line is a whole list, and another one follows it.
+func (r *recordFile) listPerLine(start int64) bool {
+	line, _ := bufio.NewReader(io.LimitReader(r.from(start), maxChat)).ReadBytes('\n') // any error comes again
+	_, next := r.skip(start + int64(len(line)))
+	return next == '[' && json.Valid(line)
 }
 
 func (r *recordFile) explain(err error, tooLong bool) error {

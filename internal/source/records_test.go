@@ -64,6 +64,10 @@ func TestWhatIsLearned(t *testing.T) {
 
 		{Files{}, files{"a.jsonl": "```json\n" + strings.ReplaceAll(answers("1", "2"), "\n", ",\r") + "```\n"}, "1$2$", ""},
 		{Files{}, files{"a.json": "[" + answers("NaN") + `,{"instruction": "q", "input": NaN, "output": 2}]`}, "NaN$2$", ""},
+		{Files{}, files{"a.jsonl": strings.Repeat(`[{"role": "user", "parts": ["q"]}, {"role": "model", "parts": ["1"]}]`+
+			"\n", 2)}, "1$1$", ""},
+		{Files{}, files{"a.csv": "question,A,B,correct\nq,1,2,B\n"}, "", "data.columns"},
+		{Files{}, files{"a.csv": "q,a,label\nq,1,0\n"}, "1$", `its "label" is 0`},
 		{Files{}, files{"a.jsonl": faulty}, "", "a.jsonl: lines 2, 6: it is not JSON"},
 		{Files{}, files{"a.jsonl": faulty}, "", "; line 5: it has values for"},
 		{Files{}, files{"a.jsonl": faulty}, "", "mend 3 of 7 records, or leave them out with data.skip_bad"},
@@ -75,6 +79,9 @@ func TestWhatIsLearned(t *testing.T) {
 		{Files{}, files{"train.json": answers("1"), "val.jsonl": answers("2"), "test.jsonl": answers("3")}, "1$|2$",
 			": test.jsonl"},
 		{Files{}, files{"train-0-4f2a.jsonl": answers("1"), "test-0-9bc1.jsonl": answers("2")}, "1$|2$", "held out"},
+		{Files{}, files{"faqTrain.jsonl": answers("1"), "faqTest.jsonl": answers("2")}, "1$|2$", "held out"},
+		{Files{}, files{"traindata.jsonl": answers("1"), "evaluation.jsonl": answers("2")}, "1$|2$", "held out"},
+		{Files{}, files{"faq.jsonl": answers("1"), "held_out.jsonl": answers("2")}, "1$|2$", "held out"},
 		{Files{}, files{"faq.csv": "q,a\nq,1\n", "validation.csv": "q,a\nq,2\n"}, "1$|2$", "held out"},
 		{Files{}, files{"a.jsonl": answers("1"), "driving-test.jsonl": answers("2")}, "1$2$", "trained on, although"},
 		{Files{}, files{"train.jsonl": answers("1", "2"), "val.jsonl": answers("2", "3")}, "1$2$|2$3$",

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -37,7 +38,7 @@ func (t *Table) openCSV(f File) error {
 	var best header
 	var separator rune
 	for i, r := range separators {
-		h, err := findHeader(csvGrid(content, r, 0), f.Known)
+		h, err := findHeader(t.csvGrid(content, r, 0), f.Known)
 		if err != nil {
 			return err
 		}
@@ -48,7 +49,7 @@ func (t *Table) openCSV(f File) error {
 	if !best.known {
 		return &HeaderError{best.names}
 	}
-	t.useGrid(csvGrid(content, separator, best.row+1), best, f.Known)
+	t.useGrid(t.csvGrid(content, separator, best.row+1), best, f.Known)
 	return nil
 }
 
@@ -68,7 +69,7 @@ func westernWord(r io.Reader) (word string, err error) {
 			raw, _ := b.ReadByte()
 			c, found = charmap.Windows1252.DecodeByte(raw), true
 			if odd, run = odd+1, run+1; run > 3 || raw < 0xa0 && !strings.ContainsRune(signs, c) ||
-				strings.ContainsRune("¤¦¨¬¯¸¹", c) || strings.ContainsRune("³¿±¾", c) && len(current) > 1 {
+				strings.ContainsRune("¤¦¨¬¯¸¹þðýÞÐÝ", c) || strings.ContainsRune("³¿±¾", c) && len(current) > 1 {
 				strange++
 			}
 			if odd == 1 {
@@ -102,7 +103,7 @@ func westernWord(r io.Reader) (word string, err error) {
 var separatorLine = regexp.MustCompile(`^"?sep=.?"?\n`)
 
 // csvGrid reads a text as rows. headerRow counts from 1, and is 0 if it isn't known.
-func csvGrid(content func() io.Reader, separator rune, headerRow int) grid {
+func (t *Table) csvGrid(content func() io.Reader, separator rune, headerRow int) grid {
 	return func(yield func([]string, error) bool) {
 		buffered := bufio.NewReader(content())
 		head, _ := buffered.Peek(10) // any error comes again
@@ -135,12 +136,22 @@ func csvGrid(content func() io.Reader, separator rune, headerRow int) grid {
 			} else if width > 0 && err == nil && len(cells) > width && len(clean(cells[width:])) > 0 {
 				err = badRow(fmt.Sprintf("it has more cells than there are columns: put a text with %q in double quotes",
 					string(separator)))
+			} else if err == nil && looksLikeRows(raw, separator, width) {
+				t.noteOnce("the lines of a quoted cell look like rows, so a quote may be stray", row)
 			}
 			if !yield(cells, err) {
 				return
 			}
 		}
 	}
+}
+
+// looksLikeRows reports whether a row has several lines, each with as many separators as a row.
+func looksLikeRows(raw string, separator rune, width int) bool {
+	lines := strings.Split(strings.TrimSuffix(raw, "\n"), "\n")
+	return width > 1 && len(lines) > 1 && !slices.ContainsFunc(lines, func(line string) bool {
+		return strings.Count(line, string(separator)) != width-1
+	})
 }
 
 func newCSV(from io.Reader, separator rune) *csv.Reader {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -205,9 +206,18 @@ func clean(cells []string) []string {
 }
 
 var (
-	lineEnds   = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	cellErrors = strings.Fields("#N/A #REF! #VALUE! #DIV/0! #NAME? #NUM! #NULL! #ERROR! #SPILL! #CALC!")
+	lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	// cellError matches what spreadsheets in various languages show for a formula that fails.
+	cellError = regexp.MustCompile(`^(#[¡¿]?[\p{Lu}/0]{3,9}[!?]|#N/[ABD]|#NV|Err:\d{3})$`)
+	rule      = regexp.MustCompile(`^:?-{3,}:?$`) // below the header of a Markdown table
 )
+
+// noteOnce adds a note on a row, unless an earlier row has got the same.
+func (t *Table) noteOnce(what string, row int) {
+	if !slices.ContainsFunc(t.Notes, func(note string) bool { return strings.HasPrefix(note, what) }) {
+		t.Notes = append(t.Notes, fmt.Sprintf("%s, first at row %d", what, row))
+	}
+}
 
 // useGrid makes the rows of g after h the table's.
 func (t *Table) useGrid(g grid, h header, known func([]string) bool) {
@@ -238,7 +248,8 @@ func (t *Table) useGrid(g grid, h header, known func([]string) bool) {
 }
 
 func (t *Table) writeCells(w *writer, cells []string, known func([]string) bool) error {
-	if len(cells) == 0 || slices.Equal(cells, t.Columns) { // joined files repeat the header
+	if !slices.ContainsFunc(cells, func(cell string) bool { return cell != "" && !rule.MatchString(cell) }) ||
+		slices.Equal(cells, t.Columns) { // joined files repeat the header
 		return nil
 	}
 	w.WriteByte('{')
@@ -249,8 +260,8 @@ func (t *Table) writeCells(w *writer, cells []string, known func([]string) bool)
 		name := fmt.Sprintf("column %d", i+1)
 		if i < len(t.Columns) && t.Columns[i] != "" && slices.Index(t.Columns, t.Columns[i]) == i {
 			name = t.Columns[i]
-			if slices.Contains(cellErrors, cell) && !known(slices.Delete(slices.Clone(t.Columns), i, i+1)) {
-				return badRow(fmt.Sprintf("%.40q has the error %s instead of a text", name, cell))
+			if (cell == noResult || cellError.MatchString(cell)) && !known(slices.Delete(slices.Clone(t.Columns), i, i+1)) {
+				return badRow(fmt.Sprintf("%.40q has the error %s", name, cell))
 			}
 		}
 		w.key(name)

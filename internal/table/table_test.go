@@ -51,6 +51,7 @@ func TestCSVAsPeopleSaveIt(t *testing.T) {
 		"q\ta\nOù, \"là\"?\t1.50\nb\t\"c\nd\"\n":                      "",
 		"q, a\n\"Où, \"\"là\"\"?\" , 1.50 \n\n,\nq, a\nb, \"c\nd\"\n": "",
 		",q,a,,\n,\"Où, \"\"là\"\"?\",1.50,,\n,b,\"c\nd\",,\n,,,,\n":  "",
+		"|q|a|\n|---|---|\n|Où, \"là\"?|1.50|\n|b|\"c\nd\"|\n":        "",
 		"My questions\nmade,today\n\n" + clean:                        "names are in row 4",
 		strings.NewReplacer("ù", "\xf9", "à", "\xe0").Replace(clean):  `if "Où" looks wrong`,
 	} {
@@ -68,6 +69,12 @@ func TestBadRowsKeepTheirNumbers(t *testing.T) {
 		`"its quotes don't match`, `{"q":"b"}`, ""}
 	if got := strings.Split(rows, "\n"); err != nil || !slices.EqualFunc(got, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestStrayQuotes(t *testing.T) {
+	if _, notes, err := read(TSV, "q\ta\nb\t\"c\nd\t27\"\n"); !strings.Contains(notes, "may be stray, first at row 2") {
+		t.Errorf("%q, %v", notes, err)
 	}
 }
 
@@ -159,15 +166,19 @@ func rezipped(archive string, change func(part string) string) string {
 func TestSheets(t *testing.T) {
 	book := excelize.NewFile()
 	must(0, book.SetCellValue("Sheet1", "A1", "Read me"))
-	for _, sheet := range []string{"Data", "More"} {
+	for _, sheet := range []string{"Test", "Data"} {
 		must(book.NewSheet(sheet))
 		must(0, book.SetSheetRow(sheet, "B2", &[]any{"q", "a"}))
 		must(0, book.SetSheetRow(sheet, "B4", &[]any{sheet, 0.25}))
 	}
 	must(0, book.SetCellStyle("Data", "C4", "C4", must(book.NewStyle(&excelize.Style{NumFmt: 9}))))
+	must(0, book.SetRowVisible("Data", 4, false))
+	must(0, book.SetCellFormula("Data", "C5", `"a"&"b"`))
+	must(0, book.SetCalcProps(&excelize.CalcPropsOptions{FullCalcOnLoad: new(true)}))
 	content := must(book.WriteToBuffer()).String()
 	rows, notes, err := read(XLSX, content)
-	if rows != "\n\n\n"+`{"q":"Data","a":"25%"}`+"\n" || !strings.Contains(notes, `not ["Sheet1" "More"]`) {
+	if rows != "\n\n\n"+`{"q":"Data","a":"25%"}`+"\n"+`"\"a\" has the error `+noResult+"\"\n" ||
+		!strings.Contains(notes, `not ["Sheet1" "Test"]`) || !strings.Contains(notes, "hidden rows are read too") {
 		t.Errorf("%q, %q, %v", rows, notes, err)
 	}
 	cut := rezipped(content, func(part string) string { return strings.Replace(part, `<row r="4"`, `<row <r="4"`, 1) })
