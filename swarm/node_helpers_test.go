@@ -168,9 +168,17 @@ func (c *cluster) same(all ...*trainee) {
 	}
 }
 
-// kill ends node i as SIGKILL would: its streams are reset, and its machine refuses new ones.
-func (c *cluster) kill(i int) {
-	c.hosts[i].Close()
+// kill ends nodes as SIGKILL would: their streams are reset, and their machines refuse new ones. All but the first fall
+// silent beforehand. A death is handled in no time on synctest's clock, so the run might else survive them one by one.
+func (c *cluster) kill(victims ...int) {
+	for _, i := range victims[1:] {
+		for other := range c.nodes {
+			c.net.Mute(peerName(i), peerName(other))
+		}
+	}
+	for _, i := range victims {
+		c.hosts[i].Close()
+	}
 }
 
 // leads returns the index of the leader's node.

@@ -61,8 +61,7 @@ func TestNodeTwoKilled(t *testing.T) {
 		all := c.start()
 		c.train(all...)
 		c.warmUp(all[0])
-		c.kill(0)
-		c.kill(3)
+		c.kill(0, 3)
 		others := []*trainee{all[1], all[2], all[4]}
 		c.finish(others...)
 		if s := others[0].n.Status(); len(s.Members) != 3 || s.Redundancy != 2 {
@@ -212,9 +211,7 @@ func TestNodeRecovers(t *testing.T) {
 			if err := last.Recover(t.Context()); err == nil || !strings.Contains(err.Error(), "isn't stuck") {
 				t.Errorf("recovering a run that isn't stuck: %v", err)
 			}
-			for i := range n - 1 {
-				c.kill(i)
-			}
+			c.kill([]int{0, 1, 2, 3}[:n-1]...)
 			if why := <-stuck; why == "" || last.Status().Stuck != why {
 				t.Errorf("stuck because of %q, status %q", why, last.Status().Stuck)
 			}
@@ -243,9 +240,7 @@ func TestNodeTwoRecover(t *testing.T) {
 		all := c.start()
 		c.train(all...)
 		c.warmUp(all[0])
-		for i := range 3 {
-			c.kill(i)
-		}
+		c.kill(0, 1, 2)
 		a, b := c.nodes[3], c.nodes[4]
 		c.waitFor("both are stuck", func() bool { return a.Status().Stuck != "" && b.Status().Stuck != "" })
 		results := make(chan error, 2)

@@ -106,9 +106,7 @@ func TestRecoverAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for i := range 3 {
-			c.kill(i)
-		}
+		c.kill(0, 1, 2)
 		a, b := c.nodes[3], c.nodes[4]
 		c.waitFor("both are stuck", func() bool { return a.Status().Stuck != "" && b.Status().Stuck != "" })
 		f.lose.Store(1)
