@@ -46,7 +46,8 @@ func (f *Files) chats(ctx context.Context, s *Set) (parts []data.Part, err error
 		}
 		return nil, err
 	}
-	s.Notes = slices.Concat(s.Notes, files.notes(), r.allNotes(), seen.notes(firstHeld, "chats"))
+	s.Notes = append(s.Notes, r.allNotes()...)
+	s.noteSplit(f, append(files.notes(), seen.notes(firstHeld, "chats")...))
 	s.noteSkipped(f.Paths[0], files.rest)
 	return parts, nil
 }

@@ -23,9 +23,10 @@ const maxRecord, maxLegacyRecord = 64 << 20, 1 << 30
 // A recordFile holds JSON Lines or a JSON list. It may have been made from a table.
 type recordFile struct {
 	*input
-	table bool
-	notes []string
-	limit int64
+	table  bool
+	notes  []string
+	limit  int64
+	legacy bool
 
 	mended bool
 	lines  *bufio.Reader // reads on from at, which is on line
@@ -61,7 +62,7 @@ func (r *recordFile) skip(offset int64) (int64, byte) {
 // each calls f with each value, or with what is wrong in its place. After a broken line, it goes on with the next.
 func (r *recordFile) each(ctx context.Context, f func(line int, value []byte, bad error) error) error {
 	start, first := r.skip(0)
-	list := first == '[' && !r.listPerLine(start)
+	list := first == '[' && (r.legacy || !r.listPerLine(start))
 	for done := int64(-1); start < r.size; {
 		limited := &io.LimitedReader{R: r.from(start), N: r.limit}
 		d := json.NewDecoder(limited)
@@ -131,6 +132,9 @@ func (r *recordFile) explain(err error, tooLong bool) error {
 }
 
 func (r *recordFile) endList(d *json.Decoder, start int64) error {
+	if r.legacy { // it ignored what follows a list of texts
+		return nil
+	}
 	if _, err := d.Token(); err != nil {
 		return r.errorf("its list has no closing ]: the file may be cut short")
 	}

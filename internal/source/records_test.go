@@ -84,6 +84,7 @@ func TestWhatIsLearned(t *testing.T) {
 		{Files{}, files{"faq.jsonl": answers("1"), "held_out.jsonl": answers("2")}, "1$|2$", "held out"},
 		{Files{}, files{"faq.csv": "q,a\nq,1\n", "validation.csv": "q,a\nq,2\n"}, "1$|2$", "held out"},
 		{Files{}, files{"a.jsonl": answers("1"), "driving-test.jsonl": answers("2")}, "1$2$", "trained on, although"},
+		{Files{EvalOnly: true}, files{"val.jsonl": answers("1")}, "1$", ""},
 		{Files{}, files{"train.jsonl": answers("1", "2"), "val.jsonl": answers("2", "3")}, "1$2$|2$3$",
 			"1 of the 2 held-out chats are training chats too"},
 	} {

@@ -201,7 +201,7 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 		s.Notes = append(s.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
 	}
 	if files, err := f.gather(); err == nil {
-		s.Notes = append(s.Notes, files.notes()...)
+		s.noteSplit(f, files.notes())
 	}
 	if f.tokenizer != nil {
 		content := text.Clean(in.from(0))
@@ -262,8 +262,9 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		}
 		return nil, err
 	}
-	s.Notes = slices.Concat(s.Notes, files.notes(), texts.notes, texts.bad.notes(), texts.unused.notes(useKnownKeys),
+	s.Notes = slices.Concat(s.Notes, texts.notes, texts.bad.notes(), texts.unused.notes(useKnownKeys),
 		noteComplete(texts.complete))
+	s.noteSplit(f, files.notes())
 	s.noteSkipped(f.Paths[0], append(rest, texts.rest...))
 	return parts, nil
 }
@@ -288,6 +289,13 @@ func openIdx(ctx context.Context, path string) (parts []data.Part, err error) {
 		parts = append(parts, in.Part)
 	}
 	return parts, nil
+}
+
+// noteSplit adds notes on what is trained on and what is held out. They don't apply to an evaluation.
+func (s *Set) noteSplit(f *Files, notes []string) {
+	if !f.EvalOnly {
+		s.Notes = append(s.Notes, notes...)
+	}
 }
 
 // noteSkipped adds a note about skipped files.

@@ -118,7 +118,7 @@ func (f *Files) openChats(ctx context.Context, path string) (*recordFile, error)
 	if err != nil {
 		return nil, err
 	}
-	file := &recordFile{input: in, limit: f.maxRecord()}
+	file := &recordFile{input: in, limit: f.maxRecord(), legacy: f.legacy}
 	switch _, first := file.skip(0); {
 	case pythonDict.MatchString(in.head()):
 		err = in.errorf("it %s", isPython)

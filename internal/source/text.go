@@ -169,7 +169,7 @@ func (c *corpus) add(ctx context.Context, j documentWriter, path string, alone b
 	if err != nil {
 		return err
 	}
-	file := &recordFile{input: in, limit: c.maxRecord()}
+	file := &recordFile{input: in, limit: c.maxRecord(), legacy: c.legacy}
 	defer func() { file.Close() }()
 	switch json, _ := isJSON(in.head()); {
 	case lines && alone && !json && pythonDict.MatchString(in.head()):
