@@ -78,7 +78,7 @@ NEEDS_browser    := bench-npm
 NEEDS_strategies := build
 NEEDS_growth     := build
 NEEDS_faults     := build
-NEEDS_limits     := install-needs wasm
+NEEDS_limits     := install-needs wasm build
 measure: WASM_FLAGS := -quick
 LIMITED := speed[.](Mark|Only)[(]t[)]|timed[(]t[)]
 measure: $(NEEDS_$(WHAT))
@@ -89,6 +89,7 @@ else ifeq ($(WHAT),limits)
 	go test -count=1 -timeout 1h -v -run $(call tests,$(LIMITED),*_test.go) . -lies 50 $(ARGS) || status=1; \
 	go test -count=1 -timeout 3h -v -run $(call tests,$(LIMITED),cmd/shoal/*_test.go) ./cmd/shoal -long $(ARGS) || \
 		status=1; \
+	scripts/pagetest/run.sh --test-name-pattern='main thread' page.test.mjs || status=1; \
 	scripts/needs.sh report; exit $$status
 else ifeq ($(WHAT),islands)
 	SHOAL_REFERENCE=1 go test -count=1 -run '^TestIslandsOnLinks' -timeout 3h -v ./cmd/shoal -links $(ARGS)

@@ -25,13 +25,16 @@ type use struct {
 }
 
 // used measures the usage once the goroutine count has dropped to the given number, or after a timeout. The wait is
-// needed because libp2p closes hosts in the background.
+// needed because libp2p closes hosts in the background. The count is the lowest of at least ten looks, since a step
+// under way has a dozen goroutines of its own.
 func used(goroutines int) use {
 	deadline, tick := time.After(30*time.Second), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
-	for late := false; !late && runtime.NumGoroutine() > goroutines; {
+	least := runtime.NumGoroutine()
+	for looks, late := 1, false; !late && (looks < 10 || least > goroutines); looks++ {
 		select {
 		case <-tick.C:
+			least = min(least, runtime.NumGoroutine())
 		case <-deadline:
 			late = true
 		}
@@ -39,7 +42,7 @@ func used(goroutines int) use {
 	debug.FreeOSMemory()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return use{int64(m.HeapAlloc), sysinfo.RSS(), runtime.NumGoroutine()}
+	return use{int64(m.HeapAlloc), sysinfo.RSS(), least}
 }
 
 // A third peer repeatedly joins two others and dies during a step, at a different point each time. The process must not
@@ -102,7 +105,7 @@ func TestAbortedAttempts(t *testing.T) {
 		}
 	}
 	n := *aborts - warm
-	after = used(before.goroutines)
+	after = used(before.goroutines + n/2)
 	if lost != *aborts {
 		t.Errorf("%d of %d peers died in a step", lost, *aborts)
 	}

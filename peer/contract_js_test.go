@@ -192,7 +192,7 @@ func TestContractDialFails(t *testing.T) {
 		if _, err := tr.Dial(short, nobody, tr.id); err == nil {
 			t.Error("dialling an address without a listener succeeded")
 		}
-		if d := time.Since(begin); d > patient/2 {
+		if d := time.Since(begin); d > 10*time.Second {
 			t.Errorf("it took %v", d)
 		}
 		if hashes := certHashes(tr.addr); len(hashes) > 0 { // try the hashes of another certificate

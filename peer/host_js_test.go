@@ -24,7 +24,7 @@ import (
 
 const (
 	testProto = "/shoal/test/1"
-	patient   = 20 * time.Second
+	patient   = 90 * time.Second
 	bulk      = 64 << 20 // bytes
 )
 

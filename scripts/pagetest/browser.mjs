@@ -3,7 +3,7 @@
 import { chromium, firefox } from 'playwright-core';
 import { execFileSync } from 'node:child_process';
 
-const patience = 10000; // timeout of each wait, in milliseconds
+const patience = 60000; // timeout of each wait in milliseconds, long enough for a busy machine
 const names = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable', 'chrome'];
 
 function find(list, what, debian) {

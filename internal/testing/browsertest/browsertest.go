@@ -37,7 +37,7 @@ type Page struct {
 	Path    string                  // the page to open, such as "/test.html?x=1"
 	Plain   bool                    // without COOP and COEP: no SharedArrayBuffer
 	Host    string                  // replaces 127.0.0.1 in the URL, to get an insecure context
-	Timeout time.Duration           // 0: 2 minutes
+	Timeout time.Duration           // the longest silence of the page; 0: 2 minutes
 }
 
 // NeedChromium skips the test if Chromium is missing.
@@ -79,6 +79,7 @@ func (p Page) Run(t testing.TB) json.RawMessage {
 	for {
 		select {
 		case m := <-said:
+			timer.Reset(limit)
 			if m.Log != "" {
 				t.Log(m.Log)
 			}
