@@ -13,8 +13,19 @@ func (c *Checked) MatMul(t Trans, y, a, b Buffer, m, n, k int, accumulate bool) 
 		c.refuse("MatMul", d, "trans is none of NN, NT, TN")
 		return
 	}
-	if c.ok("MatMul", d, out("c", y, area(m, n)), in("a", a, area(m, k)), in("b", b, area(k, n))) && y.Len > 0 {
+	right := in("b", b, area(k, n))
+	compact, ok := c.Raw.(CompactOps)
+	if ok && t != TN && right.n >= 0 {
+		if right.t = typeOf(b); right.t == I32 {
+			right.n = CodedLen(right.n)
+		}
+	}
+	switch {
+	case !c.ok("MatMul", d, out("c", y, area(m, n)), in("a", a, area(m, k)), right) || y.Len == 0:
+	case right.t == F32:
 		c.Raw.MatMul(t, y, a, b, m, n, k, accumulate)
+	default:
+		compact.MatMulCompact(t, y, a, b, m, n, k, accumulate)
 	}
 }
 

@@ -174,7 +174,7 @@ func Each(d Device, n, most int, f func(d Device, i int)) {
 // Ops are what the models and the optimizer need. All Buffers are F32 unless a comment says otherwise.
 type Ops interface {
 	// MatMul: c (m,n) = a*b, or c += a*b if accumulate. Each element is one chain of fused multiply-adds over k
-	// ascending, from 0 or from the old value. k = 0 leaves 0 or the old value.
+	// ascending, from 0 or from the old value. k = 0 leaves 0 or the old value. See CompactOps for other types of b.
 	MatMul(t Trans, c, a, b Buffer, m, n, k int, accumulate bool)
 
 	// AddRows: y[r] = x[r] + table[r mod period]; x, y (rows, cols), table (period, cols). A bias has period 1. y

@@ -48,6 +48,7 @@ func New(cfg Config) (*Device, error) {
 }
 
 func newDevice(h *host.Heap, path string, o *ops) *Device {
+	o.host = h
 	return &Device{Heap: h, Checked: kernel.Checked{Raw: o, Host: h}, path: path, ops: o, teams: map[int]*team{}}
 }
 
@@ -63,6 +64,7 @@ func (d *Device) Close() error {
 // ops implements the ops for buffers that are already checked. Ops it does not override come from kernel/ref.
 type ops struct {
 	ref.Ops
+	host    kernel.Host
 	gemm    *gemm.Kernel
 	loops   loops
 	pool    *workers.Pool
@@ -82,6 +84,7 @@ type args struct {
 	zero              zero
 	copy              copied
 	matMul            matMul
+	compactMatMul     compactMatMul
 	addRows           addRows
 	sumRows           sumRows
 	meanRows          meanRows

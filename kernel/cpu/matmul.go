@@ -20,6 +20,13 @@ type matMul struct {
 }
 
 func (o *ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+	x := o.product(t, c, a, m, n, k, accumulate)
+	x.b = f32(b)
+	run(o, &o.args.matMul, x, x.down*x.across, 1)
+}
+
+// product returns a matMul without its B.
+func (o *ops) product(t kernel.Trans, c, a kernel.Buffer, m, n, k int, accumulate bool) matMul {
 	lda, ldb := max(k, 1), max(n, 1)
 	switch t {
 	case kernel.NT:
@@ -28,8 +35,7 @@ func (o *ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumul
 		lda = max(m, 1)
 	}
 	down, across := o.grid(m, n, k)
-	run(o, &o.args.matMul, matMul{o, t, f32(c), f32(a), f32(b), m, n, k, accumulate, lda, ldb, down, across},
-		down*across, 1)
+	return matMul{o, t, f32(c), f32(a), nil, m, n, k, accumulate, lda, ldb, down, across}
 }
 
 func (x *matMul) Do(w, lo, hi int) {

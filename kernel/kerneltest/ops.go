@@ -35,7 +35,7 @@ var groups = []struct {
 	{"Attention", attentionCalls}, {"Embedding", embeddingCalls}, {"CrossEntropy", lossCalls},
 	{"Reductions", reductionCalls}, {"Update", updateCalls}, {"Activations", activationCalls},
 	{"RMSNorm", rmsNormCalls}, {"RoPE", ropeCalls}, {"GroupedAttention", groupedCalls},
-	{"Dequantize", dequantizeCalls},
+	{"Dequantize", dequantizeCalls}, {"Compact", compactCalls},
 }
 
 // runOps compares each group's calls with kernel/ref. It runs only the calls whose index is a multiple of every.
@@ -47,6 +47,9 @@ func runOps(t *testing.T, open func(t *testing.T) kernel.Device, every int, with
 		t.Run(g.name, func(t *testing.T) {
 			dev, want := open(t), ref.New()
 			defer func() { _, _ = dev.Close(), want.Close() }()
+			if d, ok := dev.(interface{ TakesCompact() bool }); g.name == "Compact" && !(ok && d.TakesCompact()) {
+				return
+			}
 			for i, c := range g.calls(rand.New(rand.NewPCG(11, 12))) {
 				if i%every == 0 {
 					compare(t, &c, dev, want)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"shoal/kernel"
+	"shoal/kernel/ref"
 )
 
 // Calls of the ops that only pretrained architectures use.
@@ -140,6 +141,37 @@ func dequantizeCalls(r *rand.Rand) (calls []call) {
 			calls = append(calls, call{fmt.Sprintf("Dequantize n=%d %v", n, kind),
 				[]any{out(n), words(r, n/8), floats(r, kind, 16), floats(r, kind, blocks)},
 				func(o kernel.Ops, b []kernel.Buffer) { o.Dequantize(b[0], b[1], b[2], b[3]) }})
+		}
+	}
+	return calls
+}
+
+// compactCalls multiplies by compact weights, in shapes that fill whole blocks and in others.
+func compactCalls(r *rand.Rand) (calls []call) {
+	shapes := [][3]int{{1, 192, 128}, {1, 37, 192}, {1, 91, 150}, {2, 64, 64}, {9, 128, 448}, {35, 131, 64},
+		{250, 128, 64}, {5, 1152, 64}, {3, 70, 530}, {3, 600, 7}, {4, 16, 0}, {0, 64, 64}}
+	for i, s := range shapes {
+		for _, t := range []kernel.Trans{kernel.NN, kernel.NT} {
+			m, n, k, kind := s[0], s[1], s[2], plain
+			if i%4 == 3 {
+				kind = special
+			}
+			half := make([]uint16, k*n)
+			for i, v := range floats(r, kind, k*n) {
+				half[i] = ref.ToBF16(v)
+			}
+			coded := words(r, kernel.CodedLen(k*n))
+			w := kernel.ViewCompact(kernel.I32, kernel.Bytes(coded))
+			copy(w.Levels, floats(r, plain, len(w.Levels)))
+			copy(w.Scales, floats(r, kind, len(w.Scales)))
+			for _, b := range []any{half, coded} {
+				for old, c := range []any{out(m * n), floats(r, plain, m*n)} {
+					acc := old == 1
+					calls = append(calls, call{fmt.Sprintf("MatMul %v %dx%dx%d by %T accumulate=%v", t, m, n, k, b, acc),
+						[]any{c, floats(r, plain, m*k), b},
+						func(o kernel.Ops, b []kernel.Buffer) { o.MatMul(t, b[0], b[1], b[2], m, n, k, acc) }})
+				}
+			}
 		}
 	}
 	return calls

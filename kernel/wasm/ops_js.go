@@ -56,6 +56,7 @@ const (
 	toBF16
 	fromBF16
 	dequantize
+	matMulCompact
 )
 
 var names = [...]string{
@@ -70,6 +71,7 @@ var names = [...]string{
 	crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
 	quantize: "quantize", quantizeStochastic: "quantize_stochastic", addI32: "add_i32", sumSquares: "sum_squares",
 	adamW: "adam_w", toBF16: "to_bf16", fromBF16: "from_bf16", dequantize: "dequantize",
+	matMulCompact: "mat_mul_compact",
 }
 
 // opNames returns the function names in a form that JavaScript accepts.
@@ -135,6 +137,12 @@ func (c command) bool(b bool) command {
 
 func (o ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
 	o.queue.add(o.op(matMul, c.Len*k/8).ints(int(t)).buffers(c, a, b).ints(m, n, k).bool(accumulate))
+}
+
+// MatMulCompact implements kernel.CompactOps.
+func (o ops) MatMulCompact(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+	o.queue.add(o.op(matMulCompact, c.Len*k/8).ints(int(t)).buffers(c, a, b).ints(m, n, k).bool(accumulate).
+		bool(b.Mem.DType() == kernel.I32))
 }
 
 func (o ops) AddRows(y, x, table kernel.Buffer, rows, cols, period int) {

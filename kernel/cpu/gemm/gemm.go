@@ -14,9 +14,10 @@ type Kernel struct {
 	run     func(p product, s *Scratch)
 	spin    func(n int) // does spinOps operations n times
 	spinOps int
+	compact bool // run takes product.w
 }
 
-var kernelGeneric = &Kernel{"generic", runGeneric, spinGeneric, 8 * 2}
+var kernelGeneric = &Kernel{"generic", runGeneric, spinGeneric, 8 * 2, false}
 
 // Name returns the code path: "avx512", "avx2", "neon" or "generic".
 func (k *Kernel) Name() string { return k.name }
@@ -51,6 +52,7 @@ func Select(path string) (*Kernel, error) {
 // B is b[p*brs+j*bcs], (i,j) of C is c[i*ldc+j].
 type product struct {
 	c, a, b                 []float32
+	w                       weights // replaces b if that is nil
 	ldc, ars, acs, brs, bcs int
 	m, n, k                 int
 	accumulate              bool

@@ -30,8 +30,8 @@ var avx2 = tileSet{
 }
 
 var (
-	kernelAVX512 = &Kernel{"avx512", avx512.run, spin512, 24 * 16 * 2}
-	kernelAVX2   = &Kernel{"avx2", avx2.run, spin256, 12 * 8 * 2}
+	kernelAVX512 = &Kernel{"avx512", avx512.run, spin512, 24 * 16 * 2, true}
+	kernelAVX2   = &Kernel{"avx2", avx2.run, spin256, 12 * 8 * 2, true}
 )
 
 // kernels returns the kernels that can run here, best first. x/sys/cpu reports AVX only if the operating system also

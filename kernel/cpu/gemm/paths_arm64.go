@@ -12,7 +12,7 @@ var neon = tileSet{
 	whole: true,
 }
 
-var kernelNEON = &Kernel{"neon", neon.run, spin128, 24 * 4 * 2}
+var kernelNEON = &Kernel{"neon", neon.run, spin128, 24 * 4 * 2, false}
 
 // copy16 copies src (rows, 16*blocks) to dst.
 func copy16(dst *float32, dstStride int, src *float32, srcStride int, rows, blocks int) {
@@ -25,3 +25,7 @@ func copy16(dst *float32, dstStride int, src *float32, srcStride int, rows, bloc
 
 // kernels returns the kernels that can run here, best first. Every arm64 processor has NEON.
 func kernels() []*Kernel { return []*Kernel{kernelNEON, kernelGeneric} }
+
+// NEON has no assembly for compact weights, so GemmCompact declines them before it would call these.
+func expandPanel(operand, *product, int, int, int) { panic("unreachable") }
+func compactRow(*product)                          { panic("unreachable") }

@@ -2,6 +2,8 @@
 
 package gemm
 
+import "shoal/kernel"
+
 // This file cuts a product into tiles for the assembly. Its reference is generic.go.
 
 // tileFunc runs k steps of the chains of one tile of C. It starts from C's contents if load is set, otherwise from 0. c
@@ -53,7 +55,14 @@ type operand struct {
 
 // run computes p; p.k must be at least 1.
 func (t *tileSet) run(p product, scratch *Scratch) {
-	if p.oneRow() {
+	unit := 1 // of the steps in a block
+	switch compact := p.b == nil; {
+	case compact && p.bcs != 1 && p.m == 1:
+		compactRow(&p)
+		return
+	case compact && p.bcs != 1:
+		unit = kernel.ScaleBlock
+	case !compact && p.oneRow():
 		t.row(p, scratch)
 		return
 	}
@@ -61,7 +70,7 @@ func (t *tileSet) run(p product, scratch *Scratch) {
 	s.b = grow(s.b, min(tiledKC, p.k)*min(tiledNC, p.n+2*t.vector))
 	blocks := (p.k + tiledKC - 1) / tiledKC
 	for i := range blocks {
-		from, to := p.k*i/blocks, p.k*(i+1)/blocks
+		from, to := p.k/unit*i/blocks*unit, p.k/unit*(i+1)/blocks*unit
 		for jc := 0; jc < p.n; jc += tiledNC {
 			t.block(&p, s, from, to-from, jc, min(tiledNC, p.n-jc))
 		}
@@ -75,7 +84,7 @@ func (t *tileSet) block(p *product, s *tiledScratch, pc, kc, jc, nc int) {
 		inPlace = t.inRows
 	}
 	packA := t.packed != nil && (p.acs != 1 || t.inRows == nil) && nc >= packCols && p.m >= leastRows
-	packB := packA || p.bcs != 1 || p.m >= packRows
+	packB := packA || p.b == nil || p.bcs != 1 || p.m >= packRows
 	for ic := 0; ic < p.m; ic += tiledMC {
 		mc := min(tiledMC, p.m-ic)
 		a := operand{p.a[ic*p.ars+pc*p.acs:], p.ars, p.acs}
@@ -88,13 +97,21 @@ func (t *tileSet) block(p *product, s *tiledScratch, pc, kc, jc, nc int) {
 		for j := 0; j < nc; {
 			tiles, width := t.widest(nc - j)
 			cols := min(width, nc-j)
-			b := operand{p.b[pc*p.brs+(jc+j)*p.bcs:], p.brs, p.bcs}
+			var b operand
+			if p.b != nil {
+				b = operand{p.b[pc*p.brs+(jc+j)*p.bcs:], p.brs, p.bcs}
+			}
 			c := operand{p.c[ic*p.ldc+jc+j:], p.ldc, 1}
 			load := p.accumulate || pc > 0
 			few := t.whole && cols < width
 			if packB || few {
 				panel := operand{s.b[j*kc:][:width*kc], width, 1}
-				if ic == 0 {
+				if p.m <= tiledMC { // it is used only once, so the next one can take its place in the cache
+					panel.x = s.b[:width*kc]
+				}
+				if ic == 0 && p.b == nil {
+					expandPanel(panel, p, pc, kc, jc+j)
+				} else if ic == 0 {
 					pack(panel, b, kc, cols)
 				}
 				b = panel

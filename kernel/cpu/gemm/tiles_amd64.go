@@ -439,6 +439,36 @@ func stripNN(c *float32, a *float32, b *float32, ldb int, blocks int)
 //go:noescape
 func stripNT(c *float32, a *float32, b *float32, ldb int, blocks int)
 
+// rowsHalf expands src (rows, 16*blocks) to dst. A row must lie within one scale's values. rows and blocks must be at least 1.
+//
+//go:noescape
+func rowsHalf(dst *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, rows int, blocks int)
+
+// columnsHalf writes the transpose of src (8, 64*blocks) to dst. blocks must be at least 1.
+//
+//go:noescape
+func columnsHalf(dst *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, dstStride int, blocks int)
+
+// stripHalf computes c (16) += a (64*blocks) * src (16, 64*blocks)^T. blocks must be at least 1.
+//
+//go:noescape
+func stripHalf(c *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, a *float32, blocks int)
+
+// rowsCodes expands src (rows, 16*blocks) to dst. A row must lie within one scale's values. rows and blocks must be at least 1.
+//
+//go:noescape
+func rowsCodes(dst *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, rows int, blocks int)
+
+// columnsCodes writes the transpose of src (8, 64*blocks) to dst. blocks must be at least 1.
+//
+//go:noescape
+func columnsCodes(dst *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, dstStride int, blocks int)
+
+// stripCodes computes c (8) += a (64*blocks) * src (8, 64*blocks)^T. blocks must be at least 1.
+//
+//go:noescape
+func stripCodes(c *float32, src *byte, srcStride int, scales *float32, scaleStride int, levels *float32, a *float32, blocks int)
+
 // spin512 does n times 24 fused multiply-adds of whole registers. n must be at least 1.
 func spin512(n int)
 

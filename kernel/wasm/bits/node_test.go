@@ -242,6 +242,10 @@ func (o ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumula
 	o.run("mat_mul", t, c, a, b, m, n, k, accumulate)
 }
 
+func (o ops) MatMulCompact(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+	o.run("mat_mul_compact", t, c, a, b, m, n, k, accumulate, b.Mem.DType() == kernel.I32)
+}
+
 func (o ops) AddRows(y, x, table kernel.Buffer, rows, cols, period int) {
 	o.run("add_rows", y, x, table, rows, cols, period)
 }

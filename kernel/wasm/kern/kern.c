@@ -31,8 +31,9 @@
 //	GroupedShape    B, T, Past, H, KV, D, Causal
 //	AdamW           Scale, LR, Decay, Beta1, Beta2, Eps, C1, C2
 //
-//     Three methods accept several element types and take an extra word. For Zero and Copy, the last word is the
-//     element size in bytes, 2 or 4. For AdamW, the words of q are followed by 0 for I32 or 1 for F32.
+//     Four methods accept several element types and take an extra word. For Zero and Copy, the last word is the
+//     element size in bytes, 2 or 4. For AdamW, the words of q are followed by 0 for I32 or 1 for F32. For
+//     MatMulCompact, the last word is 0 for BF16 or 1 for 4-bit codes.
 //   - Arguments must have passed kernel.Checked; nothing is checked here. Elements must be aligned to their size.
 //   - layer_norm takes the arguments of LayerNormWithEps.
 //   - LayerNormBackward is two ops: norm_columns writes dgamma and dbeta, then norm_backward writes dx, which may be
@@ -108,6 +109,15 @@ OP(mat_mul) {
 		Range r = share(n, NR, part, parts);
 		product(c + r.lo, n, a, (Operand){b.x + r.lo * b.rs, b.rs, b.ks}, m, r.hi - r.lo, k, more, scratch());
 	}
+}
+
+// Each part expands only its own columns of B.
+OP(mat_mul_compact) {
+	int t = arg[0], m = arg[7], n = arg[8], k = arg[9], more = arg[10], coded = arg[11];
+	int rs = t == NT ? k : 1, ks = t == NT ? 1 : n, scales = coded ? (arg[6] - LEVELS) / (1 + BLOCK / 8) : 0;
+	Range r = share(n, NR, part, parts);
+	multiply(out(arg, 1) + r.lo, n, in(arg, 3), k, 1, in(arg, 5), rs, ks, scales, (uint32_t)(r.lo * rs), m, r.hi - r.lo, k,
+	         more, scratch());
 }
 
 // ---- elements
@@ -831,25 +841,12 @@ OP(to_bf16) {
 }
 
 OP(from_bf16) {
-	float *dst = out(arg, 0);
-	const uint16_t *src = (const uint16_t *)arg[2];
 	Range r = share(arg[1], LINE, part, parts);
-	int i = r.lo;
-	for (; i < r.hi - 3; i += 4) store(dst + i, wasm_i32x4_shl(wasm_u32x4_load16x4(src + i), 16), 4);
-	for (; i < r.hi; i++) dst[i] = float_of((uint32_t)src[i] << 16);
+	expand_half(out(arg, 0) + r.lo, (const uint16_t *)arg[2] + r.lo, r.hi - r.lo);
 }
 
 OP(dequantize) {
-	enum { BLOCK = 64 }; // kernel.ScaleBlock
-	const float *levels = in(arg, 4), *scales = in(arg, 6);
 	Range r = share(arg[7], 1, part, parts);
-	for (int b = r.lo; b < r.hi; b++) {
-		float *dst = out(arg, 0) + b * BLOCK;
-		const uint8_t *codes = (const uint8_t *)arg[2] + b * (BLOCK / 2);
-		V scale = splat(scales[b]);
-		for (int i = 0; i < BLOCK; i += 4, codes += 2) {
-			V v = wasm_f32x4_make(levels[codes[0] >> 4], levels[codes[0] & 15], levels[codes[1] >> 4], levels[codes[1] & 15]);
-			store(dst + i, mul(v, scale), 4);
-		}
-	}
+	expand_codes(out(arg, 0) + r.lo * BLOCK, in(arg, 4), in(arg, 6), (const uint8_t *)arg[2], (uint32_t)r.lo * BLOCK,
+	             (r.hi - r.lo) * BLOCK);
 }

@@ -113,9 +113,50 @@ INLINE void pack(float *dst, Operand o, int rows, int k, const int width) {
 	}
 }
 
-// multiply implements product. It takes the operands as separate words, because structs would need a stack.
+enum { BLOCK = 64, LEVELS = 16 }; // kernel.ScaleBlock, and the values of 4-bit codes
+
+// expand_codes writes n values from 4-bit codes, starting at value `at`.
+static void expand_codes(float *dst, const float *levels, const float *scales, const uint8_t *codes, uint32_t at,
+                         int n) {
+	for (uint32_t end = at + (uint32_t)n; at < end;) {
+		const uint8_t *c = codes + at / 2;
+		float scale = scales[at / BLOCK];
+		if (at % 8 != 0 || end - at < 8) {
+			*dst++ = levels[at++ % 2 ? *c & 15 : *c >> 4] * scale;
+			continue;
+		}
+		for (int i = 0; i < 2; i++, c += 2, dst += 4, at += 4) {
+			V v = wasm_f32x4_make(levels[c[0] >> 4], levels[c[0] & 15], levels[c[1] >> 4], levels[c[1] & 15]);
+			store(dst, mul(v, splat(scale)), 4);
+		}
+	}
+}
+
+static void expand_half(float *dst, const uint16_t *src, int n) {
+	int i = 0;
+	for (; i < n - 3; i += 4) store(dst + i, wasm_i32x4_shl(wasm_u32x4_load16x4(src + i), 16), 4);
+	for (; i < n; i++) dst[i] = float_of((uint32_t)src[i] << 16);
+}
+
+// pack_compact is pack for the kernel.Compact weights w, which have `scales` scales, or none if they are BF16. The
+// operand starts at their value `at`. MC rows at a time are expanded into room.
+static void pack_compact(float *dst, const float *w, int scales, uint32_t at, int rs, int ks, int rows, int k,
+                         float *room) {
+	for (int r = 0; r < rows; r += MC) {
+		int have = rows - r < MC ? rows - r : MC, lines = ks == 1 ? have : k, n = ks == 1 ? k : have;
+		for (int i = 0; i < lines; i++) {
+			uint32_t from = at + (uint32_t)r * (uint32_t)rs + (uint32_t)i * (uint32_t)(ks == 1 ? rs : ks);
+			if (scales == 0) expand_half(room + i * n, (const uint16_t *)w + from, n);
+			else expand_codes(room + i * n, w, w + LEVELS, (const uint8_t *)(w + LEVELS + scales), from, n);
+		}
+		pack(dst + r * k, (Operand){room, ks == 1 ? n : 1, ks == 1 ? 1 : n}, have, k, NR);
+	}
+}
+
+// multiply implements product. It takes the operands as separate words, because structs would need a stack. Unless scales is
+// negative, bx and scales are compact weights as for pack_compact, and B starts at their value b_at.
 static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const float *bx, int brs,
-                     int bks, int m, int n, int k, int more, float *scratch) {
+                     int bks, int scales, uint32_t b_at, int m, int n, int k, int more, float *scratch) {
 	Operand a = {ax, ars, aks}, b = {bx, brs, bks};
 	float *pa = scratch, *pb = pa + PACK_A, *edge = pb + PACK_B;
 	if (k == 0 && !more) {
@@ -125,7 +166,9 @@ static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const
 		int kc = k - pc < KC ? k - pc : KC, old = more || pc > 0;
 		for (int jc = 0; jc < n; jc += NC) {
 			int nc = n - jc < NC ? n - jc : NC;
-			pack(pb, (Operand){b.x + jc * b.rs + pc * b.ks, b.rs, b.ks}, nc, kc, NR);
+			int at = jc * b.rs + pc * b.ks;
+			if (scales < 0) pack(pb, (Operand){b.x + at, b.rs, b.ks}, nc, kc, NR);
+			else pack_compact(pb, b.x, scales, b_at + (uint32_t)at, b.rs, b.ks, nc, kc, pa);
 			for (int ic = 0; ic < m; ic += MC) {
 				int mc = m - ic < MC ? m - ic : MC;
 				pack(pa, (Operand){a.x + ic * a.rs + pc * a.ks, a.rs, a.ks}, mc, kc, MR);
@@ -146,5 +189,5 @@ static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const
 // product computes C (m,n) = A*B, or C += A*B if `more` is set. a holds the rows of A, b the columns of B, and ldc is
 // the row stride of c.
 INLINE void product(float *c, int ldc, Operand a, Operand b, int m, int n, int k, int more, float *scratch) {
-	multiply(c, ldc, a.x, a.rs, a.ks, b.x, b.rs, b.ks, m, n, k, more, scratch);
+	multiply(c, ldc, a.x, a.rs, a.ks, b.x, b.rs, b.ks, -1, 0, m, n, k, more, scratch);
 }

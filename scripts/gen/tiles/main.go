@@ -46,6 +46,7 @@ func main() {
 	copy8()
 	stripNN()
 	stripNT()
+	compact()
 	spin("spin512", wideRows512*2, func() reg.VecVirtual { return ZMM() }, func(v reg.VecVirtual) { VPXORD(v, v, v) })
 	spin("spin256", rows256*2, func() reg.VecVirtual { return YMM() }, func(v reg.VecVirtual) { VXORPS(v, v, v) })
 	Generate()
