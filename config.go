@@ -29,8 +29,8 @@ type Config struct {
 	// From is this machine's copy of the model that the run starts from: a model folder or a checkpoint. If it is empty,
 	// the starting peer uses the run file's model.from, and a joining peer fetches its part from the others.
 	From string
-	// Cache is the folder for fetched data, or "none" to keep it in memory only. Empty means shoal/chunks under
-	// os.UserCacheDir.
+	// Cache is the folder for what can be fetched or made again, or "none" to keep none of it for later runs. Empty means
+	// shoal/chunks under os.UserCacheDir.
 	Cache string
 
 	// Link is the link of the run to join (see OnLink), or its short form (see Live.ShortLink). Leave it empty to start
@@ -130,6 +130,10 @@ type Config struct {
 	// OnNotice receives one-line messages for the user, such as the choice of GPU or a failure to save a checkpoint. It
 	// may be called at any time before Run returns, but never concurrently.
 	OnNotice func(text string)
+	// OnWork reports how far a long piece of work has come, such as "tokenizing chats.jsonl". A total of 0 means that the
+	// amount is unknown. Unless the work fails, its last call has done == total > 0. OnWork may be called often, and from
+	// several goroutines, so it must be quick.
+	OnWork func(what string, done, total int64)
 	// OnWait is called whenever the number of peers changes before the run starts.
 	OnWait func(have, want int)
 	// OnLost is called when the others have continued without this peer, before it rejoins as a newcomer.
@@ -179,7 +183,7 @@ func (c *Config) session() *session.Config {
 		Out: c.Out, SpareOut: c.SpareOut, Checkpoint: c.Checkpoint, Resume: c.Resume,
 		SaveEvery: c.SaveEvery, SpareCheckpoint: c.SpareCheckpoint,
 		OnSelf: c.OnSelf, OnLink: c.OnLink, OnOwnLink: c.OnOwnLink, OnNotice: c.OnNotice, OnWait: c.OnWait,
-		OnLost: c.OnLost, OnDeserted: c.OnDeserted, OnHistory: c.OnHistory,
+		OnLost: c.OnLost, OnDeserted: c.OnDeserted, OnHistory: c.OnHistory, OnWork: c.OnWork,
 		Trace: c.Trace, At: c.At, Slow: c.Slow, Log: c.Log, Hooks: c.hooks,
 	}
 	if c.Progress != nil {

@@ -11,7 +11,10 @@ import (
 
 	"shoal"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/usercache"
 )
+
+func TestMain(m *testing.M) { usercache.Run(m) }
 
 // loopback is a Config.Listen that keeps a test on this machine.
 var loopback = []string{"/ip4/127.0.0.1/tcp/0"}

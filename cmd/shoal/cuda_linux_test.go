@@ -147,7 +147,7 @@ func TestGPUOffersWhatItHas(t *testing.T) {
 func TestSeveralGPUs(t *testing.T) {
 	skipShort(t)
 	file := writeRun(t, smallRun(2))
-	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t)) // build first, to use the shared cache
+	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	for _, c := range []struct{ settings, want string }{
 		{"devices=2 capability=75", "computing on GPU 1, test driver"},

@@ -25,6 +25,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/usercache"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/testnet"
@@ -38,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.Setenv(asProgram, strconv.Itoa(os.Getpid()))
 	os.Setenv(noPortMapping, "1") // tests leave the real router alone
 	peer.LogTo(slog.DiscardHandler)
-	code := m.Run()
+	code := usercache.Run(m)
 	if dir := builtPeer.dir; dir != "" {
 		os.RemoveAll(dir)
 	}

@@ -41,7 +41,8 @@ const (
 	lockPause = 20 * time.Millisecond // others hold the exclusive lock only briefly
 )
 
-var errLocked = errors.New("locked")
+// ErrLocked says that somebody else has locked a file.
+var ErrLocked = errors.New("locked")
 
 // TryLock locks dir for the run with the given id, unless another run holds it. The folder must exist. The first
 // process writes the id, and later processes of the same run share the lock.
@@ -52,11 +53,11 @@ func TryLock(dir, id string) (*Lock, error) {
 	}
 	var in holder
 	for range lockTries {
-		if err = lock(f, true); err == nil {
+		if err = LockFile(f, true); err == nil {
 			err = writeHolder(f, holder{id, os.Getpid()})
 		}
-		if err == nil || errors.Is(err, errLocked) {
-			err = lock(f, false) // downgrading releases the lock for a moment, so read the id again
+		if err == nil || errors.Is(err, ErrLocked) {
+			err = LockFile(f, false) // downgrading releases the lock for a moment, so read the id again
 		}
 		if err == nil {
 			in, err = readHolder(f)
@@ -67,13 +68,13 @@ func TryLock(dir, id string) (*Lock, error) {
 		if err == nil {
 			err = &InUseError{dir, in.ID, in.PID}
 		}
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, ErrLocked) {
 			break
 		}
 		time.Sleep(lockPause)
 	}
 	f.Close()
-	if errors.Is(err, errLocked) {
+	if errors.Is(err, ErrLocked) {
 		err = &InUseError{Dir: dir}
 	}
 	return nil, err

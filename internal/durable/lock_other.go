@@ -4,5 +4,5 @@ package durable
 
 import "os"
 
-// lock does nothing on systems without file locks.
-func lock(*os.File, bool) error { return nil }
+// LockFile does nothing on systems without file locks.
+func LockFile(*os.File, bool) error { return nil }

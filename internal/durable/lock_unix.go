@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases it.
-func lock(f *os.File, exclusive bool) error {
+// LockFile takes a shared or exclusive lock on f without waiting, or returns ErrLocked. Closing f releases it.
+func LockFile(f *os.File, exclusive bool) error {
 	how := unix.LOCK_SH
 	if exclusive {
 		how = unix.LOCK_EX
@@ -19,7 +19,7 @@ func lock(f *os.File, exclusive bool) error {
 	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
 	switch {
 	case errors.Is(err, unix.EWOULDBLOCK):
-		return errLocked
+		return ErrLocked
 	case errors.Is(err, unix.ENOLCK), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS):
 		return nil // some network file systems can't lock
 	case err != nil:

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lock takes a shared or exclusive lock on f without waiting, or returns errLocked. Closing f releases the lock. On
+// LockFile takes a shared or exclusive lock on f without waiting, or returns ErrLocked. Closing f releases the lock. On
 // Windows a lock blocks access to the locked bytes, so we lock a byte far past the content. Windows also can't convert
 // between shared and exclusive locks, so we unlock first.
-func lock(f *os.File, exclusive bool) error {
+func LockFile(f *os.File, exclusive bool) error {
 	at := &windows.Overlapped{OffsetHigh: 1}
 	how := uint32(windows.LOCKFILE_FAIL_IMMEDIATELY)
 	if exclusive {
@@ -20,7 +20,7 @@ func lock(f *os.File, exclusive bool) error {
 	_ = windows.UnlockFileEx(windows.Handle(f.Fd()), 0, 1, 0, at) // there may be none
 	err := windows.LockFileEx(windows.Handle(f.Fd()), how, 0, 1, 0, at)
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
-		return errLocked
+		return ErrLocked
 	}
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", f.Name(), err)

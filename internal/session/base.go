@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"shoal/internal/cache"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/report"
@@ -37,7 +38,7 @@ func (s *session) loadBase(ctx context.Context) error {
 		return nil
 	}
 	source := "read from disk"
-	if s.cfg.Joins() && s.cfg.From == "" && s.cfg.Cache == noCache {
+	if s.cfg.Joins() && s.cfg.From == "" && s.cfg.Cache == cache.None {
 		source = "fetched from other peers"
 	}
 	s.notice("the base takes %s as %s, and %s fit in memory; the rest is %s twice in each step: %s",

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"shoal/internal/cache"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
 	"shoal/internal/setting"
@@ -19,9 +19,6 @@ import (
 	"shoal/runfile"
 	"shoal/swarm"
 )
-
-// noCache is the value of Config.Cache that keeps chunks off the disk.
-const noCache = "none"
 
 // chunkService is this peer's part in sharing the run's data. A member that lacks the files fetches them in chunks, and
 // every member serves the chunks it has (see internal/dataserve).
@@ -103,26 +100,19 @@ func (s *session) heard(peer string) {
 // cacheFolder returns the folder for fetched chunks, or "" to keep them in memory. Failing to create a folder is an
 // error only if the user named it.
 func cacheFolder(setting string, log *slog.Logger) (string, error) {
-	switch setting {
-	case noCache:
+	folder := cache.At(setting).Folder()
+	if folder == "" {
 		return "", nil
-	case "":
+	}
+	switch err := os.MkdirAll(folder, 0o700); {
+	case err == nil:
+		return folder, nil
+	case setting != "":
+		return "", fmt.Errorf("cache: %w", err)
 	default:
-		if err := os.MkdirAll(setting, 0o700); err != nil {
-			return "", fmt.Errorf("cache: %w", err)
-		}
-		return setting, nil
-	}
-	base, err := os.UserCacheDir()
-	folder := filepath.Join(base, "shoal", "chunks")
-	if err == nil {
-		err = os.MkdirAll(folder, 0o700)
-	}
-	if err != nil {
 		log.Warn("data chunks are cached in memory only", "err", err)
 		return "", nil
 	}
-	return folder, nil
 }
 
 // onDataMissing tells the user that this peer is waiting for data that no member has. A nil error means that the wait

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"shoal/internal/cache"
 )
 
 func TestCacheFolder(t *testing.T) {
@@ -22,7 +24,7 @@ func TestCacheFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := filepath.Join(t.TempDir(), "a", "b")
-	for setting, want := range map[string]string{"": filepath.Join(base, "shoal", "chunks"), noCache: "", own: own} {
+	for setting, want := range map[string]string{"": filepath.Join(base, "shoal", "chunks"), cache.None: "", own: own} {
 		if got, err := cacheFolder(setting, log); err != nil || got != want {
 			t.Errorf("cache %q: %q, %v, want %q", setting, got, err, want)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"shoal/fsdp"
+	"shoal/internal/cache"
 	"shoal/internal/island"
 	"shoal/internal/modeldir"
 	"shoal/internal/task"
@@ -50,6 +51,7 @@ type Config struct {
 
 	OnDeserted func() (dirs []string)
 	OnWait     func(have, want int)
+	OnWork     func(what string, done, total int64)
 	Progress   func(Progress)
 	OnHistory  func(report.History)
 	Trace      func(fsdp.Event)
@@ -96,7 +98,7 @@ const (
 // Inputs returns the fields that a task is built from.
 func (c *Config) Inputs() task.Inputs {
 	return task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, From: c.From,
-		OnNotice: c.OnNotice, Export: modeldir.Export}
+		OnNotice: c.OnNotice, Cache: cache.At(c.Cache), Progress: c.OnWork, Export: modeldir.Export}
 }
 
 // Hardware returns the fields that select the device.

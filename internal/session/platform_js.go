@@ -1,6 +1,8 @@
 package session
 
+import "shoal/internal/cache"
+
 const (
 	kind           = "browser"
-	cacheByDefault = noCache // a browser has no files
+	cacheByDefault = cache.None // a browser has no files
 )

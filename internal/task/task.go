@@ -13,6 +13,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/base"
+	"shoal/internal/cache"
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
@@ -52,6 +53,9 @@ type Task struct {
 	newClassifier bool         // its classes are not the data's
 	network       model.Model  // its architecture: Model without adapters
 
+	cache    *cache.Cache                         // Inputs.Cache
+	progress func(what string, done, total int64) // Inputs.Progress; never nil
+
 	Base       *base.Store    // the parent's weights in a LoRA run, after LoadBase; nil otherwise
 	baseChunks *attemptChunks // where Base reads them, if they are fetched
 }
@@ -62,6 +66,11 @@ type Inputs struct {
 	Data, Eval  fsdp.Dataset
 	Files, From string
 	OnNotice    func(text string)
+
+	// Cache, which may be nil, keeps what is derived from the files.
+	Cache *cache.Cache
+	// Progress, which may be nil, is shoal.Config.OnWork. It may be called from several goroutines, and often.
+	Progress func(what string, done, total int64)
 
 	// Original identifies the data that the run started with or the model was trained on. It is nil if unknown.
 	Original *data.Identity
@@ -89,7 +98,10 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	if err := run.Validate(); err != nil {
 		return nil, err
 	}
-	t := &Task{Run: run, Model: in.Model, Data: in.Data, Eval: in.Eval}
+	if in.Progress == nil {
+		in.Progress = func(string, int64, int64) {}
+	}
+	t := &Task{Run: run, Model: in.Model, Data: in.Data, Eval: in.Eval, cache: in.Cache, progress: in.Progress}
 	defer func() {
 		if err != nil {
 			t.Close()

@@ -57,12 +57,14 @@ func build(s sources) (string, error) {
 	return b.link(objects)
 }
 
-func (b *builder) open() error {
-	user, err := os.UserCacheDir()
-	if err != nil {
-		return err
+// Tests move the cache folder, but builds are slow and should be shared. So it is read before they start.
+var userCache, errUserCache = os.UserCacheDir()
+
+func (b *builder) open() (err error) {
+	if errUserCache != nil {
+		return errUserCache
 	}
-	b.cache = filepath.Join(user, "shoal", "testdriver")
+	b.cache = filepath.Join(userCache, "shoal", "testdriver")
 	if err = os.MkdirAll(b.cache, 0o755); err != nil {
 		return err
 	}
