@@ -163,7 +163,7 @@ func roundTrip(c transport.CapableConn, text string) error {
 		return err
 	}
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(5 * patient)) // a busy machine's tab needs 20 s for a thousand streams
+	s.SetDeadline(time.Now().Add(9 * patient)) // a busy machine's tab needs a minute for a thousand streams
 	if _, err := io.WriteString(s, text); err != nil {
 		return err
 	}

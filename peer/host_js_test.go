@@ -24,7 +24,7 @@ import (
 
 const (
 	testProto = "/shoal/test/1"
-	patient   = 90 * time.Second
+	patient   = 3 * time.Minute
 	bulk      = 64 << 20 // bytes
 )
 

@@ -37,7 +37,7 @@ type Page struct {
 	Path    string                  // the page to open, such as "/test.html?x=1"
 	Plain   bool                    // without COOP and COEP: no SharedArrayBuffer
 	Host    string                  // replaces 127.0.0.1 in the URL, to get an insecure context
-	Timeout time.Duration           // the longest silence of the page; 0: 2 minutes
+	Timeout time.Duration           // the longest silence of the page; 0: 10 minutes
 }
 
 // NeedChromium skips the test if Chromium is missing.
@@ -72,7 +72,7 @@ func (p Page) Run(t testing.TB) json.RawMessage {
 	defer b.Close()
 	limit := p.Timeout
 	if limit == 0 {
-		limit = 2 * time.Minute
+		limit = 10 * time.Minute // only against a hang: beside other tests, a browser may get a twentieth of a core
 	}
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
