@@ -27,8 +27,7 @@ func adapting(t *testing.T) (run *shoal.RunFile, size int64) {
 
 func TestBaseIsFetchedOnce(t *testing.T) {
 	run, size := adapting(t)
-	cache := t.TempDir()
-	cfgs := peers(2, func(_ int, c *shoal.Config) { c.Cache = cache })
+	cfgs := peers(2, func(_ int, c *shoal.Config) { c.Cache = t.TempDir() })
 	cfgs[0].RunFile = run
 	first := runTogether(t, cfgs...)[1]
 	if n := fetched(first); n[0] != 0 || n[1] < size || n[1] > size*11/10 {

@@ -129,7 +129,7 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
-	if err := t.LoadBase(ctx, min(cfg.Memory, task.SpareMemory(1)), nil); err != nil {
+	if err := t.LoadBase(ctx, min(cfg.Memory, task.SpareMemory(1))); err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
 	plain := t.WithoutIslands(t.Run.Train.Batch)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"shoal/internal/cache"
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
 	"shoal/runfile"
@@ -17,6 +18,8 @@ type Trained struct {
 	// Columns and SkipBad, if set, replace data.columns and data.skip_bad of the model's run in Evaluate.
 	Columns string
 	SkipBad bool
+	// DType is the number format in which Merge writes the weights: "fp32", the default, or "bf16".
+	DType string
 
 	model *modeldir.Model
 }
@@ -33,13 +36,25 @@ func trained(m *modeldir.Model, err error) (*Trained, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.Host = hostOf(Config{})
 	return &Trained{model: m}, nil
+}
+
+// Use says what Sample, Chat and Merge work with. Call it before them. They follow the fields Device, Cores, Kernel,
+// Cache and OnWork. Without Use, they work as with the zero Config.
+func (t *Trained) Use(cfg Config) error {
+	t.model.Host = hostOf(cfg)
+	return cfg.Check()
+}
+
+func hostOf(cfg Config) modeldir.Host {
+	return modeldir.Host{Hardware: cfg.session().Hardware(), Cache: cache.At(cfg.Cache), Progress: cfg.OnWork}
 }
 
 // Merge writes a model and its adapter to the folder out, as one whole model. It tells notice, which may be nil, about
 // files in out that conflict with the model.
 func (t *Trained) Merge(ctx context.Context, out string, notice func(text string)) error {
-	return t.model.Merge(ctx, out, notice)
+	return t.model.Merge(ctx, out, t.DType, notice)
 }
 
 // Close frees the model's memory and closes its files.
@@ -85,7 +100,7 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 	if dev.Choice != "" && cfg.OnNotice != nil {
 		cfg.OnNotice(dev.Choice)
 	}
-	res, err := t.model.Evaluate(ctx, dev.Device, full)
+	res, err := t.model.Evaluate(ctx, dev, full, hostOf(cfg))
 	if err != nil {
 		return nil, err
 	}
@@ -105,6 +120,12 @@ type Sampling struct {
 
 // Check returns a *ConfigError if a setting is out of range.
 func (s Sampling) Check() error { return modeldir.Sampling(s).Check() }
+
+// Advised returns s with the temperature, top-k and top-p of the model's generation_config.json, where it has them.
+func (t *Trained) Advised(s Sampling) (Sampling, error) {
+	advised, err := t.model.Advised(modeldir.Sampling(s))
+	return Sampling(advised), err
+}
 
 // Continues reports whether this is a language model that is byte-level or has a tokenizer, which Sample requires.
 func (t *Trained) Continues() bool { return t.model.Continues() }

@@ -11,28 +11,27 @@ import (
 // never gathered, backed up or saved.
 type Base interface {
 	// Open returns a tensor as float32 on the engine's device, where it may be followed by padding. The engine frees it
-	// after one pass of one stage.
+	// after one pass of one stage. The weight of a linear layer may be kernel.Compact instead, if the device takes that,
+	// and an embedding or head may be a model.Table.
 	Open(t model.BaseTensor) (kernel.Buffer, error)
 }
 
 // withTensors calls f with a stage's base tensors, followed by its parameters as slices of its gathered unit.
 func (e *Engine) withTensors(stage int, f func(p []kernel.Buffer)) error {
 	st := e.stages[stage]
-	e.params = e.params[:0]
-	for _, t := range st.Base {
-		b, err := e.cfg.Base.Open(t)
-		if err != nil {
-			return fmt.Errorf("fsdp: read %s of the base: %w", t.Name, err)
+	open := func(t model.BaseTensor) (kernel.Buffer, error) { return e.cfg.Base.Open(t) }
+	err := model.WithBase(e.dev, st, open, e.params[:0], func(p []kernel.Buffer) {
+		u := e.units[st.Unit]
+		for _, t := range e.layout.stages[stage] {
+			s := u.span(t)
+			p = append(p, u.full.Slice(s.Off, s.N))
 		}
-		defer e.dev.Free(b)
-		e.params = append(e.params, b.Slice(0, t.Len()))
+		e.params = p
+		f(p)
+	})
+	if err != nil {
+		return fmt.Errorf("fsdp: %w", err)
 	}
-	u := e.units[st.Unit]
-	for _, t := range e.layout.stages[stage] {
-		s := u.span(t)
-		e.params = append(e.params, u.full.Slice(s.Off, s.N))
-	}
-	f(e.params)
 	return nil
 }
 
@@ -44,10 +43,13 @@ func baseElements(st model.Stage) (n int) {
 	return n
 }
 
-// openBaseBytes returns the most memory that a stage's base tensors take while it is computed. One of them may be on
-// the device in its stored form too, which is at most as large.
-func openBaseBytes(m model.Model) (most int64) {
-	for _, st := range m.Stages() {
+// openBaseBytes returns the most memory that a stage's base tensors take while it is computed. A Base may say so with
+// a method OpenBytes. Otherwise they are float32, and one may be on the device in its stored form too.
+func openBaseBytes(c *Config) (most int64) {
+	if b, ok := c.Base.(interface{ OpenBytes() int64 }); ok {
+		return b.OpenBytes()
+	}
+	for _, st := range c.Model.Stages() {
 		for _, t := range st.Base {
 			most = max(most, 4*int64(baseElements(st)+t.Len()))
 		}

@@ -38,7 +38,7 @@ func Need(c *Config) (rest, peak int64) {
 	if c.KeepGathered {
 		gathered = 4 * all
 	}
-	gathered += openBaseBytes(c.Model)
+	gathered += openBaseBytes(c)
 	travelling := max((maxGiving+1)*width*max(root, largest), min(c.ahead(), 2*width*all))
 	gradients := 4 * (root + largest + max(root, largest)) // two units in fixed point, one stage in float32
 	sending := max((maxSending+1)*4*max(root, largest), min(c.ahead()+4*max(root, largest), 4*all))

@@ -144,7 +144,7 @@ func compareCached(t *testing.T, dev kernel.Device, m model.LanguageModel, r *mo
 	logits []float32) {
 	g, err := generate.New(dev, m, func(name string, first int, dst []float32) error {
 		return dev.Download(kernel.Bytes(dst), r.Param(name).Slice(first, len(dst)))
-	})
+	}, nil)
 	must(t, err)
 	defer g.Close()
 	for last := 62; last < 66; last++ {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -41,7 +42,7 @@ func (a *app) chatCommand() *cobra.Command {
 			"  shoal chat tuned/ --no-history < questions.txt",
 		Args: takes(1, "the folder of a model"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.open(paths); err != nil {
+			if err := c.open(paths, cmd.Flags()); err != nil {
 				return err
 			}
 			defer c.model.Close()
@@ -62,6 +63,7 @@ func (a *app) chatCommand() *cobra.Command {
 	f.StringVar(&system, "system", "", "system text (default: the one that the training chats shared)")
 	f.BoolVar(&c.noHistory, "no-history", false, "start a new chat for each line")
 	samplingFlags(f, &c.sampling)
+	computeFlags(f, &paths.cfg)
 	paths.addAdapterFlag(cmd)
 	return cmd
 }
@@ -69,12 +71,15 @@ func (a *app) chatCommand() *cobra.Command {
 // promptLoop lets the user try a model until the input ends.
 func (a *app) promptLoop(ctx context.Context, paths modelPaths) error {
 	c := conversation{app: a, sampling: shoal.Sampling{Tokens: answerTokens}}
-	if err := c.open(paths); err != nil {
+	if err := c.open(paths, nil); err != nil {
 		return err
 	}
 	defer c.model.Close()
-	if !c.chats {
-		c.sampling = defaultSampling // a small model repeats itself if it always picks the likeliest token
+	if !c.chats { // a small model repeats itself if it always picks the likeliest token
+		var err error
+		if c.sampling, err = advised(c.model, defaultSampling, nil); err != nil {
+			return err
+		}
 	}
 	return c.loop(ctx)
 }
@@ -90,7 +95,7 @@ type conversation struct {
 	history   []shoal.Message // without the system prompt
 }
 
-func (c *conversation) open(paths modelPaths) (err error) {
+func (c *conversation) open(paths modelPaths, flags *pflag.FlagSet) (err error) {
 	if err := c.sampling.Check(); err != nil {
 		return err
 	}
@@ -100,6 +105,9 @@ func (c *conversation) open(paths modelPaths) (err error) {
 	c.system = c.model.System()
 	if c.chats, err = c.model.Chats(); err == nil && !c.model.Continues() {
 		err = errors.New("only a language model with its tokenizer.json can write text")
+	}
+	if err == nil {
+		c.sampling, err = advised(c.model, c.sampling, flags)
 	}
 	if err != nil {
 		c.model.Close()

@@ -86,6 +86,14 @@ func TestAdapterFolder(t *testing.T) {
 			if _, merged, _ := chatWith(t, "hi", whole, "--tokens", "8"); with != merged || with == "" {
 				t.Errorf("the adapter answers %q, and the merged model %q", with, merged)
 			}
+			half := t.TempDir()
+			shoalOut(t, "merge", parent, tuned, "--out", half, "--dtype", "bf16")
+			files, loss := folderContents(t, half), evalLoss(t, half, "--data", data, "--other-data")
+			ratio := float64(len(files["model.safetensors"])) / float64(len(folderContents(t, whole)["model.safetensors"]))
+			if ratio > 0.55 || !strings.Contains(files["config.json"], `"dtype": "bfloat16"`) ||
+				!(math.Abs(loss-float64(r.Eval.Loss)) < 0.02) {
+				t.Errorf("in bf16, the weights have %.2f of the size, and the loss is %v:\n%s", ratio, loss, files["config.json"])
+			}
 			exported := t.TempDir()
 			shoalOut(t, "checkpoint", "export", kept, "--out", exported)
 			if !maps.Equal(folderContents(t, exported), folderContents(t, tuned)) {
@@ -125,6 +133,7 @@ func TestAdapterMistakes(t *testing.T) {
 		"use_dora=true is not":        {"chat", parent, "--adapter", config(`"bias"`, `"use_dora": true, "bias"`)},
 		"with shape [2 ":              {"chat", parent, "--adapter", config(`"r": 4`, `"r": 2`)},
 		"choose another":              {"merge", parent, tuned, "--out", parent},
+		"--dtype: \"int8\" is not":    {"merge", parent, tuned, "--out", out, "--dtype", "int8"},
 		"--out: give a folder":        {"merge", parent, tuned},
 		"shoal merge":                 {"init", "--from", tuned, "--data", logChats},
 		"--from":                      {"init", "--lora", "--data", logChats},
@@ -168,5 +177,33 @@ func TestResumeNamesBaseAndData(t *testing.T) {
 		if got := inputFlags(cmd, known, stored); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+// When it samples, chat follows the model's generation_config.json, unless a flag says otherwise.
+func TestGenerationConfig(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "model")
+	if err := os.CopyFS(dir, os.DirFS(downloaded(t, "llama"))); err != nil {
+		t.Fatal(err)
+	}
+	say := func(command, config string, args ...string) string {
+		saveAs(t, dir, "generation_config.json", config)
+		return shoalOut(t, append([]string{command, dir, "--prompt", "hi", "--tokens", "12"}, args...)...)
+	}
+	greedy, free := say("chat", `{}`), say("chat", `{}`, "--temperature=5")
+	for _, c := range [][2]string{
+		{say("chat", `{"temperature": 5, "do_sample": true}`), greedy},
+		{say("chat", `{"top_k": 1, "temperature": null}`, "--temperature=5"), greedy},
+		{say("chat", `{"top_p": 1e-9}`, "--temperature=5"), greedy},
+		{say("chat", `{"top_k": 1, "temperature": 0.01}`, "--temperature=5", "--top-k=0"), free},
+		{say("sample", `{"temperature": 5}`), say("sample", `{}`, "--temperature=5")},
+	} {
+		if c[0] != c[1] || free == greedy {
+			t.Errorf("got %q, want %q", c[0], c[1])
+		}
+	}
+	saveAs(t, dir, "generation_config.json", `{"top_p": 7}`)
+	if code, _, stderr := command(t, "sample", dir); code == exitOK || !strings.Contains(stderr, "generation_config.json") {
+		t.Errorf("exit code %d, %s", code, stderr)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func (a *app) mergeCommand() *cobra.Command {
-	var out string
+	var out, dtype string
 	cmd := &cobra.Command{
 		Use:        "merge BASE ADAPTER --out FOLDER",
 		SuggestFor: []string{"fuse", "combine"},
@@ -25,11 +25,12 @@ func (a *app) mergeCommand() *cobra.Command {
 			if args[1] == "" {
 				return wrongInput{errors.New("the name of the adapter's folder is empty")}
 			}
-			t, err := modelPaths{args[0], args[1]}.open()
+			t, err := modelPaths{dir: args[0], adapter: args[1]}.open()
 			if err != nil {
 				return err
 			}
 			defer t.Close()
+			t.DType = dtype
 			if err := t.Merge(cmd.Context(), out, func(line string) { fmt.Fprintln(a.stderr, line) }); err != nil {
 				return err
 			}
@@ -38,5 +39,6 @@ func (a *app) mergeCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "`folder` for the merged model")
+	cmd.Flags().StringVar(&dtype, "dtype", "fp32", "number `format` of the weights: fp32, or bf16 for half the size")
 	return cmd
 }

@@ -149,9 +149,9 @@ func resultIn(dir string, cfg *shoal.Config) modelPaths {
 		return modelPaths{dir: dir}
 	}
 	if cfg.RunFile != nil {
-		return modelPaths{cfg.RunFile.Model.From, dir}
+		return modelPaths{dir: cfg.RunFile.Model.From, adapter: dir}
 	}
-	return modelPaths{cfg.From, dir}
+	return modelPaths{dir: cfg.From, adapter: dir}
 }
 
 // printModel prints the model's folder and a command to try it. data is that command's --data value, or empty.

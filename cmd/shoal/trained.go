@@ -17,7 +17,10 @@ import (
 )
 
 // modelPaths names the folder of a model, and that of its adapter if it has one.
-type modelPaths struct{ dir, adapter string }
+type modelPaths struct {
+	dir, adapter string
+	cfg          shoal.Config // for Trained.Use
+}
 
 // addAdapterFlag adds --adapter to a command whose argument is the model's folder.
 func (p *modelPaths) addAdapterFlag(cmd *cobra.Command) {
@@ -38,6 +41,10 @@ func (p modelPaths) open() (t *shoal.Trained, err error) {
 		t, err = shoal.OpenWithAdapter(p.dir, p.adapter)
 	}
 	if err == nil {
+		if err = t.Use(p.cfg); err != nil {
+			t.Close()
+			return nil, err
+		}
 		return t, nil
 	}
 	for _, dir := range []string{p.dir, p.adapter} {
@@ -55,9 +62,40 @@ var defaultSampling = shoal.Sampling{Tokens: 200, Temperature: 0.8, Seed: 1}
 func samplingFlags(f *pflag.FlagSet, s *shoal.Sampling) {
 	f.IntVar(&s.Tokens, "tokens", s.Tokens, "maximum number of tokens to generate")
 	f.Float64Var(&s.Temperature, "temperature", s.Temperature, "randomness; 0 always picks the likeliest token")
-	f.IntVar(&s.TopK, "top-k", 0, "choose only among the k likeliest tokens (default: all)")
-	f.Float64Var(&s.TopP, "top-p", 0, "choose only among the likeliest tokens that add up to probability p (default: all)")
+	f.IntVar(&s.TopK, "top-k", 0, "choose only among the k likeliest tokens (default: the model's, or all)")
+	f.Float64Var(&s.TopP, "top-p", 0,
+		"choose only among the likeliest tokens that add up to probability p (default: the model's, or all)")
 	f.Uint64Var(&s.Seed, "seed", s.Seed, "random seed")
+}
+
+// advised returns s with the model's own settings for sampling, except those that flags set. f may be nil. Always
+// picking the likeliest token needs none.
+func advised(t *shoal.Trained, s shoal.Sampling, f *pflag.FlagSet) (shoal.Sampling, error) {
+	if s.Temperature == 0 || s.Check() != nil {
+		return s, nil
+	}
+	own, err := t.Advised(s)
+	if err != nil {
+		return s, wrongInput{err}
+	}
+	unset := func(flag string) bool { return f == nil || !f.Changed(flag) }
+	if unset("temperature") {
+		s.Temperature = own.Temperature
+	}
+	if unset("top-k") {
+		s.TopK = own.TopK
+	}
+	if unset("top-p") {
+		s.TopP = own.TopP
+	}
+	return s, nil
+}
+
+// computeFlags adds the flags that choose what computes a trained model.
+func computeFlags(f *pflag.FlagSet, cfg *shoal.Config) {
+	f.IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
+	f.StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
+	f.StringVar(&cfg.Device, "device", "", deviceUsage)
 }
 
 // printable removes control characters other than newlines and tabs, so that a model can't drive the terminal. It
@@ -93,6 +131,9 @@ func (a *app) sampleCommand() *cobra.Command {
 				return err
 			}
 			defer t.Close()
+			if s, err = advised(t, s, cmd.Flags()); err != nil {
+				return err
+			}
 			out := a.stdout // a pipe gets the exact bytes
 			if isTerminal(out) {
 				out = printable(out)
@@ -102,12 +143,12 @@ func (a *app) sampleCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&s.Prompt, "prompt", "", "text to continue (default: the beginning of a line or text)")
 	samplingFlags(cmd.Flags(), &s)
+	computeFlags(cmd.Flags(), &paths.cfg)
 	paths.addAdapterFlag(cmd)
 	return cmd
 }
 
 func (a *app) evalCommand() *cobra.Command {
-	var cfg shoal.Config
 	var files []string
 	var other bool
 	var records recordFlags
@@ -126,6 +167,7 @@ func (a *app) evalCommand() *cobra.Command {
 			}
 			defer t.Close()
 			t.OtherData, t.Columns, t.SkipBad = other, records.columns, records.skipBad
+			cfg := paths.cfg
 			cfg.Files = strings.Join(files, "\n")
 			cfg.OnNotice = func(notice string) { fmt.Fprintln(a.stderr, text.Line(withFlags(notice))) }
 			e, err := t.Evaluate(cmd.Context(), cfg)
@@ -142,9 +184,7 @@ func (a *app) evalCommand() *cobra.Command {
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage)
 	records.add(cmd)
 	cmd.Flags().BoolVar(&other, "other-data", false, "allow --data to differ from the training data")
-	cmd.Flags().IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
-	cmd.Flags().StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
-	cmd.Flags().StringVar(&cfg.Device, "device", "", deviceUsage)
+	computeFlags(cmd.Flags(), &paths.cfg)
 	paths.addAdapterFlag(cmd)
 	return cmd
 }

@@ -1,26 +1,56 @@
 package base
 
 import (
+	"context"
 	"errors"
+	"io/fs"
 	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
+	"shoal/internal/cache"
+	"shoal/internal/data"
 	"shoal/kernel"
+	"shoal/kernel/cpu"
 	"shoal/kernel/ref"
 	"shoal/model"
 )
 
-var tensors = []model.BaseTensor{
-	{Param: model.Param{Name: "embedding", Shape: []int{piece/8 + 3, 8}}},
-	{Param: model.Param{Name: "linear", Shape: []int{20, 30}}, Linear: true},
-	{Param: model.Param{Name: "conv1d", Shape: []int{35, 17}}, Linear: true, Transposed: true},
+func matrix(name string, rows, cols int) model.Param {
+	return model.Param{Name: name, Shape: []int{rows, cols}}
+}
+
+var (
+	embedding = model.BaseTensor{Param: matrix("embedding", piece/64+3, 64)}
+	head      = model.BaseTensor{Param: matrix("head", 150, 64)}
+	norm      = model.BaseTensor{Param: model.Param{Name: "norm", Shape: []int{64}}}
+	linears   = []model.BaseTensor{
+		{Param: matrix("linear", 20, 30), Linear: true},
+		{Param: matrix("conv1d", 35, 17), Linear: true, Transposed: true},
+		{Param: matrix("aligned", 96, 128), Linear: true},
+	}
+	tensors = append([]model.BaseTensor{embedding, head, norm}, linears...)
+	parent  = &data.Parent{Name: "tiny", Files: data.Identity{Files: []data.File{{Name: "model.safetensors"}}}}
+)
+
+// network has only stages.
+type network struct{ model.Model }
+
+func (network) Stages() []model.Stage {
+	return []model.Stage{{Base: []model.BaseTensor{embedding}}, {Base: linears}, {Base: []model.BaseTensor{head, norm}}}
 }
 
 func read(name string, first int, dst []float32) error {
 	ref.FillUniform(dst, ref.Hash64(1, name), first, 1)
 	return nil
 }
+
+func unreadable(string, int, []float32) error { return errors.New("the model's files were read") }
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -29,9 +59,19 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func converted(t *testing.T, form Form, read Read, o Options) *Store {
+	t.Helper()
+	s := New(network{}, form)
+	t.Cleanup(s.Close)
+	if err := s.Convert(t.Context(), read, o); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 func TestValuesAreCloseToTheFiles(t *testing.T) {
 	for form, limits := range map[Form][2]float64{FP32: {0, 0}, BF16: {1.0 / 512, 1.0 / 512}, NF4: {1.0 / 512, 0.17}} {
-		for _, tensor := range tensors {
+		for _, tensor := range append(linears[:2:2], embedding) {
 			got, stored, limit := must(form.Values(tensor, read)), make([]float32, tensor.Len()), limits[0]
 			if read(tensor.Name, 0, stored); tensor.Linear {
 				limit = limits[1]
@@ -50,41 +90,223 @@ func TestValuesAreCloseToTheFiles(t *testing.T) {
 	}
 }
 
-// Neither the room on the host nor that on a GPU changes a bit, and neither is exceeded.
-func TestSameBitsFromEverywhere(t *testing.T) {
-	for _, form := range []Form{FP32, BF16, NF4} {
-		all := form.Size(tensors...)
-		for room, held := range map[int64]int64{0: 0, all / 2: form.Size(tensors[1:]...), all: all} {
-			s, dev := must(Load(tensors, form, read, room)), ref.New()
-			if s.Held() != held || s.Size() != all {
-				t.Errorf("%s in %d bytes: %d of %d are held, want %d of %d", form, room, s.Held(), s.Size(), held, all)
+// results uses each tensor as a layer would, and returns all that comes out.
+func results(dev kernel.Device, open func(model.BaseTensor) (kernel.Buffer, error)) (all []float32, err error) {
+	c := model.NewCtx(dev, model.DeviceBatch{})
+	random := func(n int) kernel.Buffer {
+		x := make([]float32, n)
+		ref.FillUniform(x, 2, 0, 1)
+		return c.Constant(x)
+	}
+	keep := func(b kernel.Buffer) {
+		all = append(all, make([]float32, b.Len)...)
+		err = errors.Join(err, dev.Download(kernel.Bytes(all[len(all)-b.Len:]), b))
+	}
+	defer c.EndCall()
+	failed := model.WithBase(dev, model.Stage{Base: tensors}, open, nil, func(p []kernel.Buffer) {
+		ids, y := c.TempOf(kernel.I32, 4), c.Temp(4*64)
+		dev.Upload(ids, kernel.Bytes([]int32{7, -1, piece/64 + 2, piece/64 + 3}))
+		c.Embedding(y, p[0], ids, 4, 64)
+		keep(y)
+		keep(p[2])
+		for i, t := range tensors {
+			if !t.Linear && t.Name != "head" {
+				continue
 			}
-			gpu := s.OnGPU(dev, room)
-			for _, l := range []*Loader{s.On(dev), gpu, gpu} {
-				for _, tensor := range tensors {
-					b, got := must(l.Open(tensor)), make([]float32, tensor.Len())
-					err := dev.Download(kernel.Bytes(got), b.Slice(0, len(got)))
-					if dev.Free(b); err != nil || !slices.Equal(got, must(form.Values(tensor, read))) {
-						t.Errorf("%s as %s in %d bytes differs; error %v", tensor.Name, form, room, err)
-					}
+			out, in := t.Shape[0], t.Shape[1]
+			if t.Transposed {
+				out, in = in, out
+			}
+			for _, accumulate := range []bool{false, true} {
+				y, dx := random(3*out), random(3*in)
+				c.MatMul(kernel.NT, y, random(3*in), p[i], 3, out, in, accumulate)
+				c.MatMul(kernel.NN, dx, y, p[i], 3, in, out, accumulate)
+				keep(y)
+				keep(dx)
+			}
+		}
+	})
+	return all, errors.Join(failed, err)
+}
+
+// plain returns the results for tensors that are whole and in float32.
+func plain(form Form) []float32 {
+	dev := ref.New()
+	return must(results(dev, func(t model.BaseTensor) (kernel.Buffer, error) {
+		return dev.Share(kernel.F32, kernel.Bytes(must(form.Values(t, read)))), nil
+	}))
+}
+
+func sameResults(t *testing.T, what string, s *Store, want []float32) {
+	t.Helper()
+	dev := ref.New()
+	if got, err := results(dev, s.On(dev).Open); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%s, %s: the results differ; error %v", s.form, what, err)
+	}
+}
+
+// apart is a device with memory of its own, as in a tab.
+type apart struct{ kernel.Device }
+
+func (apart) Share(kernel.DType, []byte) kernel.Buffer { return kernel.Buffer{} }
+
+// Neither the cache, nor slices, nor the room on the host or on a GPU changes a bit, and no room is exceeded.
+func TestSameBitsFromEverywhere(t *testing.T) {
+	defer func(host, gpu int) { sliceElements, gpuSliceElements = host, gpu }(sliceElements, gpuSliceElements)
+	sliceElements, gpuSliceElements = 64*64, 128*64
+	for _, form := range []Form{FP32, BF16, NF4} {
+		want, all, folder := plain(form), New(network{}, form).Size(), cache.At(t.TempDir())
+		for _, o := range []Options{{}, {Room: all / 2}, {Room: all}, {Cache: folder}, {Room: all, Cache: folder}} {
+			o.Parent = parent
+			s, dev := converted(t, form, read, o), ref.New()
+			if held := s.Held(); held > o.Room || (held == all) != (o.Room == all) || s.Fits() != (o.Room > 0) {
+				t.Errorf("%s in %d bytes: %d of %d are held; it fits: %v", form, o.Room, held, all, s.Fits())
+			}
+			gpu := s.OnGPU(dev, o.Room)
+			for i, l := range []*Loader{s.On(ref.New()), s.On(apart{ref.New()}), gpu, gpu} {
+				if got, err := results(l.dev, l.Open); err != nil || !slices.Equal(got, want) {
+					t.Errorf("%s with %+v: loader %d gives other results; error %v", form, o, i, err)
+				}
+				if peak, most := l.dev.Meter().Peak(kernel.Gathered), 2*l.OpenBytes(); peak > most { // two stages are open
+					t.Errorf("%s: loader %d took %d bytes, want at most %d", form, i, peak, most)
 				}
 			}
 			pinned, leaked := dev.Meter().Live(kernel.Other), dev.Meter().Live(kernel.Gathered)
-			if pinned > room || (pinned == 0) != (room == 0) || leaked != 0 {
-				t.Errorf("%s in %d bytes: %d are pinned and %d leaked", form, room, pinned, leaked)
+			if pinned > o.Room || (pinned == 0) != (o.Room == 0) || leaked != 0 {
+				t.Errorf("%s in %d bytes: %d are pinned and %d leaked", form, o.Room, pinned, leaked)
 			}
 		}
 	}
 }
 
 func TestOnlyWhatDoesNotFitIsReadAgain(t *testing.T) {
-	var broken error
-	flaky := func(name string, first int, dst []float32) error { return errors.Join(broken, read(name, first, dst)) }
-	l := must(Load(tensors, BF16, flaky, BF16.Size(tensors[0]))).On(ref.New())
-	broken = errors.New("the disk is gone")
-	for i, tensor := range tensors {
-		if _, err := l.Open(tensor); errors.Is(err, broken) != (i > 0) {
-			t.Errorf("%s: error %v", tensor.Name, err)
+	var broken atomic.Bool
+	flaky := func(name string, first int, dst []float32) error {
+		if broken.Load() {
+			return unreadable(name, first, dst)
 		}
+		return read(name, first, dst)
+	}
+	all := New(network{}, BF16).Size()
+	for room, fails := range map[int64]string{0: "norm", all / 2: "embedding", all: ""} {
+		broken.Store(false)
+		s, dev := converted(t, BF16, flaky, Options{Room: room}), ref.New()
+		broken.Store(true)
+		if _, err := results(dev, s.On(dev).Open); (err == nil) != (fails == "") ||
+			err != nil && !strings.Contains(err.Error(), "read "+fails) {
+			t.Errorf("in %d bytes: error %v, want one about %q", room, err, fails)
+		}
+	}
+}
+
+// image returns the path of the only image in a cache.
+func image(t *testing.T, c *cache.Cache) (path string) {
+	t.Helper()
+	filepath.WalkDir(c.Folder(), func(p string, d fs.DirEntry, _ error) error {
+		if !d.IsDir() && filepath.Ext(p) == "" {
+			path = p
+		}
+		return nil
+	})
+	return path
+}
+
+func TestConvertsOnce(t *testing.T) {
+	o := Options{Cache: cache.At(t.TempDir()), Parent: parent}
+	first, second := converted(t, NF4, read, o), converted(t, NF4, unreadable, o)
+	sameResults(t, "from the cache", second, plain(NF4))
+	uncached := converted(t, NF4, read, Options{Parent: parent})
+	for _, s := range []*Store{second, uncached} {
+		if differs := first.Manifest().Compare(s.Manifest().Identity); differs != "" {
+			t.Error(differs)
+		}
+	}
+	other := *parent
+	other.Files.Files = []data.File{{Name: "model.safetensors", Root: data.Hash{1}}}
+	for form, p := range map[Form]*data.Parent{NF4: &other, BF16: parent} {
+		if o.Parent = p; New(network{}, form).Convert(t.Context(), unreadable, o) == nil {
+			t.Errorf("%s of %v was taken from the cache", form, p.Files.Files)
+		}
+	}
+}
+
+func TestDamagedImageIsMadeAgain(t *testing.T) {
+	o, want, r := Options{Cache: cache.At(t.TempDir()), Parent: parent}, plain(NF4), rand.New(rand.NewPCG(4, 3))
+	first := converted(t, NF4, read, o)
+	first.Close()
+	path := image(t, o.Cache)
+	whole := must(os.ReadFile(path))
+	for i := range 12 {
+		damaged, at := slices.Clone(whole), r.IntN(len(whole))
+		if i%3 == 0 { // in the trailer
+			at = len(whole) - 1 - r.IntN(int(trailerSize(first.Size())))
+		}
+		if damaged[at] ^= 1 << r.IntN(8); i%4 == 1 {
+			damaged = damaged[:at]
+		}
+		if err := os.WriteFile(path, damaged, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := converted(t, NF4, read, o)
+		sameResults(t, "after damage", s, want)
+		if s.Close(); !slices.Equal(must(os.ReadFile(path)), whole) {
+			t.Fatalf("damage at byte %d is still in the cache", at)
+		}
+	}
+}
+
+func TestImageCutWhileInUse(t *testing.T) {
+	o := Options{Room: math.MaxInt64, Cache: cache.At(t.TempDir()), Parent: parent}
+	s, dev := converted(t, BF16, read, o), must(cpu.New(cpu.Config{Threads: 2}))
+	defer dev.Close()
+	w := must(s.On(dev).Open(linears[2]))
+	if err := os.Truncate(image(t, o.Cache), 100); err != nil || s.file.mapped == nil {
+		t.Skipf("the file isn't mapped, or can't be cut: %v", err)
+	}
+	dev.MatMul(kernel.NT, dev.Alloc(kernel.Other, kernel.F32, 96), dev.Alloc(kernel.Other, kernel.F32, 128), w,
+		1, 96, 128, false)
+	if err := dev.Sync(); err == nil || !strings.Contains(err.Error(), "was it cut") {
+		t.Errorf("the product: %v", err)
+	}
+	if _, err := s.On(dev).Open(norm); err == nil || !strings.Contains(err.Error(), "was changed while it was in use") {
+		t.Errorf("the next tensor: %v", err)
+	}
+}
+
+// A peer that has fetched the image computes the same, and serves it in turn, wherever it keeps it.
+func TestFetch(t *testing.T) {
+	from, want := converted(t, NF4, read, Options{Parent: parent}), plain(NF4)
+	m, folder := from.Manifest(), cache.At(t.TempDir())
+	for _, o := range []Options{{Cache: folder}, {Room: from.Size()}, {}} {
+		s := New(network{}, NF4)
+		defer s.Close()
+		if o.Parent = parent; !s.Accepts(m.Identity) || New(network{}, BF16).Accepts(m.Identity) {
+			t.Fatal("the wrong store accepts the image")
+		}
+		if err := s.Fetch(t.Context(), m, from, o); err != nil || s.NeedsPeers() != (o.Cache == nil && o.Room == 0) {
+			t.Fatalf("%+v: error %v; it needs peers: %v", o, err, s.NeedsPeers())
+		}
+		sameResults(t, "fetched", s, want)
+		from = s
+	}
+	o := Options{Cache: folder, Parent: parent}
+	found := New(network{}, NF4)
+	defer found.Close()
+	if !found.Find(t.Context(), &m.Identity, o) {
+		t.Error("the fetched image isn't in the cache")
+	}
+	if New(network{}, NF4).Convert(t.Context(), unreadable, o) == nil {
+		t.Error("what other peers have sent was taken for this machine's files")
+	}
+	if other := data.BaseManifest(m.Files[0].Size, nil); New(network{}, NF4).Find(t.Context(), &other.Identity, o) {
+		t.Error("another image was found")
+	}
+}
+
+func TestStoppedConversionLeavesNothing(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	o := Options{Cache: cache.At(t.TempDir()), Parent: parent, Progress: func(string, int64, int64) { cancel() }}
+	if err := New(network{}, NF4).Convert(ctx, read, o); !errors.Is(err, context.Canceled) || image(t, o.Cache) != "" {
+		t.Errorf("error %v; the cache has %q", err, image(t, o.Cache))
 	}
 }

@@ -1,6 +1,10 @@
 package base
 
 import (
+	"cmp"
+	"runtime"
+	"sync"
+
 	"shoal/internal/nf4"
 	"shoal/kernel"
 	"shoal/kernel/ref"
@@ -16,108 +20,93 @@ const (
 	NF4  Form = "nf4" // the blocks' linear layers; all other tensors are BF16
 )
 
-// Read fills dst with a tensor's values as they are in the model's files, starting at element first.
+// Read fills dst with a tensor's values as they are in the model's files, starting at element first. A Store calls it
+// from several goroutines.
 type Read func(name string, first int, dst []float32) error
 
-// of returns the form of one tensor.
-func (f Form) of(t model.BaseTensor) Form {
-	if f == NF4 && !t.Linear {
-		return BF16
+// of returns the type of the buffer that holds a tensor, and its bytes. I32 means the codes of kernel.Compact.
+func (f Form) of(t model.BaseTensor) (kernel.DType, int64) {
+	switch {
+	case f == FP32:
+		return kernel.F32, 4 * int64(t.Len())
+	case f == NF4 && t.Linear:
+		return kernel.I32, 4 * int64(kernel.CodedLen(t.Len()))
 	}
-	return f
+	return kernel.BF16, 2 * int64(t.Len())
 }
 
-// Size returns the bytes that the tensors take in this form.
-func (f Form) Size(tensors ...model.BaseTensor) (n int64) {
-	for _, t := range tensors {
-		switch f.of(t) {
-		case NF4:
-			n += nf4.Size(t.Len())
-		case BF16:
-			n += 2 * int64(t.Len())
-		default:
-			n += 4 * int64(t.Len())
-		}
-	}
-	return n
-}
+// piece is the number of elements that a core converts at once. A whole tensor may be too large to hold as float32.
+const piece = 1 << 20
 
-// packed is a tensor in its form.
-type packed struct {
-	dtype  kernel.DType
-	data   []byte
-	matrix *nf4.Matrix // if data holds its codes
-}
-
-// piece is the number of elements that are rounded at once. An embedding may be too large to hold as float32.
-const piece = 1 << 18
-
-// pack reads a tensor and converts it.
-func (f Form) pack(t model.BaseTensor, read Read) (*packed, error) {
-	if f.of(t) == BF16 && !t.Transposed {
-		return packPieces(t, read)
-	}
-	x := make([]float32, t.Len())
-	if err := read(t.Name, 0, x); err != nil {
-		return nil, err
-	}
+// convert fills dst with a tensor in this form, starting at element first. Codes and transposed tensors can only be
+// converted whole.
+func (f Form) convert(dst []byte, t model.BaseTensor, first int, read Read) error {
 	if t.Transposed {
-		x = Transpose(x, t.Shape[1])
-	}
-	switch f.of(t) {
-	case NF4:
-		m := nf4.Quantize(x)
-		return &packed{kernel.I32, m.Codes, m}, nil
-	case BF16:
-		half := make([]uint16, len(x))
-		toBF16(half, x)
-		return &packed{dtype: kernel.BF16, data: kernel.Bytes(half)}, nil
-	}
-	return &packed{dtype: kernel.F32, data: kernel.Bytes(x)}, nil
-}
-
-func packPieces(t model.BaseTensor, read Read) (*packed, error) {
-	half := make([]uint16, t.Len())
-	err := readPieces(t, read, func(at int, x []float32) { toBF16(half[at:], x) })
-	return &packed{dtype: kernel.BF16, data: kernel.Bytes(half)}, err
-}
-
-// readPieces calls use with each piece of a tensor, and the index of its first element.
-func readPieces(t model.BaseTensor, read Read, use func(at int, x []float32)) error {
-	room := make([]float32, min(piece, t.Len()))
-	for at := 0; at < t.Len(); at += piece {
-		x := room[:min(piece, t.Len()-at)]
-		if err := read(t.Name, at, x); err != nil {
+		x := make([]float32, t.Len())
+		if err := read(t.Name, 0, x); err != nil {
 			return err
 		}
-		use(at, x)
+		x = Transpose(x, t.Shape[1])
+		read = func(_ string, at int, dst []float32) error {
+			copy(dst, x[at:])
+			return nil
+		}
 	}
-	return nil
+	dtype, _ := f.of(t)
+	n, w := len(dst)/dtype.Size(), kernel.Compact{}
+	if dtype != kernel.F32 {
+		w = kernel.ViewCompact(dtype, dst)
+	}
+	if dtype == kernel.I32 {
+		n = t.Len()
+	}
+	err := inParallel((n+piece-1)/piece, func(i int) error {
+		at := i * piece
+		if dtype == kernel.F32 {
+			return read(t.Name, first+at, kernel.Floats(dst)[at:min(n, at+piece)])
+		}
+		x := make([]float32, min(piece, n-at))
+		err := read(t.Name, first+at, x)
+		if dtype == kernel.I32 {
+			nf4.Quantize(w.Codes[at/2:], w.Scales[at/kernel.ScaleBlock:], x)
+			return err
+		}
+		for i, v := range x {
+			w.Half[at+i] = ref.ToBF16(v)
+		}
+		return err
+	})
+	if dtype == kernel.I32 {
+		copy(w.Levels, nf4.Levels[:])
+		nf4.RoundScales(w.Scales)
+	}
+	return err
 }
 
-func toBF16(y []uint16, x []float32) {
-	for i, v := range x {
-		y[i] = ref.ToBF16(v)
+// inParallel calls f for i from 0 to n-1 on all cores, and returns the first error.
+func inParallel(n int, f func(i int) error) error {
+	errs := make([]error, min(n, runtime.GOMAXPROCS(0)))
+	var workers sync.WaitGroup
+	for w := range errs {
+		workers.Go(func() {
+			for i := w; i < n && errs[w] == nil; i += len(errs) {
+				errs[w] = f(i)
+			}
+		})
 	}
+	workers.Wait()
+	return cmp.Or(errs...)
 }
 
 // Values returns a tensor as a layer gets it: rounded to this form, and transposed if t says so.
 func (f Form) Values(t model.BaseTensor, read Read) ([]float32, error) {
-	p, err := f.pack(t, read)
-	if err != nil {
-		return nil, err
-	}
-	if p.dtype == kernel.F32 {
-		return kernel.Floats(p.data), nil
+	dtype, size := f.of(t)
+	data := make([]byte, size)
+	if err := f.convert(data, t, 0, read); err != nil || dtype == kernel.F32 {
+		return kernel.Floats(data), err
 	}
 	x := make([]float32, t.Len())
-	if p.matrix != nil {
-		ref.Dequantize(x, p.data, nf4.Levels[:], p.matrix.Scales(nil))
-		return x, nil
-	}
-	for i, v := range kernel.View[uint16](p.data) {
-		x[i] = ref.FromBF16(v)
-	}
+	ref.Expand(x, kernel.ViewCompact(dtype, data), 0)
 	return x, nil
 }
 

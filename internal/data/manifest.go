@@ -184,6 +184,8 @@ func roles(kind string) (names []string, required int) {
 		return []string{"train-images", "train-labels", "classes", "held-out-images", "held-out-labels"}, 3
 	case "text":
 		return []string{"text"}, 1
+	case BaseKind:
+		return []string{BaseFile}, 1
 	case "texts", "jsonl":
 		return []string{"text", "held-out"}, 1
 	case "chat":

@@ -122,7 +122,7 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 	f := &Fetcher{cfg: cfg, protocol: protocolFor(id), total: total, change: make(chan struct{}),
 		holders: map[string]*holder{}, calls: map[int]*call{}}
 	if cfg.Folder != "" {
-		if id.Kind == data.ModelKind { // a model always fits, and data never evicts it
+		if id.Kind == data.ModelKind || id.Kind == data.BaseKind { // a model always fits, and data never evicts it
 			cfg.Folder, cfg.Disk = filepath.Join(cfg.Folder, "models"), cfg.Disk+int64(total)*data.ChunkSize*8/7
 		}
 		if f.disk, err = openDisk(cfg.Folder, cfg.Disk, cfg.Log); err != nil {

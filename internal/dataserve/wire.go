@@ -24,6 +24,8 @@ const (
 	Version  = 1
 	// ModelProtocol is the same protocol for the files of the model that a run starts from.
 	ModelProtocol = "/shoal/1/model"
+	// BaseProtocol is the same protocol for the converted base of a LoRA run.
+	BaseProtocol = "/shoal/1/base"
 
 	maxText   = 128     // bytes of a run id and of a secret
 	maxReason = 512     // bytes of a refusal
@@ -36,8 +38,11 @@ const (
 
 // protocolFor returns the protocol id of the streams that carry these files.
 func protocolFor(id data.Identity) string {
-	if id.Kind == data.ModelKind {
+	switch id.Kind {
+	case data.ModelKind:
 		return ModelProtocol
+	case data.BaseKind:
+		return BaseProtocol
 	}
 	return Protocol
 }

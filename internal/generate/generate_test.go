@@ -66,7 +66,7 @@ func (c *counter) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
 // open returns a generator, which must have freed its memory when the test ends.
 func open(t *testing.T, m model.LanguageModel, read Read) (*Generator, *counter) {
 	dev := &counter{Device: must(cpu.New(cpu.Config{Threads: 2}))}
-	g := must(New(dev, m, read))
+	g := must(New(dev, m, read, nil))
 	t.Cleanup(func() {
 		g.Close()
 		if n := dev.Meter().Live(kernel.Activations) + dev.Meter().Live(kernel.Parameters); n != 0 {
@@ -204,7 +204,7 @@ func TestInterruptions(t *testing.T) {
 	if _, err := g.Generate(ctx, prompt, o, func(int32) error { cancel(); return nil }); err != context.Canceled {
 		t.Errorf("canceled, but got %v", err)
 	}
-	if _, err := New(dev, g.model, func(string, int, []float32) error { return io.EOF }); err != io.EOF {
+	if _, err := New(dev, g.model, func(string, int, []float32) error { return io.EOF }, nil); err != io.EOF {
 		t.Errorf("read failed, but got %v", err)
 	}
 	g, _ = open(t, g.model, func(_ string, _ int, dst []float32) error {

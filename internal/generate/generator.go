@@ -21,18 +21,23 @@ const (
 // Read fills dst with a parameter's values, starting at element first.
 type Read func(name string, first int, dst []float32) error
 
+// Base is fsdp.Base.Open.
+type Base func(t model.BaseTensor) (kernel.Buffer, error)
+
 // Generator holds a model's parameters and its KV cache. One goroutine at a time may use it.
 type Generator struct {
 	dev    kernel.Device
 	model  model.LanguageModel
 	params map[string]kernel.Buffer
+	base   Base
 	caches []model.Cache // by stage
 	cached []int32       // the tokens that the caches hold
 }
 
-// New loads m's parameters onto dev, as float32.
-func New(dev kernel.Device, m model.LanguageModel, read Read) (*Generator, error) {
-	g := &Generator{dev: dev, model: m, params: map[string]kernel.Buffer{}, caches: make([]model.Cache, len(m.Stages()))}
+// New loads m's parameters onto dev, as float32. base is needed if m has base tensors.
+func New(dev kernel.Device, m model.LanguageModel, read Read, base Base) (*Generator, error) {
+	g := &Generator{dev: dev, model: m, params: map[string]kernel.Buffer{}, base: base,
+		caches: make([]model.Cache, len(m.Stages()))}
 	var room []float32
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
@@ -84,7 +89,10 @@ func (g *Generator) Scores(ctx context.Context, text []int32) ([]float32, error)
 			return nil, context.Cause(ctx)
 		}
 		piece := text[len(g.cached):min(len(text), len(g.cached)+passTokens)]
-		x := g.advance(piece)
+		x, err := g.advance(piece)
+		if err != nil {
+			return nil, err
+		}
 		if len(g.cached) == len(text) {
 			defer g.dev.Free(x)
 			dim := x.Len / len(piece)
@@ -118,37 +126,45 @@ func commonPrefix(a, b []int32) int {
 }
 
 // advance adds tokens to the caches. It returns the last stage's input, which the caller frees.
-func (g *Generator) advance(tokens []int32) kernel.Buffer {
+func (g *Generator) advance(tokens []int32) (x kernel.Buffer, err error) {
 	in := model.UploadBatch(g.dev, &model.Batch{N: 1, Tokens: tokens})
 	defer in.Free(g.dev)
 	c, stages := model.NewCtx(g.dev, in), g.model.Stages()
-	var x kernel.Buffer
 	for i, stage := range stages[:len(stages)-1] {
 		c.Cache, c.Past = &g.caches[i], len(g.cached)
-		y := stage.Layer.Forward(c, g.paramsOf(stage), x)
+		var y kernel.Buffer
+		err := g.with(stage, func(p []kernel.Buffer) { y = stage.Layer.Forward(c, p, x) })
 		c.EndCall()
 		c.Drop()
 		g.dev.Free(x)
-		x = y
+		if x = y; err != nil {
+			g.dev.Free(x)
+			return kernel.Buffer{}, err
+		}
 	}
 	g.cached = append(g.cached, tokens...)
-	return x
+	return x, nil
 }
 
 // logits runs the last stage on one row.
 func (g *Generator) logits(x kernel.Buffer) ([]float32, error) {
 	c, stages := model.NewCtx(g.dev, model.DeviceBatch{N: 1}), g.model.Stages()
-	y := g.model.Logits(c, g.paramsOf(stages[len(stages)-1]), x)
+	var y kernel.Buffer
+	err := g.with(stages[len(stages)-1], func(p []kernel.Buffer) { y = g.model.Logits(c, p, x) })
 	defer g.dev.Free(y)
-	c.EndCall()
+	if c.EndCall(); err != nil {
+		return nil, err
+	}
 	scores := make([]float32, g.model.Vocab())
 	return scores, g.dev.Download(kernel.Bytes(scores), y)
 }
 
-func (g *Generator) paramsOf(stage model.Stage) []kernel.Buffer {
-	p := make([]kernel.Buffer, len(stage.Params))
-	for i, name := range stage.Params {
-		p[i] = g.params[name]
-	}
-	return p
+// with calls f with a stage's base tensors and parameters.
+func (g *Generator) with(stage model.Stage, f func(p []kernel.Buffer)) error {
+	return model.WithBase(g.dev, stage, g.base, nil, func(p []kernel.Buffer) {
+		for _, name := range stage.Params {
+			p = append(p, g.params[name])
+		}
+		f(p)
+	})
 }

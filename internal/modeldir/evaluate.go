@@ -9,11 +9,11 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/data"
+	"shoal/internal/device"
 	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
-	"shoal/kernel"
 	"shoal/runfile"
 )
 
@@ -24,7 +24,7 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs, records runfile.Da
 	t *task.Task, other string, err error) {
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"
-	run.LoRA, run.Train.Frozen = runfile.LoRA{}, "" // adapters are merged as the parameters are read
+	run.LoRA, run.Train.Frozen = runfile.LoRA{}, "" // the model is replaced below
 	in.Original, in.EvalOnly = m.Config.Data, true
 	if !m.byteTokens() {
 		in.Parent = m.folder
@@ -49,7 +49,10 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs, records runfile.Da
 		return nil, "", setting.Wrap(ctx, err)
 	}
 	t.Frozen = func(string) bool { return true } // so that there is no optimizer state
-	if err := m.checkData(t); err != nil {
+	if err = m.checkData(t); err == nil && run.Model.Language() {
+		t.Model, t.Base, err = m.computed()
+	}
+	if err != nil {
 		t.Close()
 		return nil, "", err
 	}
@@ -80,12 +83,18 @@ func (m *Model) checkData(t *task.Task) error {
 }
 
 // Evaluate verifies the model and repeats what a run does after its last step, by running zero steps on one peer.
-func (m *Model) Evaluate(ctx context.Context, dev kernel.Device, t *task.Task) (*fsdp.Result, error) {
-	if err := m.verify(ctx); err != nil {
+func (m *Model) Evaluate(ctx context.Context, dev *device.Device, t *task.Task, h Host) (_ *fsdp.Result, err error) {
+	c := t.EngineConfig()
+	if t.Base != nil {
+		c.Initial, err = m.readAdapter, m.loadBase(ctx, t.Base, h)
+	} else {
+		c.Initial, err = m.reader(ctx), m.verify(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
-	c := t.EngineConfig()
-	c.Hyper.Steps, c.Device, c.Initial = 0, dev, m.reader(ctx)
+	t.UseDevice(&c, dev, dev.Device, task.SpareMemory(1))
+	c.Hyper.Steps = 0
 	c.Hyper.EvalEvery, c.Hyper.KeepBest = 0, false // a copy for the best step would only take memory
 	solo, err := fsdp.NewSolo(c)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"shoal/fsdp"
-	"shoal/internal/base"
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/durable"
@@ -29,12 +28,28 @@ func Export(ctx context.Context, e checkpoint.Entry, out string, notice func(str
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
-	read := func(name string, first int, dst []float32) error { return f.Read(fsdp.Params, name, first, dst) }
-	return writeAll(out, t, read, notice, func(w *Writer) error { return w.Finish(f.Manifest.ID, f.Manifest.StateHash) })
+	return writeAll(out, t, false, notice, func(w *Writer) error {
+		values := make([]float32, 1<<16)
+		for _, u := range t.Model.Units() {
+			for _, p := range u.Params {
+				for at := 0; at < p.Len(); at += len(values) {
+					v := values[:min(len(values), p.Len()-at)]
+					if err := f.Read(fsdp.Params, p.Name, at, v); err != nil {
+						return err
+					}
+					if err := w.addAt(p.Name, at, v); err != nil {
+						return err
+					}
+				}
+			}
+		}
+		return w.Finish(f.Manifest.ID, f.Manifest.StateHash)
+	})
 }
 
-// writeAll writes t's model to the folder out, which it creates if needed. finish must call Writer.Finish.
-func writeAll(out string, t *task.Task, read base.Read, notice func(string), finish func(*Writer) error) (err error) {
+// writeAll writes t's model to the folder out, which it creates if needed. fill must add all tensors, and call
+// Writer.Finish.
+func writeAll(out string, t *task.Task, half bool, notice func(string), fill func(*Writer) error) (err error) {
 	undo, err := durable.MakeFolder(out)
 	if err != nil {
 		return setting.Invalid("out", err)
@@ -47,27 +62,13 @@ func writeAll(out string, t *task.Task, read base.Read, notice func(string), fin
 	if err := Check(out, t); err != nil {
 		return err
 	}
-	w, err := Create(out, t)
+	w, err := create(out, t, half)
 	if err != nil {
 		return err
 	}
 	defer w.Abort()
 	w.OnNotice = notice
-	values := make([]float32, 1<<16)
-	for _, u := range t.Model.Units() {
-		for _, p := range u.Params {
-			for at := 0; at < p.Len(); at += len(values) {
-				v := values[:min(len(values), p.Len()-at)]
-				if err := read(p.Name, at, v); err != nil {
-					return err
-				}
-				if err := w.addAt(p, at, v); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return finish(w)
+	return fill(w)
 }
 
 // checkpointTask returns as much of a checkpoint's task as its model's folder needs.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"shoal/fsdp"
+	"shoal/internal/device"
 	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
@@ -81,7 +82,7 @@ func trainAndSave(t *testing.T, run runfile.Run, in task.Inputs) (dir string, re
 	c := full.EngineConfig()
 	c.Device, c.Export = openCPU(t), w.Add
 	if run.LoRA.On() {
-		check(t, full.LoadBase(t.Context(), 1<<30, nil))
+		check(t, full.LoadBase(t.Context(), 1<<30))
 		c.Base = full.Base.On(c.Device)
 	}
 	solo, err := fsdp.NewSolo(c)
@@ -98,7 +99,7 @@ func useModel(t *testing.T, m *Model, in task.Inputs, trained *fsdp.Result) {
 	full, _, err := m.OpenData(t.Context(), in, runfile.Data{})
 	check(t, err)
 	defer full.Close()
-	got, err := m.Evaluate(t.Context(), openCPU(t), full)
+	got, err := m.Evaluate(t.Context(), &device.Device{Device: openCPU(t)}, full, Host{})
 	check(t, err)
 	tolerance := 0.0
 	if m.adapter != nil { // it is merged into the weights, which rounds differently

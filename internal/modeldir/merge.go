@@ -12,6 +12,7 @@ import (
 	"shoal/internal/task"
 	"shoal/kernel"
 	"shoal/kernel/cpu/gemm"
+	"shoal/kernel/ref"
 	"shoal/model"
 	"shoal/model/lora"
 )
@@ -22,10 +23,14 @@ func (a *adapter) merged(read base.Read) base.Read {
 	var name string
 	var values []float32
 	return func(wanted string, first int, dst []float32) (err error) {
-		if wanted != name {
-			if name, values = "", nil; a.form == base.FP32 && a.Layers[wanted] == "" {
-				return read(wanted, first, dst)
+		if !a.tensors[wanted].Linear {
+			if err = read(wanted, first, dst); a.form != base.FP32 {
+				roundToBF16(dst)
 			}
+			return err
+		}
+		if wanted != name {
+			name, values = "", nil
 			if values, err = a.merge(a.tensors[wanted], read); err != nil {
 				return err
 			}
@@ -36,11 +41,17 @@ func (a *adapter) merged(read base.Read) base.Read {
 	}
 }
 
-// merge returns a whole tensor with its update, in the layout of the files.
+func roundToBF16(x []float32) {
+	for i, v := range x {
+		x[i] = ref.FromBF16(ref.ToBF16(v))
+	}
+}
+
+// merge returns a linear layer's weight with its update, in the layout of the files.
 func (a *adapter) merge(t model.BaseTensor, read base.Read) ([]float32, error) {
 	w, err := a.form.Values(t, read)
-	if err != nil || !t.Linear {
-		return w, err
+	if err != nil {
+		return nil, err
 	}
 	in := t.Shape[1]
 	if t.Transposed {
@@ -69,8 +80,13 @@ func (a *adapter) addUpdate(w []float32, start string, out, in int) error {
 	return nil
 }
 
-// Merge verifies the model and its adapter, and writes them to the folder out as one whole model. notice may be nil.
-func (m *Model) Merge(ctx context.Context, out string, notice func(string)) error {
+// Merge verifies the model and its adapter, and writes them to the folder out as one whole model. dtype is "fp32",
+// "bf16" or empty for the former. notice may be nil.
+func (m *Model) Merge(ctx context.Context, out, dtype string, notice func(string)) error {
+	half := dtype == "bf16"
+	if !half && dtype != "" && dtype != "fp32" {
+		return setting.Invalid("dtype", fmt.Errorf("%.40q is not allowed here, use fp32 or bf16", dtype))
+	}
 	if m.adapter == nil {
 		return errors.New("the model has no adapter to merge")
 	}
@@ -82,15 +98,31 @@ func (m *Model) Merge(ctx context.Context, out string, notice func(string)) erro
 	if err := m.verify(ctx); err != nil {
 		return setting.Wrap(ctx, err)
 	}
-	hash, err := m.stateHash(m.network, m.reader(ctx))
-	if err != nil {
-		return err
-	}
 	t := &task.Task{Run: m.run, Model: m.network, Parent: m.folder, Origin: m.Config.Base}
 	if id := m.Config.Data; id != nil {
 		t.Manifest = &data.Manifest{Identity: *id}
 	}
-	return writeAll(out, t, m.reader(ctx), notice, func(w *Writer) error {
+	return writeAll(out, t, half, notice, func(w *Writer) error {
+		read, done, total := m.reader(ctx), int64(0), int64(t.Layout().Parameters())
+		// Hashing reads each value once, so it is written on the way.
+		hash, err := m.stateHash(m.network, func(name string, first int, dst []float32) error {
+			if err := read(name, first, dst); err != nil {
+				return err
+			}
+			if half {
+				roundToBF16(dst)
+			}
+			if done += int64(len(dst)); m.Host.Progress != nil {
+				m.Host.Progress("merging", done, total)
+			}
+			return w.addAt(name, first, dst)
+		})
+		if err != nil {
+			return err
+		}
+		if config := w.companions.config; half {
+			config["dtype"], config["torch_dtype"] = "bfloat16", "bfloat16"
+		}
 		if !m.adapter.own { // no run of Shoal's made this model
 			delete(w.companions.config, "shoal_run_file")
 		}

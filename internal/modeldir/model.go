@@ -9,11 +9,11 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/base"
+	"shoal/internal/device"
 	"shoal/internal/generate"
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
-	"shoal/kernel"
 	"shoal/model"
 	"shoal/runfile"
 )
@@ -21,6 +21,7 @@ import (
 // Model is an open model folder.
 type Model struct {
 	Config Config
+	Host   Host // for Sample, Chat and Merge; set it before they are first called
 
 	dir        string
 	folder     fs.FS
@@ -35,7 +36,8 @@ type Model struct {
 
 	mu        sync.Mutex // held while generating
 	generator *generate.Generator
-	device    kernel.Device
+	device    *device.Device
+	store     *base.Store
 }
 
 // Open opens the model in dir and checks that it has every tensor of the network that its config.json names.
@@ -125,11 +127,7 @@ func (m *Model) byteTokens() bool {
 func (m *Model) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.generator != nil {
-		m.generator.Close()
-		m.device.Close()
-		m.generator = nil
-	}
+	m.unload()
 	if m.adapter != nil {
 		m.adapter.Close()
 	}

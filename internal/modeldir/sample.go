@@ -6,9 +6,8 @@ import (
 	"errors"
 	"io"
 
+	"shoal/internal/device"
 	"shoal/internal/generate"
-	"shoal/kernel/cpu"
-	"shoal/kernel/ref"
 	"shoal/model"
 )
 
@@ -93,32 +92,47 @@ func (m *Model) stream(ctx context.Context, w io.Writer, prompt []int32, o gener
 	return reason == generate.Stopped, err
 }
 
-// load verifies the parameters and puts them into memory, rounded as they were during training. It does so only once.
-func (m *Model) load(ctx context.Context) error {
+// load verifies the model and prepares it for generating, rounded as it was during training. It does so only once.
+func (m *Model) load(ctx context.Context) (err error) {
 	if m.generator != nil {
 		return nil
 	}
-	if err := m.verify(ctx); err != nil {
+	defer func() {
+		if err != nil {
+			m.unload()
+		}
+	}()
+	var computed model.LanguageModel
+	if computed, m.store, err = m.computed(); err != nil {
 		return err
 	}
-	dev, err := cpu.New(cpu.Config{})
-	if err != nil {
+	open := m.store.OnGPU(nil, 0).OpenBytes()
+	if m.device, err = m.Host.Hardware.Open(device.Config{Need: 2 * open}); err != nil {
 		return err
 	}
-	read := m.reader(ctx)
-	m.generator, err = generate.New(dev, m.network.(model.LanguageModel), func(name string, first int, v []float32) error {
-		err := read(name, first, v)
+	if err := m.loadBase(ctx, m.store, m.Host); err != nil {
+		return err
+	}
+	loader := m.store.On(m.device.Device)
+	if card := m.device.Card; card > 0 { // a quarter is left for the KV cache
+		loader = m.store.OnGPU(m.device.Device, card-card/4-open)
+	}
+	m.generator, err = generate.New(m.device.Device, computed, func(name string, first int, v []float32) error {
+		err := m.readAdapter(name, first, v)
 		if m.run.Precision.Params == "bf16" {
-			for i := range v {
-				v[i] = ref.FromBF16(ref.ToBF16(v[i]))
-			}
+			roundToBF16(v)
 		}
 		return err
-	})
-	if err != nil {
-		dev.Close()
-		return err
+	}, loader.Open)
+	return err
+}
+
+// unload frees what load has taken.
+func (m *Model) unload() {
+	if m.generator != nil {
+		m.generator.Close()
 	}
-	m.device = dev
-	return nil
+	m.device.Close()
+	m.store.Close()
+	m.generator, m.device, m.store = nil, nil, nil
 }

@@ -14,6 +14,7 @@ import (
 	"shoal/internal/safetensors"
 	"shoal/internal/task"
 	"shoal/kernel"
+	"shoal/kernel/ref"
 	"shoal/model"
 )
 
@@ -26,6 +27,7 @@ type Writer struct {
 	OnNotice func(text string)                       // told about files that were already in the folder, if set
 
 	model      model.Model
+	half       bool // write BF16 instead of float32
 	companions *companions
 	file       *safetensors.Writer // nil until there is a folder
 	err        error               // the first failure; the run continues without this copy
@@ -33,8 +35,10 @@ type Writer struct {
 
 // Create creates the model's file in dir. Call Check on dir first. If dir is empty, the Writer asks Spare for a folder
 // when a tensor arrives. It reads the parent's files now, because the peers that have them may be gone by the end.
-func Create(dir string, t *task.Task) (w *Writer, err error) {
-	w = &Writer{Dir: dir, model: t.Model}
+func Create(dir string, t *task.Task) (*Writer, error) { return create(dir, t, false) }
+
+func create(dir string, t *task.Task, half bool) (w *Writer, err error) {
+	w = &Writer{Dir: dir, model: t.Model, half: half}
 	if w.companions, err = newCompanions(t); err == nil && dir != "" {
 		w.file, err = w.createWeights(dir)
 	}
@@ -46,9 +50,13 @@ func Create(dir string, t *task.Task) (w *Writer, err error) {
 
 func (w *Writer) createWeights(dir string) (*safetensors.Writer, error) {
 	var list []safetensors.Tensor
+	dtype := safetensors.F32
+	if w.half {
+		dtype = safetensors.BF16
+	}
 	for _, u := range w.model.Units() {
 		for _, p := range u.Params {
-			list = append(list, safetensors.Tensor{Name: p.Name, DType: safetensors.F32, Shape: p.Shape})
+			list = append(list, safetensors.Tensor{Name: p.Name, DType: dtype, Shape: p.Shape})
 		}
 	}
 	path := filepath.Join(dir, w.companions.layout.weights)
@@ -91,20 +99,27 @@ func (w *Writer) Add(p model.Param, values []float32) error {
 		w.err = w.move(nil)
 	}
 	if w.err == nil {
-		err := w.addAt(p, 0, values)
+		err := w.addAt(p.Name, 0, values)
 		for err != nil {
 			if w.err = w.move(err); w.err != nil {
 				break
 			}
-			err = w.addAt(p, 0, values)
+			err = w.addAt(p.Name, 0, values)
 		}
 	}
 	return nil
 }
 
 // addAt writes a tensor's values, starting at element first.
-func (w *Writer) addAt(p model.Param, first int, values []float32) error {
-	return w.file.WriteAt(p.Name, first, kernel.Bytes(values))
+func (w *Writer) addAt(name string, first int, values []float32) error {
+	if !w.half {
+		return w.file.WriteAt(name, first, kernel.Bytes(values))
+	}
+	half := make([]uint16, len(values))
+	for i, v := range values {
+		half[i] = ref.ToBF16(v)
+	}
+	return w.file.WriteAt(name, first, kernel.Bytes(half))
 }
 
 // Finish gives the files their final names once all are on disk. A crash between the renames leaves a state hash

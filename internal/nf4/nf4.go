@@ -17,34 +17,31 @@ var Levels = [16]float32{-1, -0.6961928009986877, -0.5250730514526367, -0.394917
 	-0.18477343022823334, -0.09105003625154495, 0, 0.07958029955625534, 0.16093020141124725, 0.24611230194568634,
 	0.33791524171829224, 0.44070982933044434, 0.5626170039176941, 0.7229568362236023, 1}
 
-// Matrix is a quantized matrix.
-type Matrix struct {
-	Codes []byte // two per byte, the first in the upper half; padded to whole blocks
+// Quantize writes the codes of x, two per byte with the first in the upper half, and the scale of each block. The codes
+// are padded to whole blocks. Once all of a matrix is quantized, its scales need RoundScales.
+func Quantize(codes []byte, scales, x []float32) {
+	for i := range ceilDiv(len(x), block) {
+		scales[i] = quantizeBlock((*[block / 2]byte)(codes[i*block/2:]), x[i*block:min(len(x), (i+1)*block)])
+	}
+}
 
-	// The scale of block i is scaleLevels[ScaleCodes[i]] * GroupScales[i/256] + Offset.
+// RoundScales gives a matrix's scales the values that they have in 8 bits ("double quantization").
+func RoundScales(scales []float32) {
+	var m coarse
+	m.quantizeScales(scales)
+	for i, code := range m.ScaleCodes {
+		scales[i] = float32(scaleLevels[code]*m.GroupScales[i/group]) + m.Offset
+	}
+}
+
+// coarse holds scales in 8 bits. That of block i is scaleLevels[ScaleCodes[i]] * GroupScales[i/256] + Offset.
+type coarse struct {
 	ScaleCodes  []byte
 	GroupScales []float32
 	Offset      float32
 }
 
-// Size returns the bytes that a Matrix of n values takes.
-func Size(n int) int64 {
-	blocks := ceilDiv(n, block)
-	return int64(blocks)*(block/2+1) + 4*int64(ceilDiv(blocks, group)) + 4
-}
-
 func ceilDiv(a, b int) int { return (a + b - 1) / b }
-
-// Quantize quantizes x, which must not be empty.
-func Quantize(x []float32) *Matrix {
-	scales := make([]float32, ceilDiv(len(x), block))
-	m := &Matrix{Codes: make([]byte, len(scales)*block/2)}
-	for i := range scales {
-		scales[i] = quantizeBlock((*[block / 2]byte)(m.Codes[i*block/2:]), x[i*block:min(len(x), (i+1)*block)])
-	}
-	m.quantizeScales(scales)
-	return m
-}
 
 // tiny replaces a smaller scale, whose reciprocal might overflow.
 const tiny = 1e-38
@@ -98,7 +95,7 @@ func midpoints(levels []float32) (list []float32) {
 }
 
 // quantizeScales stores the scales in 8 bits each, after subtracting their mean. It overwrites scales.
-func (m *Matrix) quantizeScales(scales []float32) {
+func (m *coarse) quantizeScales(scales []float32) {
 	sum := 0.0
 	for _, s := range scales {
 		sum += float64(s)
@@ -154,13 +151,4 @@ func dynamicLevels() []float32 {
 	}
 	slices.Sort(levels)
 	return levels
-}
-
-// Scales returns the scale of each block, for kernel.Ops.Dequantize. It reuses room if that is large enough.
-func (m *Matrix) Scales(room []float32) []float32 {
-	scales := slices.Grow(room[:0], len(m.ScaleCodes))[:len(m.ScaleCodes)]
-	for i, code := range m.ScaleCodes {
-		scales[i] = float32(scaleLevels[code]*m.GroupScales[i/group]) + m.Offset
-	}
-	return scales
 }

@@ -19,10 +19,14 @@ import (
 type digest struct{ Codes, ScaleCodes, GroupScales, Offset, Values string }
 
 func digestOf(x []float32) digest {
-	m, values := Quantize(x), make([]float32, len(x))
-	ref.Dequantize(values, m.Codes, Levels[:], m.Scales(nil))
+	scales, values := make([]float32, ceilDiv(len(x), block)), make([]float32, len(x))
+	codes, m := make([]byte, len(scales)*block/2), coarse{}
+	Quantize(codes, scales, x)
+	m.quantizeScales(slices.Clone(scales))
+	RoundScales(scales)
+	ref.Dequantize(values, codes, Levels[:], scales)
 	hash := func(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b))[:8] }
-	return digest{hash(m.Codes[:(len(x)+1)/2]), hash(m.ScaleCodes), hash(kernel.Bytes(m.GroupScales)),
+	return digest{hash(codes[:(len(x)+1)/2]), hash(m.ScaleCodes), hash(kernel.Bytes(m.GroupScales)),
 		hash(kernel.Bytes([]float32{m.Offset})), hash(kernel.Bytes(values))}
 }
 
@@ -59,19 +63,6 @@ func TestBytesArePinned(t *testing.T) {
 		if got := digestOf(x); got != pinned[name] {
 			t.Errorf("%q: %#v", name, got)
 		}
-	}
-}
-
-func TestSize(t *testing.T) {
-	for name, x := range samples() {
-		m := Quantize(x)
-		if got := cap(m.Codes) + cap(m.ScaleCodes) + 4*cap(m.GroupScales) + 4; int64(got) != Size(len(x)) {
-			t.Errorf("%s: %d bytes, but Size is %d", name, got, Size(len(x)))
-		}
-	}
-	const smallest = 192 * 576 // of SmolLM2-135M
-	if bits := 8 * float64(Size(smallest)) / smallest; bits > 4.13 {
-		t.Errorf("%.4f bits for each value", bits)
 	}
 }
 

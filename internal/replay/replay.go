@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	defer dev.Close()
 	memory := cmp.Or(cfg.Hardware.Memory, task.SpareMemory(1))
-	if err := t.LoadBase(ctx, memory, nil); err != nil {
+	if err := t.LoadBase(ctx, memory); err != nil {
 		return err
 	}
 	r := &replayer{task: t, engine: t.EngineConfig(),

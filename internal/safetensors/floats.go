@@ -18,7 +18,7 @@ func (f *File) ReadFloats(name string, element int, dst []float32) error {
 	if !t.DType.Float() {
 		return fmt.Errorf("safetensors: %s has no tensor %.80q of type F32, BF16 or F16", f.name, name)
 	}
-	const batch = 1 << 14
+	const batch = 1 << 20 // so that concurrent readers of a file in chunks seldom need one twice
 	buffer := make([]byte, min(len(dst), batch)*t.DType.Size())
 	for part := range slices.Chunk(dst, batch) {
 		raw := buffer[:len(part)*t.DType.Size()]

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"shoal/internal/cache"
 	"shoal/internal/setting"
@@ -29,16 +28,16 @@ func (s *session) loadBase(ctx context.Context) error {
 	if s.opened.Card > 0 && !s.opened.Offload { // the offer is the GPU's memory
 		memory = task.SpareMemory(1)
 	}
-	if err := s.task.LoadBase(ctx, memory, s.baseProgress()); err != nil {
+	if err := s.task.LoadBase(ctx, memory); err != nil {
 		return err
 	}
 	size, held, form := s.task.Base.Size(), s.task.Base.Held(), s.task.Run.LoRA.Base
-	if held == size {
+	if s.task.Base.Fits() {
 		s.notice("the base takes %s as %s; only the adapters travel in each step", report.Bytes(size), form)
 		return nil
 	}
 	source := "read from disk"
-	if s.cfg.Joins() && s.cfg.From == "" && s.cfg.Cache == cache.None {
+	if s.task.Base.NeedsPeers() && s.cfg.Cache == cache.None {
 		source = "fetched from other peers"
 	}
 	s.notice("the base takes %s as %s, and %s fit in memory; the rest is %s twice in each step: %s",
@@ -56,16 +55,4 @@ func (s *session) findDaemons(ctx context.Context, contact swarm.Contact) (found
 	}
 	s.chunks.daemons.Store(&list)
 	return true
-}
-
-// baseProgress returns a callback that shows the download's progress. It stays silent about a base that is cached.
-func (s *session) baseProgress() func(done, total int64) {
-	var told time.Time
-	before := s.parentBytes()
-	return func(done, total int64) {
-		if done < total && s.parentBytes() > before && time.Since(told) >= transferEvery {
-			told = time.Now()
-			s.notice("fetching the base: %d%% of %s", 100*done/total, report.Bytes(total))
-		}
-	}
 }

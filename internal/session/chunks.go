@@ -26,7 +26,7 @@ type chunkService struct {
 	node    atomic.Pointer[swarm.Node]      // knows the other members; nil until this peer is admitted
 	daemons atomic.Pointer[[]swarm.Contact] // the members to ask until then; may be nil
 	server  *dataserve.Server               // nil if there are no files
-	parent  *dataserve.Server               // nil if the run starts from no model
+	parent  []*dataserve.Server             // for the model that the run starts from, and its converted base
 }
 
 // fetch is a task.Fetch that asks the peer in the link and all known members. The peer that resumes a run has only its

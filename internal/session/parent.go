@@ -49,7 +49,7 @@ func (s *session) saveParent(dir string) error {
 	return checkpoint.SaveParent(dir, files)
 }
 
-// serveParent lets other peers fetch whichever chunks of the parent this peer has.
+// serveParent lets other peers fetch whichever chunks of the parent and of the converted base this peer has.
 func (s *session) serveParent() {
 	chunks := s.task.ParentChunks
 	if chunks == nil {
@@ -60,9 +60,20 @@ func (s *session) serveParent() {
 		store = f.Held()
 		f.Persist(s.onParentMissing)
 	}
-	s.chunks.parent = dataserve.Serve(dataserve.ServerConfig{Transport: s.host, Run: s.link.Run, Secret: s.link.Secret,
-		GuestSecret: s.guestSecret(), Manifest: chunks.Manifest(), Store: &upload{Store: store, session: s},
-		Log: s.cfg.Log})
+	serve := func(m *data.Manifest, store dataserve.Store) {
+		s.chunks.parent = append(s.chunks.parent, dataserve.Serve(dataserve.ServerConfig{Transport: s.host,
+			Run: s.link.Run, Secret: s.link.Secret, GuestSecret: s.guestSecret(), Manifest: m,
+			Store: &upload{Store: store, session: s}, Log: s.cfg.Log}))
+	}
+	serve(chunks.Manifest(), store)
+	switch base := s.task.Base; {
+	case base == nil:
+	case base.NeedsPeers():
+		s.task.BaseFetcher().Persist(s.onParentMissing)
+		serve(base.Manifest(), s.task.BaseFetcher().Held())
+	default:
+		serve(base.Manifest(), dataserve.Whole(base))
+	}
 }
 
 // upload is a Store that tells the user how many bytes it has served. Training can't start until the other peers have
@@ -107,11 +118,14 @@ func (s *session) onParentMissing(why error) {
 }
 
 // parentBytes returns how many bytes of the parent this peer has received.
-func (s *session) parentBytes() int64 {
+func (s *session) parentBytes() (n int64) {
 	if f, ok := s.task.ParentChunks.(*dataserve.Fetcher); ok {
-		return f.Fetched()
+		n = f.Fetched()
 	}
-	return 0
+	if f := s.task.BaseFetcher(); f != nil {
+		n += f.Fetched()
+	}
+	return n
 }
 
 // reportParent returns the report's description of the parent, or nil if the run has no parent.

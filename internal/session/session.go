@@ -123,8 +123,8 @@ func (s *session) close() {
 	if s.chunks.server != nil {
 		s.chunks.server.Close()
 	}
-	if s.chunks.parent != nil {
-		s.chunks.parent.Close()
+	for _, server := range s.chunks.parent {
+		server.Close()
 	}
 	if s.cfg.Joins() && s.live != nil || len(s.checkpoints.entries()) > 0 {
 		s.links.needed = true

@@ -28,7 +28,8 @@ type description struct {
 	SaveEvery time.Duration `json:"save_every,omitempty"`
 	Gathering bool          `json:"gathering,omitempty"`
 
-	Parent *sharedParent `json:"parent,omitempty"`
+	Parent *sharedParent  `json:"parent,omitempty"`
+	Base   *data.Identity `json:"base,omitempty"` // the parent's weights, converted for a LoRA run
 }
 
 // sharedParent describes the model that the run starts from.
@@ -45,9 +46,13 @@ func (t *Task) Describe(from *ResumePoint) ([]byte, error) {
 	if t.Origin != nil {
 		parent = &sharedParent{*t.Origin, t.ParentChunks.Manifest().Identity}
 	}
+	var base *data.Identity
+	if m := t.Base.Manifest(); m != nil {
+		base = &m.Identity
+	}
 	return json.Marshal(description{RunFile: string(runfile.Marshal(run)), Model: t.Fingerprint, Data: t.Identity(),
 		Parent: parent, Resume: from, Kept: t.Kept, FirstID: t.FirstID, SaveEvery: t.SaveEvery, Gathering: t.Gathering,
-		RunID: t.RunID, Start: t.Start})
+		RunID: t.RunID, Start: t.Start, Base: base})
 }
 
 // ParseDescription builds the task that Describe encoded. A program with its own model must arrive at the same

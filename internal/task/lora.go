@@ -1,11 +1,8 @@
 package task
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"shoal/internal/base"
 	"shoal/internal/family"
@@ -56,43 +53,4 @@ func loraInWords(l runfile.LoRA) string {
 		return fmt.Sprintf(", QLoRA of rank %d", l.Rank)
 	}
 	return fmt.Sprintf(", LoRA of rank %d", l.Rank)
-}
-
-// LoadBase sets t.Base if the run trains adapters. It keeps as much of the base as a peer that offers this much memory
-// has room for, and reads the rest until ctx ends. If the weights come from other peers, it calls progress as they do.
-func (t *Task) LoadBase(ctx context.Context, memory int64, progress func(done, total int64)) error {
-	if !t.Run.LoRA.On() {
-		return nil
-	}
-	w, chunks, err := t.openWeights(ctx, t.chunksOfBase, progress)
-	if err != nil {
-		return err
-	}
-	t.baseChunks = chunks
-	t.Base, err = base.Load(t.baseTensors(w), base.Form(t.Run.LoRA.Base), w.Read, t.baseRoom(memory))
-	return err
-}
-
-// baseTensors returns the base's tensors in the order of their files, so that each chunk is read only once.
-func (t *Task) baseTensors(w *pretrained.Weights) []model.BaseTensor {
-	return slices.SortedFunc(slices.Values(model.BaseTensors(t.Model)), func(a, b model.BaseTensor) int {
-		fileA, atA, _ := w.Locate(a.Name, 0, 1)
-		fileB, atB, _ := w.Locate(b.Name, 0, 1)
-		return cmp.Or(cmp.Compare(fileA, fileB), cmp.Compare(atA, atB))
-	})
-}
-
-// chunksOfBase returns the parent's chunks that LoadBase reads, in order.
-func (t *Task) chunksOfBase(w *pretrained.Weights) (list []int) {
-	for _, tensor := range t.baseTensors(w) {
-		list = append(list, t.ParentChunks.Manifest().ChunksOf(w.Locate(tensor.Name, 0, tensor.Len()))...)
-	}
-	return slices.Compact(list)
-}
-
-// baseRoom returns how much of a peer's memory is left for the base. It reserves space for all adapters, for a step's
-// temporary buffers, and a quarter of the memory for activations.
-func (t *Task) baseRoom(memory int64) int64 {
-	perElement, borrowed := t.MemoryCosts()
-	return memory - memory/4 - borrowed - perElement*int64(t.Layout().Parameters())
 }

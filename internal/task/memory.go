@@ -27,18 +27,19 @@ func GPUBytes(c *fsdp.Config, offload bool) int64 {
 // Activations get a quarter of the memory, or what the rest leaves if that is less.
 func (t *Task) UseDevice(c *fsdp.Config, opened *device.Device, dev kernel.Device, memory int64) {
 	c.Device, c.Offload = dev, opened.Offload
-	need := GPUBytes(c, opened.Offload)
 	if opened.Card > 0 {
 		memory = min(memory, opened.Card)
 	}
+	var kept int64
 	switch {
 	case t.Base == nil:
 	case opened.Card > 0:
-		pinned := min(max(0, t.baseRoom(memory)), t.Base.Size())
-		c.Base, need = t.Base.OnGPU(dev, pinned), need+pinned
-	default:
-		c.Base, need = t.Base.On(dev), need+t.Base.Held()
+		pinned := min(max(0, t.baseRoom(memory)-t.Base.OnGPU(dev, 0).OpenBytes()), t.Base.Size())
+		c.Base, kept = t.Base.OnGPU(dev, pinned), pinned+t.reserve(memory)/2
+	default: // half of the reserve is for the activations that are needed beyond the budget
+		c.Base, kept = t.Base.On(dev), t.Base.Held()+t.reserve(memory)/2
 	}
+	need := GPUBytes(c, opened.Offload) + kept
 	c.ActivationBudget = max(1, min(memory/4, memory-need))
 }
 

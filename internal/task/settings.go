@@ -20,7 +20,7 @@ import (
 func (t *Task) EngineConfig() fsdp.Config {
 	mesh := t.Run.Mesh
 	return fsdp.Config{
-		Model: t.Model, Hyper: t.hyper(), Frozen: t.Frozen, AuditEvery: mesh.AuditEvery,
+		Model: t.Model, Base: t.unplacedBase(), Hyper: t.hyper(), Frozen: t.Frozen, AuditEvery: mesh.AuditEvery,
 		Strategy: fsdp.Strategy(mesh.Strategy), KeepGathered: t.keepsGathered(), Recompute: fsdp.Recompute(mesh.Recompute),
 		ParamType: t.ParamType(), Train: t.Data, Eval: t.Eval, Order: t.Order,
 	}
@@ -96,6 +96,9 @@ func (t *Task) DeviceConfig(peers int) device.Config {
 		peers = 1
 	}
 	train := t.EngineConfigFor(&t.EqualViews(peers)[0])
+	if t.Base != nil {
+		train.Base = t.Base.OnGPU(nil, 0)
+	}
 	c.Need = GPUBytes(&train, c.Offload)
 	return c
 }

@@ -56,8 +56,10 @@ type Task struct {
 	cache    *cache.Cache                         // Inputs.Cache
 	progress func(what string, done, total int64) // Inputs.Progress; never nil
 
-	Base       *base.Store    // the parent's weights in a LoRA run, after LoadBase; nil otherwise
-	baseChunks *attemptChunks // where Base reads them, if they are fetched
+	Base       *base.Store    // the parent's weights in a LoRA run, and otherwise nil; empty until LoadBase
+	sharedBase *data.Identity // its image, if the other members offer that
+	fetch      Fetch          // gets it from them
+	baseChunks *attemptChunks // where Base reads it, if it is fetched
 }
 
 // Inputs is what a peer supplies besides the run file. The first six fields are those of shoal.Config.
@@ -159,6 +161,12 @@ func (t *Task) build(ctx context.Context, in Inputs) (err error) {
 	if t.Model, err = Adapt(t.network, t.Run); err != nil {
 		return err
 	}
+	if t.Run.LoRA.On() {
+		t.Base, t.fetch = base.New(t.Model, base.Form(t.Run.LoRA.Base)), in.Fetch
+		if d := in.joined; d != nil && d.Base != nil && t.Base.Accepts(*d.Base) {
+			t.sharedBase = d.Base
+		}
+	}
 	if err := t.openParent(ctx, &in); err != nil {
 		return err
 	}
@@ -204,6 +212,10 @@ func (t *Task) Close() {
 			c.Close()
 		}
 	}
+	if f := t.BaseFetcher(); f != nil {
+		f.Close()
+	}
+	t.Base.Close()
 	if t.exported != "" {
 		os.RemoveAll(t.exported)
 	}

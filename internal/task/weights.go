@@ -27,27 +27,19 @@ func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
 // prefetches the ranges that this member holds in view v, and calls progress as the bytes are read.
 func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	progress func(done, total int64)) (*pretrained.Weights, error) {
-	w, _, err := t.openWeights(ctx, func(w *pretrained.Weights) []int { return t.heldChunks(w, v) }, progress)
-	return w, err
-}
-
-// openWeights is OpenWeights for the chunks that plan lists. It also returns their source if they are fetched.
-func (t *Task) openWeights(ctx context.Context, plan func(*pretrained.Weights) []int,
-	progress func(done, total int64)) (*pretrained.Weights, *attemptChunks, error) {
 	m := t.ParentChunks.Manifest()
 	f, fetched := t.ParentChunks.(*dataserve.Fetcher)
 	if !fetched {
-		w, err := t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
-		return w, nil, err
+		return t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
 	}
 	d := &download{attemptChunks: &attemptChunks{Fetcher: f}, progress: progress}
 	w, err := t.weightsIn(data.Folder(ctx, m, d))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	d.left = plan(w)
+	d.left = t.heldChunks(w, v)
 	d.total = chunkBytes(m, d.left)
-	return w, d.attemptChunks, nil
+	return w, nil
 }
 
 // DownloadBytes returns the size of the largest download of the parent by any joining member, given each member's first
@@ -63,16 +55,16 @@ func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
 	defer w.Close()
 	m := t.ParentChunks.Manifest()
 	for _, v := range views[1:] {
-		chunks := t.heldChunks(w, &v)
-		if t.Run.LoRA.On() {
-			chunks = t.chunksOfBase(w)
+		var chunks []int
+		if t.Base == nil {
+			chunks = t.heldChunks(w, &v)
 		}
 		for i := range m.Leaves {
 			if m.Common(i) && !slices.Contains(chunks, i) {
 				chunks = append(chunks, i)
 			}
 		}
-		most = max(most, chunkBytes(m, chunks))
+		most = max(most, chunkBytes(m, chunks)+t.Base.Size())
 	}
 	return most, nil
 }

@@ -1,6 +1,10 @@
 package cpu
 
-import "shoal/kernel"
+import (
+	"runtime/debug"
+
+	"shoal/kernel"
+)
 
 // multiplyGrain is how many multiply-adds a piece of a product should have: about 10 us of work.
 const multiplyGrain = 1 << 19
@@ -39,6 +43,7 @@ func (o *ops) product(t kernel.Trans, c, a kernel.Buffer, m, n, k int, accumulat
 }
 
 func (x *matMul) Do(w, lo, hi int) {
+	defer x.failOnFault(debug.SetPanicOnFault(true))
 	for piece := lo; piece < hi; piece++ {
 		i, i1 := cut(x.m, x.down, piece/x.across)
 		j, j1 := cut(x.n, x.across, piece%x.across)

@@ -47,10 +47,7 @@ func New(base model.LanguageModel, c Config) (*Model, error) {
 	if err := c.checkTargets(Layers(base)); err != nil {
 		return nil, err
 	}
-	m := &Model{LanguageModel: base, stages: freeze(base)}
-	for _, u := range base.Units() {
-		m.units = append(m.units, model.Unit{Name: u.Name})
-	}
+	m := Frozen(base)
 	for i := range m.stages {
 		c.adapt(&m.stages[i], &m.units[m.stages[i].Unit])
 	}
