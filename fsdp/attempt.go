@@ -20,7 +20,7 @@ type attempt struct {
 	until   context.Context // from Comm.Begin; cancelled when the log ends the attempt
 	stop    func() bool     // stops waiting for the attempt's end
 	want    int             // number of microbatches in the step
-	shares  []Share         // by rank: the microbatches it computes
+	dealing                 // of those microbatches
 	start   time.Duration
 	takes   []bool // by rank: computes in the current schedule, and so needs parameters
 	lacking []bool // by rank: needs the unit being gathered; scratch for startGather
@@ -84,7 +84,7 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	a := &attempt{e: e, want: m, units: make([]arrival, len(e.units)), ahead: e.cfg.aheadAt(e.peers.Speed()),
 		allWhole: make(chan struct{}), news: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
-	a.start, a.shares, a.arrived = e.now(), Deal(e.step, m, e.work), make([]int64, e.place.Size)
+	a.start, a.dealing, a.arrived = e.now(), e.decider.dealStep(e.step, m, e.work), make([]int64, e.place.Size)
 	e.computed = 0
 	var err error
 	if a.fills, err = e.place.wanted(e.fills); err != nil {

@@ -56,10 +56,10 @@ func (a *attempt) backwardAll(stage int, w *work, p []kernel.Buffer) {
 	e.dev.Zero(maxima)
 	one := func(dev kernel.Device, j int) {
 		if a.ctx.Err() == nil {
-			e.backwardOne(dev, stage, w.list[j], p, maxima.Slice(j*len(ids), len(ids)), w.first+j)
+			e.backwardOne(dev, stage, w.list[j], p, maxima.Slice(j*len(ids), len(ids)))
 		}
 	}
-	most := e.concurrency(e.elements(stage, false))
+	most := min(e.concurrency(e.elements(stage, false)), w.abreast())
 	if !e.cfg.Hyper.Reduce.Exact() {
 		most = 1 // the sum depends on the order
 	}
@@ -91,10 +91,8 @@ func (a *attempt) beginSum(u *unit) {
 }
 
 // backwardOne runs a stage's backward pass on one microbatch, with parameters p. format.collect then quantizes each
-// gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude. number is the index
-// of m in the global batch.
-func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer,
-	maxima kernel.Buffer, number int) {
+// gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude.
+func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, maxima kernel.Buffer) {
 	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
 	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
 	m.grads = zeroed(m.grads, len(p)) // zero Buffers for frozen and base tensors
@@ -118,7 +116,7 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 		dev.MaxAbs(maxima.Slice(i, 1), g)
 		s := u.span(t)
 		e.adding[t].Lock()
-		e.format.collect(dev, u.work.Slice(s.Off, s.N), g, summand{s.Param.Name, e.exps[t], e.step, stage, number})
+		e.format.collect(dev, u.work.Slice(s.Off, s.N), g, summand{s.Param.Name, e.exps[t], e.step, stage, m.number})
 		e.adding[t].Unlock()
 	}
 	dev.Free(all)

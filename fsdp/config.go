@@ -47,8 +47,8 @@ const (
 	RecomputeNever  Recompute = "never"  // keep everything, see model.Ctx.KeepAll
 )
 
-// Config is what one member needs to train. Model, Hyper, Strategy, KeepGathered, ParamType, Order, SaveEvery,
-// AuditEvery and the data sets must be the same on every member.
+// Config is what one member needs to train. Model, Hyper, Strategy, KeepGathered, ParamType, Order, Sizes,
+// SaveEvery, AuditEvery and the data sets must be the same on every member.
 type Config struct {
 	Model  model.Model
 	Device kernel.Device
@@ -74,6 +74,7 @@ type Config struct {
 	Train Dataset
 	Eval  Dataset              // held-out samples; nil means no evaluation
 	Order func(step int) []int // sample indices of step's global batch
+	Sizes Sizes                // zero if all samples take equally long; the leader's Decider must have the same
 
 	// Initial, if set, replaces the model's initial parameters. It fills dst with a tensor's values, starting at
 	// element first.

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// The leader estimates what a microbatch costs each member. Deal divides the work by these costs.
+// The leader estimates what a microbatch of MeanSize costs each member. Deal divides the work by these costs.
 
 // nextWork returns the costs for the attempt that follows o, and which members are slow. It completes o's notes.
 func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
@@ -19,11 +19,13 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 		return d.updateCosts(o.Step, a.Work, members), nil
 	}
 	m, old := d.microbatches(o.Step), slices.Clone(a.Work)
-	shares := Deal(o.Step, m, old)
-	correctCosts(shares, old, members)
-	for r, s := range shares {
-		if !s.idle() {
-			members[r].Cost = max(members[r].Cost, a.Members[r].Lag.Microseconds()/int64(s.Last-s.First))
+	dealt := d.dealStep(o.Step, m, old)
+	room := dealt.room(old)
+	forgiveOverhead(dealt.loads, room, old, members)
+	correctCosts(dealt.loads, room, old, members)
+	for r, load := range dealt.loads {
+		if load > 0 {
+			members[r].Cost = max(members[r].Cost, costOf(a.Members[r].Lag.Microseconds(), room[r]))
 		}
 	}
 	if prev != nil {
@@ -48,6 +50,22 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 	return work, slow
 }
 
+// forgiveOverhead keeps a member's cost from rising unless it took longer than the step was expected to. A part of its
+// time doesn't depend on its load, so a small load makes it look slow.
+func forgiveOverhead(loads, room, old []int64, members []ready) {
+	quickest := int64(maxCost)
+	for r := range members {
+		if c := members[r].Cost; c > 0 {
+			quickest = min(quickest, c)
+		}
+	}
+	for r, load := range loads {
+		if m := &members[r]; load > 0 && load < room[r] {
+			m.Cost = min(m.Cost, max(cmp.Or(old[r], quickest), 1, scaled(m.Cost, load, room[r])))
+		}
+	}
+}
+
 // correctCosts raises the costs that members report to match what the others observed.
 //
 // A member has finished when its last gradient reaches the owners. Much of the time until then may be waiting that is
@@ -55,27 +73,27 @@ func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work 
 // and assume that both spent the same fraction of their time computing. The last member to finish is charged at least
 // this estimate, and the rest at least half of theirs. So a member that understates its cost or has a slow link stops
 // gaining work once it is the last to finish.
-func correctCosts(shares []Share, old []int64, members []ready) {
+func correctCosts(loads, room, old []int64, members []ready) {
 	type finisher struct {
-		rank        int
-		n, at, busy int64
+		rank     int
+		at, busy int64
 	}
 	var list []finisher
-	for r, s := range shares {
+	for r, load := range loads {
 		members[r].sure = members[r].Cost
-		if n, at := int64(s.Last-s.First), arrived(r, members); n > 0 && at > 0 {
-			list = append(list, finisher{r, n, at, min(at, n*members[r].Cost)})
+		if at := arrived(r, members); load > 0 && at > 0 {
+			list = append(list, finisher{r, at, min(at, timeOf(load, members[r].Cost))})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b finisher) int { return cmp.Compare(b.at, a.at) })
 	like := func(f, other finisher) int64 {
-		return int64(float64(f.at) * float64(other.busy) / float64(other.at) / float64(f.n))
+		return costOf(scaled(f.at, other.busy, other.at), room[f.rank])
 	}
 	for i, f := range list {
 		var least int64
 		switch {
 		case len(list) == 1: // there is nobody to compare with
-			least = min(old[f.rank], f.at/f.n)
+			least = min(old[f.rank], costOf(f.at, room[f.rank]))
 		case i == 0:
 			if least = like(f, list[1]); f.at > 2*list[1].at {
 				members[f.rank].sure = max(members[f.rank].sure, least)

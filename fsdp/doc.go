@@ -27,7 +27,7 @@
 // The parts of a step:
 //
 //	attempt.go         the state and buffers of one attempt
-//	deal.go            who computes which microbatches; microbatch.go loads them
+//	deal.go            who computes which microbatches, with sizes.go if they differ; microbatch.go loads them
 //	schedule.go        when units are gathered and released; mesh.reshard takes effect here
 //	gather.go          the all-gather, with prefetching
 //	base.go            the tensors under an adapter, which are read instead of gathered

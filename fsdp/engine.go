@@ -129,7 +129,8 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	e := &Engine{cfg: cfg, peers: peers, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen),
 		stages: cfg.Model.Stages(), clock: time.Now(), res: &Result{}}
 	order := cfg.Order
-	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, BatchSize: func(s int) int { return len(order(s)) }}
+	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, Sizes: cfg.Sizes,
+		BatchSize: func(s int) int { return len(order(s)) }}
 	e.adding = make([]sync.Mutex, len(e.layout.Tensors))
 	e.format = newFormat(&e.cfg.Hyper, e.layout, e.dev.Meter())
 	var units []int

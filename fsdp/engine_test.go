@@ -47,6 +47,7 @@ type setup struct {
 	params    kernel.DType
 	trace     func(rank int, e Event)
 	order     func(step int) []int
+	sizes     Sizes
 	device    func(t testing.TB) kernel.Device
 	progress  func(*Outcome, []float64, []StepHash) // called on rank 0
 	frozen    func(name string) bool
@@ -145,7 +146,7 @@ func (s setup) run(t testing.TB) ([]*Result, []kernel.Device, error) {
 
 // mesh returns a LocalMesh for the run.
 func (s setup) mesh(order func(int) []int) *LocalMesh {
-	d := &Decider{Layout: NewLayout(s.model, s.frozen), Hyper: s.hyper,
+	d := &Decider{Layout: NewLayout(s.model, s.frozen), Hyper: s.hyper, Sizes: s.sizes,
 		BatchSize: func(i int) int { return len(order(i)) }, Start: s.start}
 	backups := s.backups
 	if s.strategy == DDP {
@@ -178,7 +179,7 @@ func (s setup) mesh(order func(int) []int) *LocalMesh {
 func (s setup) config(mesh *LocalMesh, member int, order func(int) []int) Config {
 	return Config{Model: s.model, Comm: mesh.Comm(member), Hyper: s.hyper,
 		Strategy: s.strategy, KeepGathered: s.keep, Ahead: s.ahead, Recompute: s.recompute, ParamType: s.params,
-		Train: s.train, Eval: s.eval, Order: order, Frozen: s.frozen,
+		Train: s.train, Eval: s.eval, Order: order, Sizes: s.sizes, Frozen: s.frozen,
 		Stats: func(*Result) []byte { return []byte{byte(member)} }}
 }
 

@@ -61,11 +61,16 @@ func (a *attempt) evaluate(report *ready) error {
 		order[i] = i
 	}
 	list, per := microbatches(len(order), e.cfg.Hyper.Microbatch), evalPass(e.cfg.Hyper)
+	rounds := e.decider.evalRounds()
 	for round := 0; round*per < len(list); round++ {
 		part := list[round*per : min(len(list), (round+1)*per)]
-		s := a.share(round, len(part))
-		a.startSchedule(e.eval)
-		w, err := e.load(e.cfg.Eval, order, part, s, report)
+		var sizes []int64
+		if round < len(rounds) {
+			sizes = rounds[round]
+		}
+		dealt := e.decider.deal(round, len(part), sizes, e.work)
+		a.startSchedule(e.eval, dealt.shares)
+		w, err := e.load(e.cfg.Eval, order, part, &dealt, report)
 		if err != nil {
 			return err
 		}

@@ -35,7 +35,8 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) error {
 		return nil
 	}
 	return e.withTensors(stage, func(p []kernel.Buffer) {
-		e.dev.Each(len(w.list), e.concurrency(e.elements(stage, false)), func(dev kernel.Device, j int) {
+		most := min(e.concurrency(e.elements(stage, false)), w.abreast())
+		e.dev.Each(len(w.list), most, func(dev kernel.Device, j int) {
 			if a.ctx.Err() == nil {
 				e.forwardOne(dev, stage, w.list[j], p, training)
 				if !training {

@@ -14,20 +14,13 @@ type gathering struct {
 	wait    func() error
 }
 
-// share divides m microbatches among the members and returns this member's share. The step number only rotates the work
-// among equally fast members.
-func (a *attempt) share(step, m int) Share {
-	shares := Deal(step, m, a.e.work)
-	a.takes = make([]bool, len(shares))
+// startSchedule requests the first units of a schedule, so that they travel while the samples are read. shares
+// says who computes in it.
+func (a *attempt) startSchedule(sched schedule, shares []Share) {
+	a.inflight, a.planned, a.takes = nil, 0, make([]bool, len(shares))
 	for r, s := range shares {
 		a.takes[r] = !s.idle()
 	}
-	return shares[a.e.rank]
-}
-
-// startSchedule requests the first units of a schedule, so that they travel while the samples are read.
-func (a *attempt) startSchedule(sched schedule) {
-	a.inflight, a.planned = nil, 0
 	if a.takes[a.e.rank] {
 		a.e.at(PhaseGather, sched.gathers[0])
 		a.prefetch(sched)

@@ -55,10 +55,11 @@ func newLeaderSim(t *testing.T, cost ...int64) *leaderSim {
 // attempt simulates one attempt. change may alter each Ready.
 func (c *leaderSim) attempt(change func(rank int, m *ready)) error {
 	step, _, _, _, _ := c.d.next(c.last)
-	c.shares = Deal(step, 16, c.Work)
+	dealt := c.d.dealStep(step, 16, c.Work)
+	c.shares = dealt.shares
 	var arrived []int64
-	for r, s := range c.shares {
-		arrived = append(arrived, int64(s.Last-s.First)*c.cost[r])
+	for r, load := range dealt.loads {
+		arrived = append(arrived, timeOf(load, c.cost[r]))
 	}
 	var members []ready
 	for r, s := range c.shares {

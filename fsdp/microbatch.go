@@ -11,6 +11,7 @@ import (
 // microbatch is the state of one of this member's microbatches. Several may be computed concurrently.
 type microbatch struct {
 	model.DeviceBatch
+	number int             // among the global batch's microbatches
 	labels int             // number of labels that are not ignored
 	inputs []kernel.Buffer // by stage
 	kept   []*model.Ctx    // by stage; nil where it will be recomputed
@@ -24,9 +25,9 @@ type microbatch struct {
 }
 
 // reset prepares m for reuse with new samples.
-func (m *microbatch) reset(b model.DeviceBatch, labels, stages int) {
-	*m = microbatch{DeviceBatch: b, labels: labels, inputs: zeroed(m.inputs, stages), kept: zeroed(m.kept, stages),
-		grads: m.grads, unused: m.unused}
+func (m *microbatch) reset(b model.DeviceBatch, number, labels, stages int) {
+	*m = microbatch{DeviceBatch: b, number: number, labels: labels, inputs: zeroed(m.inputs, stages),
+		kept: zeroed(m.kept, stages), grads: m.grads, unused: m.unused}
 }
 
 // zeroed returns a slice of n zeros, reusing s if it is large enough.
@@ -58,30 +59,31 @@ func (m *microbatch) forget(c *model.Ctx) {
 // work is a member's part of one global batch.
 type work struct {
 	list   []*microbatch
-	first  int           // index of list[0] among the global batch's microbatches
 	busy   time.Duration // time spent computing
 	report *ready
 }
 
 // load reads this member's share of all microbatches and uploads it to the device. Results will go into report.
-func (e *Engine) load(data Dataset, order []int, all [][2]int, share Share, report *ready) (*work, error) {
-	list := all[share.First:share.Last]
+func (e *Engine) load(data Dataset, order []int, all [][2]int, dealt *dealing, report *ready) (*work, error) {
+	share := dealt.shares[e.rank]
+	n := share.Last - share.First
 	e.peers.SetPhase(phaseData, -1)
 	defer e.endSpan(e.startSpan(TraceLoad, -1))
-	for len(e.microbatches) < len(list) {
+	for len(e.microbatches) < n {
 		e.microbatches = append(e.microbatches, &microbatch{})
 	}
-	e.loaded = work{list: e.microbatches[:len(list)], first: share.First, report: report}
+	e.loaded = work{list: e.microbatches[:n], report: report}
 	b := &e.batch
-	for i, mb := range list {
-		if err := data.Read(order[mb[0]:mb[1]], b); err != nil {
+	for i, m := range e.loaded.list {
+		number := dealt.number(share.First + i)
+		if err := data.Read(order[all[number][0]:all[number][1]], b); err != nil {
 			return nil, err
 		}
 		if !e.trains() {
 			e.peers.Untimed()
 		}
 		model.EncodeBatch(e.cfg.Model, b)
-		e.loaded.list[i].reset(model.UploadBatch(e.dev, b), b.Count(), len(e.stages))
+		m.reset(model.UploadBatch(e.dev, b), number, b.Count(), len(e.stages))
 	}
 	return &e.loaded, nil
 }
@@ -92,10 +94,23 @@ func (w *work) free(dev kernel.Device) {
 	}
 }
 
-// cost returns the microseconds of computing per microbatch, or 0 if there were no microbatches.
-func (w *work) cost() int64 {
+// cost returns the microseconds of computing per microbatch of MeanSize, or 0 if there were no microbatches.
+func (w *work) cost(load int64) int64 {
 	if len(w.list) == 0 {
 		return 0
 	}
-	return max(1, w.busy.Microseconds()/int64(len(w.list)))
+	return max(1, costOf(w.busy.Microseconds(), load))
+}
+
+// abreast returns how many of the microbatches may be computed side by side, each on a part of the cores. If they
+// differ much, the other parts would wait for the longest, so each part must get twice its tokens.
+func (w *work) abreast() int {
+	total, longest := 0, 0
+	for _, m := range w.list {
+		total, longest = total+m.Tokens.Len, max(longest, m.Tokens.Len)
+	}
+	if 2*longest*len(w.list) <= 3*total {
+		return max(1, len(w.list))
+	}
+	return max(1, total/(2*longest))
 }

@@ -18,7 +18,7 @@ type ready struct {
 	Squares []u128  // per tensor: sum of squares of the reduced gradient it owns (fixed formats)
 	Square  float64 // the same, summed over all tensors (float formats)
 	Counts  []int   // per unit: microbatches in the sum it owns; -1 if it owns nothing
-	Cost    int64   // microseconds of computing per microbatch; 0 if it computed none
+	Cost    int64   // microseconds of computing per microbatch of MeanSize; 0 if it computed none
 	Arrived []int64 // by rank: when that rank's last gradient arrived, in microseconds into the attempt; 0 if none did
 	Sent    []int64 // by rank: microseconds that gradients to that rank were in flight; nil if unknown
 	Cover   [][]Node
@@ -76,25 +76,25 @@ func (a *Attempt) holds(k, rank int) bool {
 // read decodes and checks the members' reports on the attempt that follows prev.
 func (d *Decider) read(a *Attempt, prev *Outcome) ([]ready, error) {
 	step, _, _, _, _ := d.next(prev)
-	var shares []Share
+	var dealt dealing
 	if a.Members != nil {
-		shares = Deal(step, d.microbatches(step), a.Work)
+		dealt = d.dealStep(step, d.microbatches(step), a.Work)
 	}
 	everybody, missing := !d.trains(prev) || (step+1)%rollCall == 0, false
 	members := make([]ready, len(a.Readies))
 	for r, b := range a.Readies {
 		m := &members[r]
-		if b == nil && shares != nil {
+		if b == nil && a.Members != nil {
 			*m = ready{Step: step, Finite: true, absent: true}
-			everybody, missing = everybody || !shares[r].idle(), true
+			everybody, missing = everybody || !dealt.shares[r].idle(), true
 			continue
 		}
 		if err := decoding.Unmarshal(b, m); err != nil {
 			return nil, blame(r, "sent a result that can't be read (%v)", err)
 		}
 		what := d.malformed(m, prev, len(a.Work))
-		if what == "" && shares != nil {
-			what = d.contradiction(a, r, m, shares[r], prev)
+		if what == "" && a.Members != nil {
+			what = d.contradiction(a, r, m, &dealt, prev)
 		}
 		if what != "" {
 			return nil, blame(r, "%s", what)
@@ -153,7 +153,7 @@ func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
 func impossible(microseconds int64) bool { return microseconds < 0 || microseconds > maxCost }
 
 // contradiction describes how a Ready contradicts the ranges and work that the log gave its sender, or returns "".
-func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, prev *Outcome) string {
+func (d *Decider) contradiction(a *Attempt, rank int, m *ready, dealt *dealing, prev *Outcome) string {
 	pausing := prev != nil && prev.MemberRows != nil
 	last := m.Step == d.Hyper.Steps && !d.Hyper.EvaluatesAfter(m.Step)
 	due := last || d.evaluates(prev) || m.Count == paused || m.Saved != nil || prev == nil && d.Start != nil
@@ -167,8 +167,11 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, share Share, pre
 	case m.idle() || !d.trains(prev):
 		return ""
 	}
-	n, size := d.BatchSize(m.Step), d.Hyper.Microbatch
-	if want := min(n, share.Last*size) - min(n, share.First*size); m.Samples != int64(want) {
+	n, size, share, want := d.BatchSize(m.Step), d.Hyper.Microbatch, dealt.shares[rank], 0
+	for i := share.First; i < share.Last; i++ {
+		want += min(size, n-dealt.number(i)*size)
+	}
+	if m.Samples != int64(want) {
 		return fmt.Sprintf("says that it computed %d samples of step %d, but its share was %d", m.Samples, m.Step+1, want)
 	}
 	if !d.Hyper.Reduce.Exact() { // in these formats, idle owners also report on their sums

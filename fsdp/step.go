@@ -116,9 +116,8 @@ func (a *attempt) train(report *ready) error {
 	e := a.e
 	order := e.cfg.Order(e.step)
 	list := microbatches(len(order), e.cfg.Hyper.Microbatch)
-	share := a.share(e.step, len(list))
-	a.startSchedule(e.train)
-	w, err := e.load(e.cfg.Train, order, list, share, report)
+	a.startSchedule(e.train, a.shares)
+	w, err := e.load(e.cfg.Train, order, list, &a.dealing, report)
 	if err != nil {
 		return err
 	}
@@ -135,7 +134,7 @@ func (a *attempt) train(report *ready) error {
 		return err
 	}
 	a.measure(report)
-	report.Cost = w.cost()
+	report.Cost = w.cost(a.loads[e.rank])
 	w.free(e.dev)
 	return nil
 }

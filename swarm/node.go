@@ -83,8 +83,9 @@ type Config struct {
 
 	// Decide runs on the leader and decides how an attempt ends; see member.Config. It must be a pure function.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
-	// Judge, Standby and Room are passed on to member.Config.
+	// Judge, Loads, Standby and Room are passed on to member.Config.
 	Judge   func(Attempt) Decision
+	Loads   func(run, prev []byte, work []int64) []int64
 	Standby bool
 	Room    place.Room
 	// History, if set, answers other members' calls to Node.History. A reply may have at most 8 MiB.
@@ -219,7 +220,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("swarm: Config.Packing: %w", err)
 	}
-	mc := member.Config{Decide: cfg.Decide, Judge: cfg.Judge, Standby: cfg.Standby, Room: cfg.Room,
+	mc := member.Config{Decide: cfg.Decide, Judge: cfg.Judge, Loads: cfg.Loads, Standby: cfg.Standby, Room: cfg.Room,
 		Timing: cfg.Timing, LastResort: cfg.LastResort, Log: cfg.Log}
 	if cfg.Contact == nil {
 		mc.ID = newMemberID()

@@ -17,6 +17,13 @@ type Chat struct {
 // Learned is the bit that marks a token in a "chat" data set as counting in the loss. The other bits are its id.
 const Learned = 1 << 31
 
+// Uneven is a set of samples that differ in length.
+type Uneven interface {
+	Len() int
+	// Length returns the number of tokens that a model reads of sample i. It needs no chunks.
+	Length(i int) int
+}
+
 // maxChats limits the number of samples in a file, because their offsets are kept in memory.
 const maxChats = 1 << 26
 
@@ -83,6 +90,9 @@ func newChats(s *store, file int, shape Shape) (chats, error) {
 }
 
 func (c *chats) Len() int { return len(c.offsets) - 1 }
+
+// Length implements Uneven.
+func (c *chats) Length(i int) int { return int(c.offsets[i+1]-c.offsets[i])/4 - 1 }
 
 // Spec describes a padded sample.
 func (c *chats) Spec() model.Spec { return model.Spec{Tokens: c.context, Labels: c.context} }

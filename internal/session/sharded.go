@@ -43,7 +43,8 @@ func (m *sharded) run(ctx context.Context, start entry) (*report.Report, error) 
 func (m *sharded) prepareEntry(_ context.Context, start entry, log *swarm.Config) error {
 	s, t := m.s, m.s.task
 	t.ShareRanges(log)
-	log.Peers, log.Judge = s.cfg.Peers, m.judge()
+	d := t.NewDecider()
+	log.Peers, log.Judge, log.Loads = s.cfg.Peers, m.judge(d), loads(d)
 	log.OnWait = func(have, want int) {
 		if s.cfg.OnWait != nil && s.view.Load() == nil {
 			s.cfg.OnWait(have, want)

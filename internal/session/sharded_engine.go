@@ -14,7 +14,7 @@ import (
 func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engine, error) {
 	s := m.s
 	cfg := s.task.EngineConfig()
-	cfg.Start = engineEntry(first)
+	cfg.Start, cfg.Sizes = engineEntry(first), s.task.Sizes()
 	m.comm = &comm{node: s.node, next: (*swarm.Node).Next,
 		enter: m.onView, begun: s.task.BeginAttempt, restored: first.Restored}
 	if s.cfg.Hooks.Next != nil {

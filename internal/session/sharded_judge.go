@@ -11,9 +11,8 @@ import (
 )
 
 // judge returns the function that the log's leader calls to decide the outcome of an attempt.
-func (m *sharded) judge() func(swarm.Attempt) swarm.Decision {
+func (m *sharded) judge(d *fsdp.Decider) func(swarm.Attempt) swarm.Decision {
 	t := m.s.task
-	d := t.NewDecider()
 	saved := t.CheckpointRun(m.s.runID)
 	d.Manifest = func(parts *fsdp.Saved) (string, error) { return checkpoint.ManifestHash(saved, parts) }
 	return func(a swarm.Attempt) swarm.Decision {
@@ -28,6 +27,17 @@ func (m *sharded) judge() func(swarm.Attempt) swarm.Decision {
 			return swarm.Decision{Kind: swarm.EntryStop, Payload: []byte(err.Error())}
 		}
 		return to
+	}
+}
+
+// loads returns the function that tells the log how much each member has to compute in an attempt.
+func loads(d *fsdp.Decider) func(run, prev []byte, work []int64) []int64 {
+	return func(run, prev []byte, work []int64) []int64 {
+		at := *d
+		if prev == nil {
+			at.Start, _ = startOf(run) // decide reports the error
+		}
+		return at.Loads(prev, work)
 	}
 }
 

@@ -5,6 +5,7 @@
 //	settings.go     the train, mesh, precision and wire keys as settings for the engine, the device and the log
 //	model.go        the model keys: building the network
 //	data.go         the data keys: opening the samples; files.go reads local files, fetch.go gets them from peers
+//	sizes.go        how much computing samples of different lengths take
 //	parent.go       model.from: opening the model that the run starts from; weights.go reads its weights
 //	lora.go         the lora keys: adding adapters, and loading the parent as their base
 //	pixels.go       the scale on which a pretrained model takes its images

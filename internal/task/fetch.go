@@ -80,8 +80,11 @@ func (t *Task) UpcomingChunks(step, rank int, work []int64) iter.Seq[int] {
 		micro := t.Run.Train.Microbatch
 		for ; step < t.Run.Train.Steps; step++ {
 			order := t.Order(step)
-			share := fsdp.Deal(step, (len(order)+micro-1)/micro, work)[rank]
-			if !samples(t.Data, order[min(len(order), share.First*micro):min(len(order), share.Last*micro)]) {
+			if _, uneven := t.Data.(data.Uneven); !uneven { // or a slight change of speed may bring any sample here
+				share := fsdp.Deal(step, (len(order)+micro-1)/micro, work)[rank]
+				order = order[min(len(order), share.First*micro):min(len(order), share.Last*micro)]
+			}
+			if !samples(t.Data, order) {
 				return
 			}
 		}

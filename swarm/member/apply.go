@@ -32,6 +32,7 @@ func (c *Core) applyRecord(index uint64, r *record) {
 	default:
 		c.measure(entryKinds[r.Kind], len(before.fills) > 0)
 		c.resetPace(before.Restored)
+		c.weighAttempt()
 		if before.rank(c.cfg.ID) >= 0 || c.st.rank(c.cfg.ID) >= 0 || r.Kind == recordDone {
 			c.event(Ended{c.st.entry(c.cfg.ID)})
 		}
@@ -143,6 +144,7 @@ func (c *Core) jump(st *state) {
 			c.event(Ended{e})
 		}
 	}
+	c.weighAttempt()
 	c.endIfRemoved(st.Reason)
 }
 

@@ -29,6 +29,9 @@ type Config struct {
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
 	// Judge, if set, replaces Decide and receives more information.
 	Judge func(Attempt) Decision
+	// Loads, if set, returns how much each rank has to compute in an attempt, in any unit. Deadlines grow with it. The
+	// arguments and rules are the same as for Decide, but every member calls it. A nil result means as much as usual.
+	Loads func(run, prev []byte, work []int64) []int64
 
 	// Standby lets slow members hold nothing if the others can do without them. Room limits how much a member can hold;
 	// nil means no limit. Both must be the same on all members.
@@ -201,6 +204,7 @@ func New(cfg Config) (*Core, error) {
 		return nil, err
 	}
 	c.syncPeers()
+	c.weighAttempt()
 	c.event(Waiting{Have: len(c.st.Members), Want: c.st.Peers})
 	if cfg.Snapshot == nil {
 		if err := c.rn.Campaign(); err != nil {
@@ -311,6 +315,7 @@ func (c *Core) Tick() {
 	}
 	c.tick++
 	c.updateUsualSilence()
+	c.watchProgress()
 	c.tickLog()
 	c.campaignEarly()
 	c.settle()

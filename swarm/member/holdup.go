@@ -62,10 +62,7 @@ func (c *Core) nameSome(ids []uint64) string {
 
 // activity describes, in parentheses, what is known about a member that others wait for.
 func (c *Core) activity(id uint64, inWords func(ticks uint64) string) string {
-	p, w := c.peers[id], c.waits
-	if p != nil {
-		w = p.waits
-	}
+	p, w := c.peers[id], c.waitsOf(id)
 	switch {
 	case p != nil && !p.known:
 		return " (not heard from yet)"

@@ -19,6 +19,19 @@ type pace struct {
 	recent  []uint64 // durations of the last committed attempts, newest last
 	plain   uint64   // smoothed duration of an attempt without fills, in 1/16 ticks; 0: unknown
 	budget  int64    // bytes of fills in an attempt
+
+	load     int64                // the largest load of a member in the current attempt; see Config.Loads
+	loads    []int64              // the same for each of recent
+	progress map[uint64]*progress // by id of a member in the view
+}
+
+// progress tracks whether a member's stages advance.
+type progress struct {
+	phase string // with unit: where it was last seen
+	unit  int
+	held  uint64 // ticks for which it has held the others up since it got there
+	load  int64  // its load in the current attempt
+	most  int64  // its largest load since it got there: a stage may outlast its attempt
 }
 
 func newPace() pace { return pace{budget: firstBudget} }
@@ -29,6 +42,9 @@ func (c *Core) measure(kind EntryKind, filled bool) {
 	c.pace.since = c.tick
 	if kind == EntryCommit {
 		c.pace.committed(took, filled)
+		for _, p := range c.pace.progress { // heartbeats may miss the stages of a short step
+			p.held = 0
+		}
 	}
 }
 
@@ -36,7 +52,9 @@ func (c *Core) measure(kind EntryKind, filled bool) {
 // to the time, and halves if they added more than 20%. Ticks are coarse, so a difference of one is ignored.
 func (p *pace) committed(took uint64, filled bool) {
 	p.recent = append(p.recent, took)
-	p.recent = p.recent[max(0, len(p.recent)-recentSteps):]
+	p.loads = append(p.loads, p.load)
+	old := max(0, len(p.recent)-recentSteps)
+	p.recent, p.loads = p.recent[old:], p.loads[old:]
 	const tick = 16
 	took *= tick
 	switch {
@@ -52,41 +70,94 @@ func (p *pace) committed(took uint64, filled bool) {
 	}
 }
 
-// deadline returns how long an attempt may take. There is no deadline until a step has been committed. It doubles with
-// each failed attempt of a step (docs/protocol.md, rule 15).
-func deadline(least uint64, recent []uint64, tries int) (ticks uint64, ok bool) {
-	if len(recent) == 0 {
-		return 0, false
+// weighAttempt notes the members' loads in the attempt that has just begun.
+func (c *Core) weighAttempt() {
+	var loads []int64
+	if c.cfg.Loads != nil && c.st.started() && !c.st.ended() {
+		loads = c.cfg.Loads(c.st.Run, c.st.Payload, c.st.Work)
 	}
-	return max(least, 3*slices.Max(recent)) << min(tries, maxShift), true
+	before := c.pace.progress
+	c.pace.load, c.pace.progress = 0, map[uint64]*progress{}
+	for r, id := range c.st.ViewIDs {
+		p := cmp.Or(before[id], &progress{})
+		if p.load = 0; r < len(loads) {
+			p.load = loads[r]
+		}
+		c.pace.load, p.most, c.pace.progress[id] = max(c.pace.load, p.load), max(p.most, p.load), p
+	}
 }
 
-// overdue ends an attempt that has missed its deadline. The first time, the stragglers get no work in the next attempt.
-// If the same step misses another deadline, the worst straggler is removed. A new leader first waits to hear from
-// everybody.
+// watchProgress runs once per tick, on every member, so that a new leader already knows who hangs.
+func (c *Core) watchProgress() {
+	for _, rank := range c.late() {
+		c.pace.progress[c.st.ViewIDs[rank]].held++
+	}
+	for id, p := range c.pace.progress {
+		w := c.waitsOf(id)
+		moved := w.fence == c.st.Fence && w.phase != "" && (w.phase != p.phase || w.unit != p.unit)
+		if moved {
+			p.phase, p.unit, p.most = w.phase, w.unit, p.load
+		}
+		if moved || c.Untimed() {
+			p.held = 0
+		}
+	}
+}
+
+// deadline returns how long an attempt with the given load may take at first (docs/protocol.md, rule 15). p.recent must
+// not be empty. A small load doesn't shorten it, because a part of each step's time doesn't depend on the load.
+func (p *pace) deadline(least uint64, load int64) uint64 {
+	const longest = 1 << 40 // leaves room for the doublings
+	ticks := 3 * slices.Max(p.recent)
+	if usual := slices.Max(p.loads); usual > 0 && load > usual {
+		ticks = uint64(min(float64(max(ticks, 3))*float64(load)/float64(usual), longest))
+	}
+	return max(least, ticks)
+}
+
+// overdue ends an attempt that has missed its deadline: the stragglers get no work in the next attempt. If the same
+// step misses another deadline, the worst straggler that hangs is removed. One that hangs gains no time from the
+// others' loads. There is no deadline until a step has been committed. A new leader first waits to hear from everybody.
 //
 // The clock restarts whenever a member makes progress on work outside the steps. A member that hangs in such work
 // becomes late after the others have finished it.
 func (c *Core) overdue() bool {
-	limit, ok := deadline(c.limit(c.cfg.Timing.Deadline), c.pace.recent, c.st.Tries)
 	fresh := c.tick-c.lead.since < c.limit(c.cfg.Timing.Suspect)
-	if !ok || fresh || c.busy() || c.tick-max(c.pace.since, c.pace.untimed) < limit || len(c.lostInView()) > 0 {
+	if len(c.pace.recent) == 0 || fresh || c.busy() {
 		return false
 	}
-	late := c.late()
-	if len(late) == 0 {
+	least := c.limit(c.cfg.Timing.Deadline)
+	missed := func(load int64) bool {
+		return c.tick-max(c.pace.since, c.pace.untimed) >= c.pace.deadline(least, load)<<min(c.st.Tries, maxShift)
+	}
+	if !missed(0) || len(c.lostInView()) > 0 {
 		return false
 	}
-	return c.st.Lates > 0 && !c.lacksData(late[0]) && c.expel(late[0]) || c.passOver(late)
+	hangs := func(rank int) bool {
+		p := c.pace.progress[c.st.ViewIDs[rank]]
+		return p.held >= c.pace.deadline(least, p.most)
+	}
+	late := slices.DeleteFunc(c.late(), func(rank int) bool {
+		return !hangs(rank) && (!missed(c.pace.load) || c.st.Work[rank] < 0) // the latter has no work to lose
+	})
+	if i := slices.IndexFunc(late, hangs); i >= 0 && c.st.Lates > 0 && !c.lacksData(late[i]) && c.expel(late[i]) {
+		return true
+	}
+	return len(late) > 0 && c.passOver(late)
 }
 
 // lacksData reports whether a rank is waiting for its samples. Removing it wouldn't help: others may lack them too.
 func (c *Core) lacksData(rank int) bool {
-	w := c.waits
-	if p := c.peers[c.st.ViewIDs[rank]]; p != nil {
-		w = p.waits
-	}
+	w := c.waitsOf(c.st.ViewIDs[rank])
 	return w.fence == c.st.Fence && w.phase == "data"
+}
+
+// waitsOf returns what a member last said that it is doing.
+func (c *Core) waitsOf(id uint64) waits {
+	if p := c.peers[id]; p != nil {
+		return p.waits
+	}
+	return c.waits
 }
 
 // late returns the ranks that are delaying the current attempt, worst first. On a tie, non-voters come first, then
@@ -95,10 +166,7 @@ func (c *Core) late() []int {
 	n := len(c.st.ViewIDs)
 	ready, waits := make([]bool, n), make([][]int, n)
 	for r, id := range c.st.ViewIDs {
-		w := c.waits
-		if p := c.peers[id]; p != nil {
-			w = p.waits
-		}
+		w := c.waitsOf(id)
 		ready[r] = c.done(id, w)
 		for _, other := range w.ids {
 			if rank := c.st.rank(other); rank >= 0 && rank != r && w.fence == c.st.Fence {

@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -10,19 +11,23 @@ import (
 func TestDeadline(t *testing.T) {
 	for _, x := range []struct {
 		recent []uint64
-		tries  int
+		loads  []int64
+		load   int64
 		want   uint64
-		ok     bool
 	}{
-		{nil, 0, 0, false},
-		{[]uint64{2}, 0, 50, true},
-		{[]uint64{2, 40, 3}, 0, 120, true},
-		{[]uint64{2}, 1, 100, true},
-		{[]uint64{40}, 3, 960, true},
-		{[]uint64{1}, 1000, 50 << maxShift, true},
+		{[]uint64{2}, []int64{0}, 0, 50},
+		{[]uint64{2, 40, 3}, []int64{0, 0, 0}, 0, 120},
+		{[]uint64{2, 40, 3}, []int64{0, 0, 0}, 1000, 120}, // nothing to compare the load with
+		{[]uint64{40, 20}, []int64{10, 5}, 1, 120},
+		{[]uint64{40, 20}, []int64{10, 5}, 10, 120},
+		{[]uint64{40, 20}, []int64{10, 5}, 25, 300},
+		{[]uint64{2}, []int64{10}, 20, 50},
+		{[]uint64{0}, []int64{10}, 1000, 300}, // a step within one tick still took some time
+		{[]uint64{1 << 20}, []int64{1}, 1 << 62, 1 << 40},
 	} {
-		if got, ok := deadline(50, x.recent, x.tries); got != x.want || ok != x.ok {
-			t.Errorf("%v, try %d: %d, %v", x.recent, x.tries, got, ok)
+		p := pace{recent: x.recent, loads: x.loads}
+		if got := p.deadline(50, x.load); got != x.want {
+			t.Errorf("%+v: %d", x, got)
 		}
 	}
 }
@@ -86,8 +91,23 @@ func TestPace(t *testing.T) {
 }
 
 // hang returns a run of n members in which one has stopped working but still sends heartbeats.
-func hang(t *testing.T, n int, who uint64) *cluster {
+func hang(t *testing.T, n int, who uint64) *cluster { return hangBeside(t, n, who, 0) }
+
+// longLoad is how many times the usual load the member long has in hangBeside.
+const longLoad = 200
+
+// hangBeside is like hang, but after the first step, the member long has a large load unless it is passed over.
+func hangBeside(t *testing.T, n int, who, long uint64) *cluster {
 	s := newCluster(t, n)
+	s.config = func(c *Config) {
+		c.Loads = func(_, prev []byte, work []int64) []int64 {
+			loads := slices.Repeat([]int64{1}, len(work))
+			if long > 0 && len(work) == n && prev != nil && work[long-1] >= 0 {
+				loads[long-1] = longLoad
+			}
+			return loads
+		}
+	}
 	s.decided, s.train = never, false
 	s.grow(n)
 	s.begin()
@@ -227,5 +247,82 @@ func TestUntimedWorkIsNotLate(t *testing.T) {
 		if n < 25 || slices.Contains(s.inView(3), who) {
 			t.Errorf("member %d: late after %d ticks, view %v", who, n, s.inView(3))
 		}
+	}
+}
+
+// ends returns the ticks at which a Late entry came, and the one at which a member was removed, or 0. each runs before
+// every tick.
+func (s *cluster) ends(ticks int, each func(tick int)) (lates []int, removed int) {
+	fence, size := s.last(3).Fence, len(s.inView(3))
+	for tick := 1; tick <= ticks; tick++ {
+		each(tick)
+		if s.tick(); len(s.inView(3)) < size {
+			return lates, tick
+		}
+		if e := s.last(3); e.Fence != fence && e.Kind == EntryLate {
+			lates = append(lates, tick)
+		}
+		fence = s.last(3).Fence
+	}
+	return lates, 0
+}
+
+// A member may stay in one stage for as long as its load explains. Then it loses its work, and then its place.
+func TestDeadlineFollowsTheLoad(t *testing.T) {
+	for _, who := range []uint64{1, 4} { // the leader and a follower
+		s := hangBeside(t, 4, who, who)
+		due := 3 * longLoad * int(max(1, s.cores[1].pace.recent[0]))
+		lates, removed := s.ends(due+200, func(int) {})
+		if len(lates) != 1 || lates[0] < due-10 || lates[0] > due || removed == 0 {
+			t.Errorf("member %d: late at %v and removed at %d, with a deadline of %d", who, lates, removed, due)
+		}
+	}
+}
+
+// A member that hangs gains no time from another's long sample, and the other isn't blamed.
+func TestHangBesideALongSample(t *testing.T) {
+	_, want := hang(t, 4, 4).ends(300, func(int) {})
+	s := hangBeside(t, 4, 4, 2)
+	s.idle[2], s.cores[2].own, s.cores[1].peers[2].hasReady = true, ownReady{}, false
+	lates, removed := s.ends(300, func(int) {
+		if work := s.last(3).Work; work[1] < 0 {
+			t.Fatalf("work %v", work)
+		}
+	})
+	if len(lates) != 1 || removed == 0 || removed > want+3 || slices.Contains(s.inView(3), 4) {
+		t.Errorf("late at %v, removed at %d instead of %d, view %v", lates, removed, want, s.inView(3))
+	}
+}
+
+// However slowly a member's stages advance, it only loses its work, once. It is removed soon after they stop.
+func TestAdvancingIsNeverRemoved(t *testing.T) {
+	for seed := range seeds(10) {
+		rng := rand.New(rand.NewPCG(seed, 15))
+		who := []uint64{1, 2, 4}[seed%3]
+		s, unit, next := hang(t, 4, who), 0, 0
+		lates, removed := s.ends(1000, func(tick int) {
+			if tick >= next {
+				unit, next = unit+1, tick+1+rng.IntN(45)
+			}
+			s.cores[who].SetWaiting(s.cores[who].Fence(), "forward", unit, nil)
+		})
+		if len(lates) != 1 || lates[0] > 50 || removed > 0 || s.last(3).Work[who-1] >= 0 {
+			t.Fatalf("seed %d: late at %v, removed at %d, work %v", seed, lates, removed, s.last(3).Work)
+		}
+		if _, removed = s.ends(100, func(int) {}); removed == 0 || slices.Contains(s.inView(3), who) {
+			t.Errorf("seed %d: it hangs, but the view is %v", seed, s.inView(3))
+		}
+	}
+}
+
+// A member that has lost its work may finish the long stage that it is in.
+func TestStageOutlastsItsAttempt(t *testing.T) {
+	s := hangBeside(t, 4, 4, 4)
+	due, fence := 3*longLoad*int(max(1, s.cores[1].pace.recent[0])), s.last(3).Fence
+	lates, removed := s.ends(due+due/2, func(tick int) {
+		s.cores[4].SetWaiting(fence, "backward", min(tick, due-20), nil)
+	})
+	if len(lates) != 1 || removed > 0 {
+		t.Errorf("late at %v, removed at %d", lates, removed)
 	}
 }

@@ -17,7 +17,7 @@ import (
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
 	ControlProtocol = "/shoal/1/control"
-	ControlVersion  = 7
+	ControlVersion  = 8
 
 	// Deprecated: Nothing speaks RelayProtocol. The transport carries connections instead.
 	RelayProtocol = "/shoal/1/relay"

@@ -1,0 +1,75 @@
+package task
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"shoal/fsdp"
+	"shoal/internal/data"
+)
+
+// passTokens is what a microbatch costs however short it is, in tokens: each product reads all of its weights.
+const passTokens = 24
+
+// Sizes returns how much computing the microbatches take. It is zero unless the samples differ in length. Every peer
+// gets the same numbers, because all have the lengths, even those that fetch the samples, and all use integers.
+func (t *Task) Sizes() fsdp.Sizes {
+	train, ok := t.Data.(data.Uneven)
+	if !ok || t.network == nil {
+		return fsdp.Sizes{}
+	}
+	s := t.newSizer(train, t.Run.Train.Microbatch)
+	sizes := fsdp.Sizes{Step: func(step int) []int64 { return s.sizes(train, t.Order(step)) }}
+	if held, ok := t.Eval.(data.Uneven); ok {
+		sizes.Eval = sync.OnceValue(func() []int64 {
+			all := make([]int, held.Len())
+			for i := range all {
+				all[i] = i
+			}
+			return s.sizes(held, all)
+		})
+	}
+	return sizes
+}
+
+// A sizer estimates the work in microbatches of a language model. It counts in tokens without their attention.
+type sizer struct {
+	microbatch int
+	even       int64 // the length at which attention costs as much as all the rest
+	mean       int64 // the work in an average microbatch
+}
+
+// newSizer returns a sizer for which the average microbatch of train has fsdp.MeanSize.
+func (t *Task) newSizer(train data.Uneven, microbatch int) sizer {
+	// A token takes one multiply-add for each parameter. In a sample of n tokens, attention adds n for each element of
+	// each block's query. Those take about twice as long, because the backward pass computes the scores again.
+	m := t.Run.Model
+	query := int64(cmp.Or(m.Heads*m.HeadDim, m.Dim))
+	var parameters, total int64
+	for _, u := range t.network.Units() {
+		for _, p := range u.Params {
+			parameters += int64(p.Len())
+		}
+	}
+	s := sizer{microbatch: microbatch, even: max(1, parameters/(2*query*int64(m.Depth)))}
+	for i := range train.Len() {
+		total += s.sample(train.Length(i))
+	}
+	s.mean = passTokens + total/int64(train.Len())*int64(microbatch)
+	return s
+}
+
+func (s sizer) sample(tokens int) int64 { return int64(tokens) + int64(tokens)*int64(tokens)/s.even }
+
+// sizes cuts a list of samples into microbatches, and returns their sizes.
+func (s sizer) sizes(set data.Uneven, samples []int) (sizes []int64) {
+	for part := range slices.Chunk(samples, s.microbatch) {
+		work := int64(passTokens)
+		for _, i := range part {
+			work += s.sample(set.Length(i))
+		}
+		sizes = append(sizes, max(1, work*fsdp.MeanSize/s.mean))
+	}
+	return sizes
+}
