@@ -26,6 +26,8 @@ type Ctx struct {
 	// KeepAll asks Forward to save time by also keeping activations that are cheap to recompute. Backward sees the same
 	// value.
 	KeepAll bool
+	// Again says that Forward runs only for what it keeps. It may skip the rest, and return the zero Buffer.
+	Again bool
 
 	dev   kernel.Device
 	temps []kernel.Buffer

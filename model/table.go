@@ -18,7 +18,7 @@ type Table interface {
 }
 
 // MatMul is the op. b may be a Table.
-func (c *Ctx) MatMul(t kernel.Trans, y, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+func (c Ctx) MatMul(t kernel.Trans, y, a, b kernel.Buffer, m, n, k int, accumulate bool) {
 	if table, ok := b.Mem.(Table); ok {
 		table.MatMul(c.dev, t, y, a, m, accumulate)
 		return
@@ -27,7 +27,7 @@ func (c *Ctx) MatMul(t kernel.Trans, y, a, b kernel.Buffer, m, n, k int, accumul
 }
 
 // Embedding is the op. table may be a Table.
-func (c *Ctx) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
+func (c Ctx) Embedding(y, table, ids kernel.Buffer, rows, cols int) {
 	if t, ok := table.Mem.(Table); ok {
 		t.Embedding(c.dev, y, ids, rows, cols)
 		return

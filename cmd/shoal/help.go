@@ -32,7 +32,9 @@ var commandGroups = []group{
 
 // flagGroups serves all commands, so that a flag is under the same heading everywhere.
 var flagGroups = []group{
-	{"Model and data", []string{"run", "data", "columns", "skip-bad", "model", "from", "lora", "qlora", "cache"}},
+	{"Model and data", []string{"run", "data", "columns", "skip-bad", "model", "from", "lora", "qlora", "adapter",
+		"other-data", "cache"}},
+	{"Text", []string{"prompt", "system", "no-history", "tokens", "temperature", "top-k", "top-p"}},
 	{"Training", []string{"steps", "batch", "seed", "islands", "strategy", "reshard", "recompute", "packing", "timeout"}},
 	{"Peers", []string{"token-file", "peers", "rank", "at", "job", "wait", "here", "weights", "browsers", "workers",
 		"worker-speed"}},

@@ -203,7 +203,8 @@ func TestGenerationConfig(t *testing.T) {
 		}
 	}
 	saveAs(t, dir, "generation_config.json", `{"top_p": 7}`)
-	if code, _, stderr := command(t, "sample", dir); code == exitOK || !strings.Contains(stderr, "generation_config.json") {
+	code, _, stderr := command(t, "sample", dir)
+	if code == exitOK || !strings.Contains(stderr, "generation_config.json") {
 		t.Errorf("exit code %d, %s", code, stderr)
 	}
 }

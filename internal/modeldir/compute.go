@@ -19,8 +19,8 @@ type Host struct {
 	Progress func(what string, done, total int64) // may be nil
 }
 
-// computed returns a language model as it is computed, which is as in a LoRA run. Its only parameters are the adapter's,
-// if there is one. The Store for the rest is still to be loaded.
+// computed returns a language model in the shape that it has in a LoRA run: its only parameters are the adapter's, if
+// there is one. The Store for the rest is still to be loaded.
 func (m *Model) computed() (computed model.LanguageModel, store *base.Store, err error) {
 	network := m.network.(model.LanguageModel)
 	computed = lora.Frozen(network)

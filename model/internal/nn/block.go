@@ -67,6 +67,9 @@ func (l Block) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.
 
 	l.Norm2.Forward(c, p, s.normed2, s.mid, s.moments2)
 	l.MLP.Up.forward(c, p, s.up, s.normed2)
+	if c.Again && !c.KeepAll {
+		return kernel.Buffer{}
+	}
 	l.MLP.activate(c, s.activated, s.up)
 	y := c.Out(x.Len)
 	l.MLP.Down.Forward(c, p, y, s.activated)
