@@ -129,6 +129,16 @@ func (d *Draft) DefaultSource(source string) {
 	}
 }
 
+// CountSteps replaces train.epochs, if it is set, by train.steps; see [Train.CountSteps]. Call it once train.batch is
+// known.
+func (d *Draft) CountSteps(samples int) {
+	if r, err := d.Run(); err == nil && r.Train.Epochs > 0 {
+		r.Train.CountSteps(samples)
+		d.Set("train.steps", r.Train.Steps)
+		d.Set("train.epochs", 0)
+	}
+}
+
 // Fit adapts the model to the data. want maps keys such as "model.image" to the values that the data needs. Keys that
 // are already set keep their values.
 func (d *Draft) Fit(want map[string]int) {
@@ -243,6 +253,9 @@ func (d *Draft) fit(r *Run) {
 		case a > b:
 			p.fitB()
 		}
+	}
+	if d.origin("train.steps") > d.origin("train.epochs") {
+		t.Epochs = 0
 	}
 	if d.origin("train.microbatch") == fromDefault {
 		t.Microbatch = min(t.Microbatch, r.maxMicrobatch())

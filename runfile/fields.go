@@ -107,9 +107,12 @@ func dataFields(d *Data) []field {
 	}
 }
 
+const maxSteps = 1_000_000_000
+
 func trainFields(t *Train) []field {
 	return []field{
-		integer("train.steps", &t.Steps, 1, 1_000_000_000, "number of training steps"),
+		integer("train.steps", &t.Steps, 1, maxSteps, "number of training steps"),
+		addedLater("0", number("train.epochs", &t.Epochs, 0, 1e6, "passes over the data; if not 0, it replaces `steps`")),
 		integer("train.batch", &t.Batch, 1, 65536, "global batch size: samples per step"),
 		integer("train.microbatch", &t.Microbatch, 1, 65536, "samples that a peer computes at once; at most `batch`"),
 		number("train.lr", &t.LR, 1e-12, 100, "peak learning rate"),

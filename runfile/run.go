@@ -1,6 +1,10 @@
 package runfile
 
-import "shoal/internal/family"
+import (
+	"math"
+
+	"shoal/internal/family"
+)
 
 // Run holds the settings of a run file. The zero value is not valid: start from [Default] or [Parse]. Fields that do
 // not apply to the model type or data source must be zero.
@@ -112,6 +116,7 @@ func (r *Run) clearOff() {
 // Train holds the training hyperparameters. The optimizer is AdamW with decoupled weight decay.
 type Train struct {
 	Steps       int     `yaml:"steps"`        // number of training steps
+	Epochs      float64 `yaml:"epochs"`       // if positive, the passes over the data; see Train.CountSteps
 	Batch       int     `yaml:"batch"`        // global batch size: samples per step
 	Microbatch  int     `yaml:"microbatch"`   // samples that a peer computes at once
 	LR          float64 `yaml:"lr"`           // peak learning rate
@@ -133,6 +138,16 @@ type Train struct {
 	Inner         int     `yaml:"inner"`          // steps in a round
 	OuterLR       float64 `yaml:"outer_lr"`       // multiplies the islands' mean change
 	OuterMomentum float64 `yaml:"outer_momentum"` // multiplies the previous round's update
+}
+
+// CountSteps replaces Epochs, if it is set, by the Steps that it takes with the given number of samples. That is the
+// same run as one that names those steps. A run does this when it has opened its data.
+func (t *Train) CountSteps(samples int) {
+	if t.Epochs > 0 && t.Batch > 0 {
+		steps := math.Round(t.Epochs * float64((samples+t.Batch-1)/t.Batch))
+		t.Steps, t.Epochs = int(min(max(1, steps), maxSteps)), 0
+		t.Warmup = min(t.Warmup, t.Steps)
+	}
 }
 
 // Mesh controls how work and state are divided among the peers.

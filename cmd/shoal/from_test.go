@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,10 +53,29 @@ name: log
 model: {type: llama, from: %q, dim: 16, depth: 2, heads: 2, kv_heads: 1, head_dim: 8, hidden: 32, vocab: 320,
   positions: 512, context: 144}
 data: {source: chat, path: %q, eval: 16}
-train: {steps: 30, batch: 4, microbatch: 1, lr: 1e-3, warmup: 3, weight_decay: 0, eval_every: 10}
+train: {steps: 90, batch: 4, microbatch: 1, lr: 1e-3, warmup: 9, weight_decay: 0, eval_every: 10}
 precision: {params: fp32}`, dir, tasktest.Path(t, "examples/log.jsonl")))
 	if err != nil || *got != want {
 		t.Errorf("got %+v\nwant %+v, %v", *got, want, err)
+	}
+}
+
+// The flags set the length of the run and of its samples, and init says how long that takes.
+func TestInitLength(t *testing.T) {
+	dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
+	code, stdout, stderr := command(t, "init", "--from", dir, "--data", logChats, "--peers", "3", "--epochs", "2",
+		"--context", "200")
+	run, err := runfile.Parse([]byte(stdout))
+	if train := run.Train; code != exitOK || err != nil || train.Batch != 6 || train.Steps != 120 || train.Epochs != 0 ||
+		run.Model.Context != 200 || !regexp.MustCompile(`120 steps in about \d.* on 3 machines`).MatchString(stderr) {
+		t.Errorf("exit code %d, %v, %+v, stderr %s", code, err, train, stderr)
+	}
+	if out := shoalOut(t, "init", "--epochs", "0.5", "--batch", "100"); !strings.Contains(out, " steps: 300 ") {
+		t.Errorf("half of 60,000 digits:\n%s", out)
+	}
+	if code, _, stderr := command(t, "init", "--epochs", "1", "--steps", "1"); code != exitWrongInput ||
+		!strings.Contains(stderr, "leave one out") {
+		t.Errorf("exit code %d, %s", code, stderr)
 	}
 }
 
@@ -172,7 +192,7 @@ func TestFineTuningHasOneHash(t *testing.T) {
 // The run file says chat, the data is a text, the rate is far too high, and the folder has the user's own file.
 func TestCarelessFineTuning(t *testing.T) {
 	run, out := initFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), "--data", logChats), t.TempDir()
-	run.Train.LR, run.Train.Steps, run.Train.EvalEvery, run.Data.Eval = 5, 3, 3, 1
+	run.Train.LR, run.Train.Steps, run.Train.Warmup, run.Train.EvalEvery, run.Data.Eval = 5, 3, 3, 3, 1
 	if err := os.WriteFile(filepath.Join(out, "config.json"), []byte(`{"mine": 1}`), 0o600); err != nil {
 		t.Fatal(err)
 	}

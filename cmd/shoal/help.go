@@ -33,7 +33,8 @@ var commandGroups = []group{
 // flagGroups serves all commands, so that a flag is under the same heading everywhere.
 var flagGroups = []group{
 	{"Model and data", []string{"run", "data", "columns", "skip-bad", "model", "from", "lora", "qlora", "cache"}},
-	{"Training", []string{"steps", "batch", "seed", "islands", "strategy", "reshard", "recompute", "packing", "timeout"}},
+	{"Training", []string{"steps", "epochs", "batch", "context", "seed", "islands", "strategy", "reshard", "recompute",
+		"packing", "timeout"}},
 	{"Peers", []string{"token-file", "peers", "rank", "at", "job", "wait", "here", "weights", "browsers", "workers",
 		"worker-speed"}},
 	{"Hardware", []string{"memory", "cores", "device", "kernel", "compute-only"}},

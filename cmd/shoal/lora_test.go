@@ -26,7 +26,7 @@ func TestInitLoRA(t *testing.T) {
 	for flag, base := range map[string]string{"--lora": "fp32", "--qlora": "nf4"} {
 		run := initFrom(t, dir, "--data", logChats, flag)
 		want := runfile.LoRA{Rank: 8, Alpha: 16, Targets: runfile.AllLinear, Base: base}
-		if train := run.Train; run.LoRA != want || train.LR != 1e-3 || train.Warmup != 5 || train.Batch != 4 {
+		if train := run.Train; run.LoRA != want || train.LR != 1e-3 || train.Warmup != 9 || train.Batch != 4 {
 			t.Errorf("%s: got %+v", flag, run)
 		}
 	}

@@ -46,7 +46,7 @@ func TestWrongUsage(t *testing.T) {
 		{"flag of nanoGPT without one here", []string{"testnet", "--learning_rate=4"}, "it is train.lr in the run file"},
 		{"flag of up", []string{"train", "a.txt", "--resume"}, "shoal up RUN.yaml --resume"},
 		{"data as a flag", []string{"train", "--data", "a.txt"}, "shoal train FILE"},
-		{"key as a flag", []string{"up", "--epochs", "5", good}, "it is train.steps in the run file"},
+		{"key as a flag", []string{"up", "--max_steps", "5", good}, "it is train.steps in the run file"},
 		{"key with its section", []string{"up", "--checkpoint_every", "5", good}, "it is checkpoint.every in the run file"},
 		{"key with one dash", []string{"up", "-lr", "5", good}, "it is train.lr in the run file"},
 		{"run file by a flag", []string{"up", "--run", good}, "give the run file without a flag: shoal up RUN.yaml"},

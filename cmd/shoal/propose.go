@@ -6,9 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"shoal"
+	"shoal/cmd/shoal/internal/recipe"
 	"shoal/report"
 )
 
@@ -65,15 +64,24 @@ type proposal struct {
 	link bitRate
 }
 
-// apply changes r to the way that reaches its loss first, if the flags describe a network.
-func (p *proposal) apply(a *app, cmd *cobra.Command, r *shoal.RunFile) error {
-	given := false
-	for _, name := range []string{"peers", "link", "latency", "workers", "worker-speed"} {
+// apply changes r to the way that reaches its loss first, if the flags describe a network. Otherwise it says
+// how long a fine-tuning run takes.
+func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
+	cmd := o.cmd
+	given := cmd.Flags().Changed("peers") && r.Model.From == "" // with a parent, it has chosen the batch
+	for _, name := range []string{"link", "latency", "workers", "worker-speed"} {
 		given = given || cmd.Flags().Changed(name)
 	}
 	switch {
-	case !given:
+	case !given && o.survey == nil:
 		return nil
+	case !given:
+		chosen := recipe.Of(*r, o.survey)
+		seconds, err := chosen.StepSeconds(cmd.Context(), o.survey, p.cfg.Peers)
+		if err == nil {
+			fmt.Fprintln(a.stderr, timeInWords(chosen, seconds, p.cfg.Peers))
+		}
+		return err
 	case cmd.Flags().Changed("islands"):
 		return wrongInput{errors.New("--link chooses the number of islands: leave out --islands, " +
 			"or leave out --link and --peers and ask `shoal plan` about the result")}

@@ -31,6 +31,7 @@ func (a *app) initCommand() *cobra.Command {
 			"With --data, the run file is set up to train on that data. With --from, it\n" +
 			"fine-tunes that model instead of starting from scratch. With --lora or --qlora,\n" +
 			"it trains only small adapters, which need far less memory and network.\n" +
+			"With --from and --peers, it chooses a batch that keeps that many peers busy.\n" +
 			"With --link and --peers, it chooses the way to train that is fastest there.",
 		Example: "  shoal init > run.yaml\n" +
 			"  shoal init --data my.txt > run.yaml\n" +
@@ -40,6 +41,10 @@ func (a *app) initCommand() *cobra.Command {
 			"  shoal init --model gpt > run.yaml     # pass --data to up or testnet later",
 		Args: takes(0, ""),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkPeers(network.cfg.Peers); err != nil {
+				return err
+			}
+			o.peers = network.cfg.Peers
 			r, err := a.runFile("", o)
 			if err != nil {
 				return err
@@ -59,7 +64,7 @@ func (a *app) initCommand() *cobra.Command {
 					fmt.Fprintln(a.stderr, text.Line(note))
 				}
 			}
-			if err := network.apply(a, cmd, r); err != nil {
+			if err := network.apply(a, o, r); err != nil {
 				return err
 			}
 			_, err = a.stdout.Write(runfile.Marshal(*r))
@@ -189,6 +194,9 @@ type overrides struct {
 
 	lora, qlora bool
 	records     recordFlags
+
+	peers  int          // if positive, the command writes a new run file for this many peers; see task.Choose
+	survey *task.Survey // what apply has then found out about the data; may be nil
 }
 
 // override adds a flag that sets a key of the run file.
@@ -208,6 +216,13 @@ func overrideFrom(o *overrides) {
 		"a Hugging Face model, or a model or checkpoint that shoal wrote")
 	o.cmd.Flags().BoolVar(&o.lora, "lora", false, "train LoRA adapters and leave the model in --from as it is")
 	o.cmd.Flags().BoolVar(&o.qlora, "qlora", false, "like --lora, but keep the model in 4 bits")
+}
+
+// overrideLength adds the flags that say how long a run and its samples are.
+func overrideLength(o *overrides) {
+	f := o.cmd.Flags()
+	override(o, "epochs", "train.epochs", "`passes` over the data, instead of --steps", f.Float64)
+	override(o, "context", "model.context", "the most `tokens` in a sample; longer chats are cut or left out", f.Int)
 }
 
 // applyLoRA applies --lora and --qlora.
@@ -234,6 +249,7 @@ func addOverrides(cmd *cobra.Command) *overrides {
 	override(o, "model", "model.type", "override model.`type`: "+family.TypesInWords(), f.String)
 	overrideFrom(o)
 	override(o, "steps", "train.steps", "override train.steps; also caps train.warmup", f.Int)
+	overrideLength(o)
 	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)
 	override(o, "islands", "train.islands", "override train.islands: `slices` of each batch that train separately", f.Int)
 	override(o, "seed", "train.seed", "override train.seed", f.Uint64)
@@ -264,6 +280,9 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 			d.DefaultName(nameFor(&data))
 		}
 	}
+	if o.cmd != nil && o.cmd.Flags().Changed("steps") && o.cmd.Flags().Changed("epochs") {
+		return nil, wrongInput{errors.New("--steps and --epochs both say how long to train: leave one out")}
+	}
 	for _, set := range o.set {
 		set(d)
 	}
@@ -271,7 +290,13 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 		return nil, err
 	}
 	if d.From() != "" {
-		if err := task.FineTune(o.cmd.Context(), d, o.began()); err != nil {
+		var err error
+		if o.peers > 0 {
+			o.survey, err = task.Choose(o.cmd.Context(), d, o.peers)
+		} else {
+			err = task.FineTune(o.cmd.Context(), d, o.began())
+		}
+		if err != nil {
 			return nil, setting.Wrap(o.cmd.Context(), err)
 		}
 		if data := d.Data(); data.Path != "" {
@@ -291,6 +316,14 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	if r.Model.Type == runfile.Custom {
 		return nil, wrongInput{errors.New("custom means that a Go program supplies the model and the data: " +
 			"start the run from that program, as examples/ownmodel does")}
+	}
+	if r.Train.Epochs > 0 && (r.Data.Path != "" || !r.Data.Files()) { // the commands show and compare the steps
+		t, err := task.New(o.cmd.Context(), r, task.Inputs{DataOnly: true, Original: o.began()})
+		if err != nil {
+			return nil, setting.Wrap(o.cmd.Context(), err)
+		}
+		r.Train = t.Run.Train
+		t.Close()
 	}
 	return &r, nil
 }

@@ -45,6 +45,9 @@ func (a *app) showCommand() *cobra.Command {
 			if o.data = &args; isRunFile(args) || args[0] == "-" {
 				file, o.data = args[0], new([]string)
 			}
+			if file == "" { // as `shoal train` reads them
+				o.peers = 1
+			}
 			run, err := a.runFile(file, o)
 			if err != nil {
 				return err

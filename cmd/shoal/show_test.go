@@ -75,7 +75,7 @@ func TestReferenceLoRAStops(t *testing.T) {
 		out, "never trained") {
 		t.Errorf("the chat version loses its template:\n%s", out)
 	}
-	upAlone(t, initFrom(t, base, "--data", table, "--lora"), "--out", tuned, "--cores", "2")
+	upAlone(t, initFrom(t, base, "--data", table, "--lora", "--steps", "20"), "--out", tuned, "--cores", "2")
 	for _, seed := range "0123456789" {
 		got := shoalOut(t, "chat", base, "--adapter", tuned, "--prompt", "Isolde Bari", "--temperature=0.7", "--tokens=24",
 			"--seed", string(seed))

@@ -18,6 +18,7 @@ import (
 	"shoal/cmd/shoal/internal/recipe"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
+	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/report"
 	"shoal/runfile"
@@ -47,7 +48,7 @@ func (a *app) trainCommand() *cobra.Command {
 			if err := checkPeers(peers); err != nil {
 				return err
 			}
-			cfg.Peers, o.data = peers, &args
+			cfg.Peers, o.peers, o.data = peers, peers, &args
 			return a.train(o, &n, cfg)
 		},
 	}
@@ -59,6 +60,7 @@ func (a *app) trainCommand() *cobra.Command {
 	overrideFrom(o)
 	o.records.add(cmd)
 	override(o, "steps", "train.steps", "number of steps (default: chosen for the data)", f.Int)
+	overrideLength(o)
 	override(o, "seed", "train.seed", "random seed (default: 1)", f.Uint64)
 	return cmd
 }
@@ -115,10 +117,10 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 }
 
 // trainHeader returns the first line of the run file that this command writes. It has all that decides the run, so the
-// same command finds that file again.
+// same command finds that file again. --peers is left out, because a run may go on with other peers.
 func trainHeader(o *overrides) string {
 	words := []string{"shoal", "train"}
-	for _, name := range []string{"from", "lora", "qlora", "steps", "seed", "columns", "skip-bad"} {
+	for _, name := range []string{"from", "lora", "qlora", "steps", "epochs", "context", "seed", "columns", "skip-bad"} {
 		if f := o.cmd.Flags().Lookup(name); f.Changed {
 			words = append(words, "--"+name+"="+fromAnywhere(name, f.Value.String()))
 		}
@@ -164,7 +166,7 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (p
 	if err := showFirstSample(ctx, out, r.Run); err != nil {
 		return "", err
 	}
-	if err := printForecast(ctx, out, r, cfg); err != nil {
+	if err := printForecast(ctx, out, r, o.survey, cfg); err != nil {
 		return "", err
 	}
 	if path, err = saveRunFile(header, &r.Run); err != nil {
@@ -188,25 +190,35 @@ func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
 	return r, makePathsAbsolute(&r.Run)
 }
 
-// printForecast measures a few steps, and prints what will be trained and for how long.
-func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoal.Config) error {
+// printForecast measures a few steps, and prints what will be trained and for how long. s may be nil.
+func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, s *task.Survey, cfg *shoal.Config) error {
 	fmt.Fprintln(w, "measuring this machine's speed")
 	p, err := shoal.MakePlan(ctx, shoal.PlanConfig{RunFile: cfg.RunFile, Peers: cfg.Peers,
 		Memory: cfg.Memory, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device})
 	if err != nil {
 		return err
 	}
-	where := "on this machine"
-	if cfg.Peers > 1 {
-		where = fmt.Sprintf("on %d machines like this one, plus the time for the network", cfg.Peers)
+	seconds := p.StepSeconds
+	if s != nil && s.Uneven() { // the few chats that were measured don't stand for the rest
+		if seconds, err = r.StepSeconds(ctx, s, cfg.Peers); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
-	fmt.Fprintf(w, "time        %s in about %s %s\n",
-		counted(r.Run.Train.Steps, "step"), roughly(r.Duration(p.StepSeconds)), where)
+	fmt.Fprintf(w, "time        %s\n", timeInWords(r, seconds, cfg.Peers))
 	if all := r.StepsPerEpoch(); r.Run.Train.Steps < all {
 		fmt.Fprintf(w, "data        these steps see %d%% of it; --steps %d sees it all\n", 100*r.Run.Train.Steps/all, all)
 	}
 	return nil
+}
+
+// timeInWords says how long a run takes.
+func timeInWords(r *recipe.Recipe, stepSeconds float64, peers int) string {
+	where := "on this machine"
+	if peers > 1 {
+		where = fmt.Sprintf("on %d machines like this one, plus the time for the network", peers)
+	}
+	return fmt.Sprintf("%s in about %s %s", counted(r.Run.Train.Steps, "step"), roughly(r.Duration(stepSeconds)), where)
 }
 
 // roughly formats an estimate in a unit that keeps the rounding error small.

@@ -9,7 +9,7 @@
 //	parent.go       model.from: opening the model that the run starts from; weights.go reads its weights
 //	lora.go         the lora keys: adding adapters, and loading the parent as their base
 //	pixels.go       the scale on which a pretrained model takes its images
-//	finetune.go     the defaults of a run that starts from a model
+//	finetune.go     the defaults of a run that starts from a model; survey.go fits a new one to its peers
 //	description.go  the description from which a joining peer builds the same task
 //	checkpoint.go   whether a checkpoint belongs to this task
 //	hardware.go     what a peer computes with; device.go opens it

@@ -5,18 +5,18 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 
 	"shoal/fsdp"
 	"shoal/internal/data"
-	"shoal/model"
 	"shoal/runfile"
 )
 
 const (
 	textContext    = 256        // tokens per sample of running text
-	maxChatContext = 2048       // longer chats need a model.context in the run file
+	maxChatContext = 2048       // longer chats need a model.context in the run file, which Choose writes
+	maxContext     = 1 << 16    // the limit of model.context
+	allHeldOut     = 1 << 24    // the limit of data.eval
 	smallModel     = 10_000_000 // up to this many parameters, the usual batch and evaluation take seconds on a CPU
 	manySamples    = 1000       // with fewer samples, the usual batch size would repeat each too often
 	loraWarmup     = 5          // the fewest steps of warmup for adapters
@@ -26,12 +26,25 @@ const (
 // FineTune implements shoal.FineTune. Errors in the draft are left for Draft.Run to report. began is the data of the
 // run that is to be resumed, or nil.
 func FineTune(ctx context.Context, d *runfile.Draft, began *data.Identity) error {
+	_, err := fineTune(ctx, d, began, 0)
+	return err
+}
+
+// Choose is FineTune for a run file that is yet to be written, for the given number of peers. Existing files rely on
+// FineTune's defaults, so only Choose can pick better values: a context that fits every chat, a batch that keeps the
+// peers busy, and at least one pass over the data. The Survey is nil if there is no parent, or no data was read.
+func Choose(ctx context.Context, d *runfile.Draft, peers int) (*Survey, error) {
+	return fineTune(ctx, d, nil, max(1, peers))
+}
+
+// fineTune is FineTune if peers is 0, and Choose otherwise.
+func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers int) (*Survey, error) {
 	if d.From() == "" {
-		return nil
+		return nil, nil
 	}
 	parent, err := FindParent(d.From())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	d.Set("model.from", parent.Path) // a folder's newest checkpoint may change
 	d.Inherit(parent.Model)
@@ -51,25 +64,35 @@ func FineTune(ctx context.Context, d *runfile.Draft, began *data.Identity) error
 	}
 	run, err := d.Run()
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	if run.LoRA.On() {
 		d.Default("train.lr", tuningRate(loraRate, parent.Model.Dim))
 		d.Default("train.schedule", "constant")
 		d.Default("lora.base", storedForm(parent))
 	}
-	samples, err := fitToData(ctx, d, run, began)
+	s, err := fitToData(ctx, d, run, began, peers > 0)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	samples := assumedSamples
+	if s != nil {
+		samples = s.Samples
 	}
 	d.Default("train.steps", tuningSteps(samples))
 	if err := fitBatch(d, run, samples); err != nil {
-		return err
+		return nil, err
+	}
+	if s != nil {
+		if peers > 0 {
+			s.fitToPeers(d, peers)
+		}
+		d.CountSteps(samples)
 	}
 	if run, err = d.Run(); err == nil {
 		fitToSteps(d, run)
 	}
-	return nil
+	return s, nil
 }
 
 // Wider models need a lower learning rate with AdamW, so these are divided by the width. Training all parameters gets
@@ -103,54 +126,53 @@ func fitBatch(d *runfile.Draft, run runfile.Run, samples int) error {
 	return nil
 }
 
-// fitToData counts the samples and, for chats, chooses the context length. It reads the data only if a default depends
-// on it.
-func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *data.Identity) (samples int, err error) {
+// fitToData surveys the data and, for chats, chooses the context length. With whole, that fits every chat that the
+// model can read. It reads the data only if a default depends on it, and otherwise returns nil.
+func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *data.Identity,
+	whole bool) (*Survey, error) {
 	measure := run.Data.Source == "chat" && !d.Has("model.context")
 	complete := d.Has("train.steps") && d.Has("train.batch") && d.Has("train.microbatch") && d.Has("train.eval_every") &&
-		d.Has("data.eval")
+		d.Has("data.eval") && run.Train.Epochs == 0
 	if complete && !measure || run.Data.Files() && run.Data.Path == "" {
-		return assumedSamples, nil
+		return nil, nil
 	}
 	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short to hold out any samples
 	if measure {
 		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
 	}
+	if measure && whole {
+		run.Model.Context, run.Data.Eval = min(maxContext, run.Model.Positions), allHeldOut
+	}
 	t, err := New(ctx, run, Inputs{DataOnly: true, Original: began})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer t.Close()
+	s := &Survey{Samples: t.Data.Len(), parameters: parameters(t.network)}
+	s.lengths, _ = t.Data.(data.Uneven)
 	if t.Eval == nil {
 		d.Default("train.eval_every", 0)
+	} else {
+		s.HeldOut = t.Eval.Len()
 	}
-	if !measure {
-		return t.Data.Len(), nil
+	if measure {
+		d.Default("model.context", min(run.Model.Context, (max(longestSample(t.Data), longestSample(t.Eval))/16+1)*16))
 	}
-	longest, err := longestSample(t.Data, t.Eval)
-	d.Default("model.context", min(run.Model.Context, (longest/16+1)*16))
-	return t.Data.Len(), err
+	return s, nil
 }
 
 // tuningSteps returns the default number of steps. It grows with the square root of the number of samples, so that a
 // first run stays short: 30 steps for 400 samples, and 150 for 10,000.
 func tuningSteps(samples int) int { return 10 * int(math.Ceil(math.Sqrt(float64(samples))/7)) }
 
-// longestSample returns the length of the longest sample, in tokens. Any of the data sets may be nil.
-func longestSample(sets ...fsdp.Dataset) (longest int, err error) {
-	var b model.Batch
-	for _, set := range slices.DeleteFunc(sets, func(s fsdp.Dataset) bool { return s == nil }) {
-		for i := range set.Len() {
-			if err := set.Read([]int{i}, &b); err != nil {
-				return 0, err
-			}
-			if len(b.Lengths) == 0 {
-				return len(b.Tokens), nil
-			}
-			longest = max(longest, int(b.Lengths[0]))
+// longestSample returns the tokens in the longest chat of a set, which may be nil.
+func longestSample(set fsdp.Dataset) (longest int) {
+	if chats, ok := set.(data.Uneven); ok {
+		for i := range chats.Len() {
+			longest = max(longest, chats.Length(i))
 		}
 	}
-	return longest, nil
+	return longest
 }
 
 // fitToSteps chooses the warmup length and the evaluation interval from the number of steps.

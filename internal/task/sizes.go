@@ -7,6 +7,8 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/data"
+	"shoal/model"
+	"shoal/runfile"
 )
 
 // passTokens is what a microbatch costs however short it is, in tokens: each product reads all of its weights.
@@ -19,7 +21,7 @@ func (t *Task) Sizes() fsdp.Sizes {
 	if !ok || t.network == nil {
 		return fsdp.Sizes{}
 	}
-	s := t.newSizer(train, t.Run.Train.Microbatch)
+	s := newSizer(t.Run, parameters(t.network), train)
 	sizes := fsdp.Sizes{Step: func(step int) []int64 { return s.sizes(train, t.Order(step)) }}
 	if held, ok := t.Eval.(data.Uneven); ok {
 		sizes.Eval = sync.OnceValue(func() []int64 {
@@ -40,23 +42,28 @@ type sizer struct {
 	mean       int64 // the work in an average microbatch
 }
 
-// newSizer returns a sizer for which the average microbatch of train has fsdp.MeanSize.
-func (t *Task) newSizer(train data.Uneven, microbatch int) sizer {
-	// A token takes one multiply-add for each parameter. In a sample of n tokens, attention adds n for each element of
-	// each block's query. Those take about twice as long, because the backward pass computes the scores again.
-	m := t.Run.Model
-	query := int64(cmp.Or(m.Heads*m.HeadDim, m.Dim))
-	var parameters, total int64
-	for _, u := range t.network.Units() {
+func parameters(m model.Model) (n int64) {
+	for _, u := range m.Units() {
 		for _, p := range u.Params {
-			parameters += int64(p.Len())
+			n += int64(p.Len())
 		}
 	}
-	s := sizer{microbatch: microbatch, even: max(1, parameters/(2*query*int64(m.Depth)))}
+	return n
+}
+
+// newSizer returns a sizer for which the average microbatch of train has fsdp.MeanSize. parameters are those of the
+// network, without adapters.
+func newSizer(run runfile.Run, parameters int64, train data.Uneven) sizer {
+	// A token takes one multiply-add for each parameter. In a sample of n tokens, attention adds n for each element of
+	// each block's query. Those take about twice as long, because the backward pass computes the scores again.
+	m := run.Model
+	query := int64(cmp.Or(m.Heads*m.HeadDim, m.Dim))
+	s := sizer{microbatch: run.Train.Microbatch, even: max(1, parameters/(2*query*int64(m.Depth)))}
+	var total int64
 	for i := range train.Len() {
 		total += s.sample(train.Length(i))
 	}
-	s.mean = passTokens + total/int64(train.Len())*int64(microbatch)
+	s.mean = passTokens + total/int64(train.Len())*int64(s.microbatch)
 	return s
 }
 

@@ -121,12 +121,13 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	if t.Data == nil {
 		return nil, fmt.Errorf("Config.Model is set but Config.Data is nil")
 	}
+	t.Run.Train.CountSteps(t.Data.Len())
 	own := t.Model
 	if t.Model, t.Frozen, err = PrepareModel(t.Model, run); err != nil {
 		return nil, err
 	}
-	t.Fingerprint = t.hash(string(run.Canonical()), t.Model)
-	t.resultHash = t.hash(strings.Join(run.Result(), "\n"), own)
+	t.Fingerprint = t.hash(string(t.Run.Canonical()), t.Model)
+	t.resultHash = t.hash(strings.Join(t.Run.Result(), "\n"), own)
 	return t, nil
 }
 

@@ -1,12 +1,15 @@
 package recipe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"shoal/internal/data"
+	"shoal/internal/device"
 	"shoal/internal/source"
 	"shoal/internal/task"
 	"shoal/report"
@@ -49,7 +52,7 @@ type NeedsParentError struct{ Reason string }
 func (e *NeedsParentError) Error() string { return e.Reason }
 
 // Choose completes a draft that names its data. Keys that are already set keep their values. A draft with model.from
-// must have been through task.FineTune.
+// must have been through task.Choose.
 func Choose(ctx context.Context, d *runfile.Draft) (*Recipe, error) {
 	run, err := d.Run()
 	if err != nil {
@@ -68,22 +71,30 @@ func Choose(ctx context.Context, d *runfile.Draft) (*Recipe, error) {
 		return nil, err
 	}
 	defer t.Close()
+	r := &Recipe{train: t.Data.Len()}
+	if t.Eval != nil {
+		r.held = t.Eval.Len()
+	}
 	if text {
 		if err := fitText(d, t.Manifest.Files[0].Size); err != nil {
 			return nil, err
 		}
-	}
-	r := &Recipe{train: t.Data.Len()}
-	if t.Eval != nil {
-		if r.held = t.Eval.Len(); scratch {
-			keepBest(d)
+		if run, err = d.Run(); err != nil {
+			return nil, err
 		}
-	}
-	if r.Run, err = d.Run(); err == nil && text {
-		n := r.Run.Model.Context
+		n := run.Model.Context
 		r.train, r.held = (r.train+n-1)/n, min(heldSamples, r.held/n)
 	}
+	if d.CountSteps(r.train); scratch && t.Eval != nil {
+		keepBest(d)
+	}
+	r.Run, err = d.Run()
 	return r, err
+}
+
+// Of returns the recipe of a run that task.Choose has completed.
+func Of(run runfile.Run, s *task.Survey) *Recipe {
+	return &Recipe{Run: run, train: s.Samples, held: min(s.HeldOut, run.Data.Eval)}
 }
 
 // fitText sets the defaults for a text of n bytes.
@@ -134,4 +145,21 @@ func (r *Recipe) Duration(stepSeconds float64) time.Duration {
 	// The first step runs twice to find the gradients' scale. A forward pass alone costs a third of a step.
 	steps := float64(train.Steps+1) + passes*float64(r.held)/float64(train.Batch)/3
 	return time.Duration(steps * stepSeconds * float64(time.Second))
+}
+
+// productShare is the speed of a whole step, as a share of the speed of large matrix products.
+const productShare = 0.7
+
+// StepSeconds estimates a step on equal peers from its arithmetic and the speed of this machine's fastest device. It
+// needs no weights, takes a moment for a model of any size, and counts the waiting for long chats.
+func (r *Recipe) StepSeconds(ctx context.Context, s *task.Survey, peers int) (float64, error) {
+	list, err := device.Find(ctx)
+	if err != nil {
+		return 0, err
+	}
+	fastest := slices.MaxFunc(list.Devices, func(a, b device.Found) int { return cmp.Compare(a.GFLOPS, b.GFLOPS) })
+	if fastest.GFLOPS == 0 {
+		return 0, fmt.Errorf("measure this machine's speed: %s: see `shoal devices`", fastest.Problem)
+	}
+	return s.StepFLOPs(r.Run, peers) / (productShare * fastest.GFLOPS * 1e9), nil
 }

@@ -1,7 +1,10 @@
 package recipe
 
 import (
+	"bytes"
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -41,5 +44,23 @@ func TestDurationCountsEvaluations(t *testing.T) {
 	// 26 attempts, and evaluations at steps 0, 10, 20 and 25 that each cost two steps.
 	if got := r.Duration(2); got != 68*time.Second {
 		t.Errorf("got %v, want 68 s", got)
+	}
+}
+
+// The passes are counted with the context and the batch that the recipe chooses.
+func TestEpochsOfAText(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "notes.txt")
+	if err := os.WriteFile(path, bytes.Repeat([]byte("High tide at noon.\n"), 3000), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d := textDraft()
+	d.Set("data.path", path)
+	d.Set("train.epochs", 4)
+	r, err := Choose(t.Context(), d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if train := r.Run.Train; train.Steps != 4*51 || train.Epochs != 0 || train.EvalEvery != 20 {
+		t.Errorf("%+v", train)
 	}
 }
