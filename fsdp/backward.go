@@ -36,9 +36,10 @@ func (a *attempt) backward(sched schedule, w *work) error {
 // if the attempt ends.
 func (a *attempt) backwardStage(stage int, w *work) error {
 	e := a.e
-	if stage == 0 && len(e.layout.stages[0]) == 0 && e.fused(0) == nil { // nothing needs its gradients
+	if stage < e.lowest {
 		for _, m := range w.list {
-			m.skipFirst(e.dev)
+			e.dev.Free(m.dy)
+			m.dy = kernel.Buffer{}
 		}
 		return nil
 	}
@@ -139,16 +140,6 @@ func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p
 	dev.Free(m.dy)
 	dev.Free(x)
 	m.dy = dx
-}
-
-// skipFirst frees what the backward pass of the first stage would have freed.
-func (m *microbatch) skipFirst(dev kernel.Device) {
-	if c := m.kept[0]; c != nil {
-		c.On(dev)
-		m.forget(c)
-	}
-	dev.Free(m.dy)
-	m.kept[0], m.dy = nil, kernel.Buffer{}
 }
 
 // forwardBackward computes the losses of a fused last stage into m.loss, and its gradients into m.grads.

@@ -75,6 +75,7 @@ type Engine struct {
 	decider   *Decider
 	format    format
 	stages    []model.Stage
+	lowest    int // the backward pass ends with this stage, because no earlier one has trained parameters
 	train     schedule
 	eval      schedule
 	clock     time.Time
@@ -141,6 +142,9 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	e.eval = newSchedule(units, false, false)
 	for i := range e.layout.Units {
 		e.units = append(e.units, &unit{UnitLayout: e.layout.Units[i], given: map[int][]byte{}})
+	}
+	for e.lowest < len(e.stages)-1 && e.elements(e.lowest, true) == 0 {
+		e.lowest++
 	}
 	if err := e.start(); err != nil {
 		return nil, err

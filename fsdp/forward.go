@@ -74,7 +74,7 @@ func (w *work) reportLosses() {
 // forwardOne runs a stage's forward pass on one microbatch, with parameters p.
 func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, training bool) {
 	x, c := m.inputs[stage], m.context(dev)
-	c.KeepAll = training && e.cfg.Recompute == RecomputeNever
+	c.KeepAll = training && stage >= e.lowest && e.cfg.Recompute == RecomputeNever
 	y := e.stages[stage].Layer.Forward(c, p, x)
 	c.EndCall()
 	if stage < len(e.stages)-1 {
@@ -85,6 +85,8 @@ func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []ker
 	switch {
 	case !training:
 		m.countCorrect(dev, c.Predictions())
+		fallthrough
+	case stage < e.lowest:
 		m.forget(c)
 		dev.Free(x)
 	case e.cfg.Recompute == RecomputeAlways,

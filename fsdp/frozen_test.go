@@ -113,3 +113,29 @@ func TestFrozenCostsNothing(t *testing.T) {
 		t.Errorf("%d bytes of gradients, %d of optimizer state for %d trained parameters", gradients, optimizer, trained)
 	}
 }
+
+// Stages below all trained parameters keep no activations and have no backward pass, which changes no result.
+func TestBackwardStopsEarly(t *testing.T) {
+	s := language(t)
+	s.frozen = func(name string) bool { return !strings.HasPrefix(name, "h.2.") && !strings.HasPrefix(name, "ln_f") }
+	run := func(whole bool) (*Result, int64) {
+		s.started = func(e *Engine) {
+			if whole {
+				e.lowest = 0
+			}
+		}
+		results, devices, err := s.run(t)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return results[0], devices[0].Meter().Peak(kernel.Activations)
+	}
+	want, all := run(true)
+	got, kept := run(false)
+	if same(t, want, got); 2*kept > all {
+		t.Errorf("%d bytes of activations for one block, and %d for three", kept, all)
+	}
+	s.weights, s.recompute = []int64{2, 1, 1}, RecomputeAlways
+	got, _ = run(false)
+	same(t, want, got)
+}

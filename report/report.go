@@ -86,6 +86,7 @@ type LoRA struct {
 	Rank    int     `json:"rank"`
 	Alpha   float64 `json:"alpha"`
 	Targets string  `json:"targets"`
+	Blocks  int     `json:"layers,omitempty"`
 	Base    string  `json:"base"`
 }
 

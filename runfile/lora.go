@@ -13,6 +13,7 @@ type LoRA struct {
 	Rank    int     `yaml:"rank"`
 	Alpha   float64 `yaml:"alpha"`   // the adapters' output is multiplied by Alpha / Rank
 	Targets string  `yaml:"targets"` // AllLinear, or names of layers separated by spaces
+	Blocks  int     `yaml:"layers"`  // only this many of the last blocks get adapters; 0 means all
 	Base    string  `yaml:"base"`    // how the base is kept and used: "fp32", "bf16" or "nf4"
 }
 
@@ -47,6 +48,8 @@ func loraFields(r *Run) []field {
 			"rank of the adapters that are trained instead of the model in `from`; 0 for no LoRA"))),
 		only(on, number("lora.alpha", &l.Alpha, 1e-6, 1e6, "the adapters' output is multiplied by `alpha` / `rank`")),
 		only(on, layers("lora.targets", &l.Targets, "linear layers that get an adapter")),
+		only(on, addedLater("0", integer("lora.layers", &l.Blocks, 0, 1024,
+			"number of blocks, counted from the last, that get adapters; 0 for all"))),
 		only(on, choice("lora.base", &l.Base, "format in which the frozen model is kept and used; `nf4` is QLoRA",
 			"fp32", "bf16", "nf4")),
 	}
@@ -69,7 +72,8 @@ func sortWords(text string) string {
 
 // fitLoRA fills in the defaults that depend on the lora section. Any of its keys turns LoRA on.
 func (d *Draft) fitLoRA(r *Run) {
-	if !d.Has("lora.rank") && slices.ContainsFunc([]string{"lora.alpha", "lora.targets", "lora.base"}, d.Has) {
+	keys := []string{"lora.alpha", "lora.targets", "lora.layers", "lora.base"}
+	if !d.Has("lora.rank") && slices.ContainsFunc(keys, d.Has) {
 		r.LoRA.Rank = defaultRank
 	}
 	if !d.Has("lora.alpha") {

@@ -71,6 +71,8 @@ var synonyms = map[string]string{
 	"lora_alpha":                  "lora.alpha",
 	"target_modules":              "lora.targets",
 	"lora_target_modules":         "lora.targets",
+	"layers_to_transform":         "lora.layers",
+	"lora_layers":                 "lora.layers",
 	"load_in_4bit":                "lora.base",
 	"dataset":                     "data.source",
 	"data_dir":                    "data.path",

@@ -103,6 +103,29 @@ func TestAdapterFolder(t *testing.T) {
 	}
 }
 
+// With lora.layers, the folder names the last blocks as peft does, and holds only their adapters.
+func TestAdapterOfTheLastBlocks(t *testing.T) {
+	parent, tuned := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), t.TempDir()
+	run := adapterRun(t, parent, "fp32", 3)
+	run.LoRA.Blocks = 1
+	r := upAlone(t, run, "--out", tuned)
+	files := folderContents(t, tuned)
+	config := strings.Join(strings.Fields(files["adapter_config.json"]), "")
+	if weights := files["adapter_model.safetensors"]; !strings.Contains(config, `"layers_to_transform":[1]`) ||
+		strings.Contains(weights, "layers.0.") || !strings.Contains(weights, "layers.1.") {
+		t.Errorf("the weights are not those of block 1, or the config is wrong: %s", config)
+	}
+	eval := []string{parent, "--adapter", tuned, "--data", "chat:" + run.Data.Path, "--other-data"}
+	if loss := evalLoss(t, eval...); !(math.Abs(loss-float64(r.Eval.Loss)) < 2e-4) {
+		t.Errorf("loss %v, but the run had %v", loss, r.Eval.Loss)
+	}
+	saveAs(t, tuned, "adapter_config.json", strings.Replace(config, "[1]", "0", 1))
+	if code, _, stderr := command(t, append([]string{"eval"}, eval...)...); code == exitOK ||
+		!strings.Contains(stderr, "layers_to_transform") {
+		t.Errorf("exit code %d, %s", code, stderr)
+	}
+}
+
 func TestAdapterMistakes(t *testing.T) {
 	parent, tuned := downloaded(t, "llama"), t.TempDir()
 	upAlone(t, adapterRun(t, parent, "fp32", 1), "--out", tuned)

@@ -37,7 +37,7 @@ func DescribeAdapter(run runfile.Run, base string) map[string]any {
 	if targets == nil { // other programs don't know peft's "all-linear"
 		targets = names.Targets
 	}
-	return map[string]any{
+	config := map[string]any{
 		"peft_type":               "LORA",
 		"task_type":               "CAUSAL_LM",
 		"base_model_name_or_path": base,
@@ -49,6 +49,14 @@ func DescribeAdapter(run runfile.Run, base string) map[string]any {
 		"bias":                    "none",
 		"inference_mode":          true,
 	}
+	if n := run.LoRA.Blocks; n > 0 {
+		blocks := make([]int, n)
+		for i := range blocks {
+			blocks[i] = run.Model.Depth - n + i
+		}
+		config["layers_to_transform"] = blocks
+	}
+	return config
 }
 
 // Adapter is a LoRA adapter. Its Weights have the names that they have in the file.
@@ -59,6 +67,8 @@ type Adapter struct {
 
 	// Layers maps the name of each adapted weight to the start of the names of its A and B.
 	Layers map[string]string
+
+	blocks []any // layers_to_transform; empty means all
 }
 
 // OpenAdapter opens the adapter in a folder, and checks that it fits the network. It refuses the variants of LoRA that
@@ -95,6 +105,13 @@ func (a *Adapter) readConfig(fsys fs.FS) error {
 		if value := jsonobj.Get[any](c, key, nil); isVariant(key, value) {
 			c.Fail("%.40s=%.40s is not supported: merge the adapter with peft instead", key, fmt.Sprint(value))
 		}
+	}
+	switch blocks := jsonobj.Get[any](c, "layers_to_transform", nil).(type) {
+	case nil:
+	case []any:
+		a.blocks = blocks
+	default:
+		a.blocks = []any{blocks}
 	}
 	a.Rank = jsonobj.Positive(c, "r", 8)
 	divisor := float64(a.Rank)
@@ -133,6 +150,11 @@ func (a *Adapter) matchLayers(stored map[string]tensor, network model.Model) err
 		weight, ok := layers[bare(strings.TrimPrefix(start, AdapterPrefix))]
 		if !ok || start == name || a.Layers[weight.Name] != "" && a.Layers[weight.Name] != start {
 			return fmt.Errorf("tensor %.100q belongs to no linear layer of the model's blocks: %s", name, advice)
+		}
+		listed := func(block any) bool { return strings.Contains(weight.Name, fmt.Sprintf(".%v.", block)) }
+		if len(a.blocks) > 0 && !slices.ContainsFunc(a.blocks, listed) { // peft would leave it out
+			return fmt.Errorf("tensor %.100q is in no block of layers_to_transform in %s: save the adapter again",
+				name, AdapterConfigFile)
 		}
 		out, in := weight.Shape[0], weight.Shape[1]
 		if weight.Transposed {

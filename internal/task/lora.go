@@ -33,7 +33,8 @@ func Adapt(network model.Model, run runfile.Run) (model.Model, error) {
 	}
 	prefix := pretrained.AdapterPrefix + family.LoRAOf(run.Model.Type).Prefix
 	l := run.LoRA
-	return lora.New(language, lora.Config{Rank: l.Rank, Alpha: l.Alpha, Targets: l.Layers(), Prefix: prefix})
+	return lora.New(language, lora.Config{Rank: l.Rank, Alpha: l.Alpha, Targets: l.Layers(), Blocks: l.Blocks,
+		Prefix: prefix})
 }
 
 // storedForm returns the smallest value of lora.base that doesn't change a parent's weights.

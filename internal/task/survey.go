@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"slices"
 
 	"shoal/fsdp"
@@ -87,8 +88,9 @@ func (s *Survey) Uneven() bool { return s.lengths != nil }
 // StepFLOPs returns the floating-point operations of the busiest of some equal peers, in an average step of a run.
 func (s *Survey) StepFLOPs(run runfile.Run, peers int) float64 {
 	products := 3.0 // for each weight: the output, and the gradients of the input and of the weight
-	if run.LoRA.On() {
-		products = 2
+	if l, depth := run.LoRA, run.Model.Depth; l.On() {
+		// The weights have no gradients, and the inputs only in the blocks with adapters.
+		products = 1 + float64(cmp.Or(l.Blocks, depth))/float64(depth)
 	}
 	_, tokens := s.work(run, peers)
 	return 2 * products * float64(s.parameters) * tokens

@@ -27,7 +27,9 @@ type Config struct {
 	Alpha float64 // the adapters' output is multiplied by Alpha / Rank
 	// Targets selects layers by the end of their names, as in "q_proj" or "attn.c_proj". Empty means all.
 	Targets []string
-	Prefix  string
+	// Blocks, if positive, limits the adapters to that many of the last blocks.
+	Blocks int
+	Prefix string
 }
 
 // Model is a language model with adapters. It is immutable.
@@ -44,14 +46,36 @@ func New(base model.LanguageModel, c Config) (*Model, error) {
 	if err := cmp.Or(nn.InRange("rank", c.Rank, 1, MaxRank), nn.InRange("alpha", c.Alpha, 1e-6, 1e6)); err != nil {
 		return nil, fmt.Errorf("lora.%w", err)
 	}
-	if err := c.checkTargets(Layers(base)); err != nil {
+	m := Frozen(base)
+	adapted, err := c.lastBlocks(m.stages)
+	if err != nil {
 		return nil, err
 	}
-	m := Frozen(base)
-	for i := range m.stages {
-		c.adapt(&m.stages[i], &m.units[m.stages[i].Unit])
+	if err := c.checkTargets(layersOf(adapted)); err != nil {
+		return nil, err
+	}
+	for i := range adapted {
+		c.adapt(&adapted[i], &m.units[adapted[i].Unit])
 	}
 	return m, nil
+}
+
+// lastBlocks returns the end of stages, from the first block that gets adapters.
+func (c Config) lastBlocks(stages []model.Stage) ([]model.Stage, error) {
+	var blocks []int
+	for i, st := range stages {
+		if _, ok := st.Layer.(nn.Block); ok {
+			blocks = append(blocks, i)
+		}
+	}
+	if c.Blocks < 0 || c.Blocks > len(blocks) {
+		return nil, fmt.Errorf("lora.layers is %d, but the model has %d blocks: use 1 to %[2]d, or 0 for all",
+			c.Blocks, len(blocks))
+	}
+	if c.Blocks == 0 {
+		return stages, nil
+	}
+	return stages[blocks[len(blocks)-c.Blocks]:], nil
 }
 
 // Units implements model.Model. The root unit is empty.
@@ -61,9 +85,11 @@ func (m *Model) Units() []model.Unit { return m.units }
 func (m *Model) Stages() []model.Stage { return m.stages }
 
 // Layers returns the weights of the linear layers that can have an adapter, by the layers' names.
-func Layers(base model.Model) map[string]model.BaseTensor {
+func Layers(base model.Model) map[string]model.BaseTensor { return layersOf(freeze(base)) }
+
+func layersOf(frozen []model.Stage) map[string]model.BaseTensor {
 	layers := map[string]model.BaseTensor{}
-	for _, t := range Tensors(base) {
+	for _, t := range model.BaseTensors(&Model{stages: frozen}) {
 		if t.Linear {
 			layers[layerName(t)] = t
 		}
