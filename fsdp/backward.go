@@ -128,6 +128,7 @@ func (m *microbatch) backward(dev kernel.Device, layer model.Layer, stage int, p
 	x, c := m.inputs[stage], m.kept[stage]
 	if c == nil {
 		c = m.context(dev)
+		c.Again = true
 		dev.Free(layer.Forward(c, p, x))
 		c.EndCall()
 	}

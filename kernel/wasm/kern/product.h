@@ -153,8 +153,8 @@ static void pack_compact(float *dst, const float *w, int scales, uint32_t at, in
 	}
 }
 
-// multiply implements product. It takes the operands as separate words, because structs would need a stack. Unless scales is
-// negative, bx and scales are compact weights as for pack_compact, and B starts at their value b_at.
+// multiply implements product. It takes the operands as separate words, because structs would need a stack. Unless
+// scales is negative, bx and scales are compact weights as for pack_compact, and B starts at their value b_at.
 static void multiply(float *c, int ldc, const float *ax, int ars, int aks, const float *bx, int brs,
                      int bks, int scales, uint32_t b_at, int m, int n, int k, int more, float *scratch) {
 	Operand a = {ax, ars, aks}, b = {bx, brs, bks};
