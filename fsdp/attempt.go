@@ -39,7 +39,7 @@ type attempt struct {
 	news     chan struct{} // signalled whenever a sum or fill is complete
 	backups  []lent        // sums on their way to backups
 	inflight []*gathering  // in schedule order
-	planned  int           // index in schedule.gathers of the next unit to gather
+	planned  int           // index in schedule.gathers of the next slice to gather
 	giving   []lent        // staging areas that others may still read from
 	sending  []lent        // gradients on their way to their owners
 	filling  []lent        // state on its way to new holders
@@ -50,6 +50,7 @@ type attempt struct {
 type arrival struct {
 	counted int         // microbatches in own.acc
 	added   []int       // by rank: gradient elements received
+	whole   []bool      // by rank: all its gradient has arrived
 	copied  []int       // by rank: backup sum elements received
 	from    [][][]int32 // by rank: where to store its backup sums, piece by piece
 	got     []bool      // by rank: all its backup sums have arrived
@@ -64,9 +65,7 @@ type lent struct {
 }
 
 const (
-	minAhead   = 2 // units prefetched while one is computed
-	maxGiving  = 3 // gathered units whose local shard may still be in flight
-	maxSending = 2 // units whose gradients may be on their way before the backward pass waits
+	minAhead, maxGiving, maxSending = 2, 3, 2 // see window
 
 	defaultAhead = 16 << 20 // bytes: an eighth of a second at 1 Gbit/s
 	leastAhead   = 3 << 20  // bytes: a quarter of a second at 100 Mbit/s

@@ -68,8 +68,8 @@ type TimedComm interface {
 type Kind uint8
 
 const (
-	Gradient  Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit
-	BackupSum                 // an owner's sum of all members' gradients, for its backups; the tag is the unit
+	Gradient  Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit or its slice
+	BackupSum                 // an owner's sum of all members' gradients, for its backups; see backup.go for the tag
 	FillData                  // the state of a range, for its new holder; the tag is the range
 )
 
@@ -114,6 +114,7 @@ type View struct {
 	Exporting bool   // some member wants the final parameters, see Config.Export
 	Standby   bool   // this member holds nothing and will be given nothing
 	Spared    bool   // this member doesn't need the final parameters: its Config.Export isn't called
+	Keepers   []int  // the ranks that need them; nil means that they go to all
 	NoFiles   []bool // by rank: stores no checkpoints (a browser, for example); nil means all store them
 }
 

@@ -78,6 +78,7 @@ type Engine struct {
 	lowest    int // the backward pass ends with this stage, because no earlier one has trained parameters
 	train     schedule
 	eval      schedule
+	window    window
 	clock     time.Time
 	res       *Result
 	watch     stopwatch
@@ -138,8 +139,8 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	for _, s := range e.stages {
 		units = append(units, s.Unit)
 	}
-	e.train = newSchedule(units, true, cfg.KeepGathered)
-	e.eval = newSchedule(units, false, false)
+	e.train = newSchedule(units, true, cfg.KeepGathered).sliced(e.layout)
+	e.eval, e.window = newSchedule(units, false, false).sliced(e.layout), e.layout.window()
 	for i := range e.layout.Units {
 		e.units = append(e.units, &unit{UnitLayout: e.layout.Units[i], given: map[int][]byte{}})
 	}

@@ -3,6 +3,7 @@ package fsdp
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"shoal/kernel"
 )
@@ -13,6 +14,7 @@ func (a *attempt) export() error {
 	if !a.e.place.Exporting {
 		return nil
 	}
+	a.e.dev.Trim() // the root unit is put together on the host
 	for i := range a.e.units {
 		if err := a.exportUnit(i); err != nil {
 			return err
@@ -21,31 +23,65 @@ func (a *attempt) export() error {
 	return nil
 }
 
-func (a *attempt) exportUnit(unit int) error {
+func (a *attempt) exportUnit(unit int) (err error) {
 	e := a.e
-	u := e.units[unit]
-	if e.place.units[unit].everywhere {
-		return e.exportWhole(unit, nil, true)
+	u, takes := e.units[unit], make([]bool, e.place.Size)
+	for r, whole := range e.place.units[unit].whole {
+		takes[r] = !whole && (e.place.Keepers == nil || slices.Contains(e.place.Keepers, r))
 	}
-	staging := e.lend(kernel.Gathered, 4*u.Len)
-	parts := e.staged(unit, staging, 4)
-	var err error
-	e.eachFinal(u.own, func(_, at int, p kernel.Buffer) {
-		err = errors.Join(err, e.dev.Download(parts[e.rank][4*at:][:4*p.Len], p))
+	var data []byte // the unit's flat vector
+	if e.exports() {
+		data = e.lend(kernel.Gathered, 4*u.Len)
+		defer e.spare.give(data)
+		defer e.dev.Meter().Add(kernel.Gathered, -int64(len(data)))
+	}
+	for i := 0; i < e.layout.slices(unit) && slices.Contains(takes, true); i++ {
+		if err := a.exportSlice(e.layout.slice(unit, i), takes, data); err != nil {
+			return err
+		}
+	}
+	if err := a.reclaim(&a.giving, 0); err != nil || !e.exports() {
+		return err
+	}
+	for _, h := range u.holdings() {
+		e.eachFinal(h, func(off, _ int, p kernel.Buffer) {
+			if h == u.own || !takes[e.rank] {
+				err = errors.Join(err, e.dev.Download(data[4*off:][:4*p.Len], p))
+			}
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return e.exportTensors(u, data)
+}
+
+// exportSlice sends this member's share of a slice to those that take it. It puts what arrives in data, unless that is
+// nil.
+func (a *attempt) exportSlice(s slice, takes []bool, data []byte) (err error) {
+	e := a.e
+	u, p := e.units[s.unit], &e.place.units[s.unit]
+	staging, mine, parts := e.stage(s, takes[e.rank], 4)
+	share := s.in(u.own.p.Len)
+	e.eachFinal(u.own, func(_, at int, b kernel.Buffer) {
+		if lo, hi := max(at, share.off), min(at+b.Len, share.off+share.n); lo < hi {
+			err = errors.Join(err, e.dev.Download(mine[4*(lo-share.off):][:4*(hi-lo)], b.Slice(lo-at, hi-lo)))
+		}
 	})
 	if err != nil {
 		return err
 	}
 	a.tag++
-	wait, given := e.peers.AllGather(a.ctx, a.tag, 4, parts[e.rank], nil, parts)
+	wait, given := e.peers.AllGather(a.ctx, a.tag, 4, mine, takes, parts)
 	a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
 	if err := wait(); err != nil {
 		return interrupted{fmt.Errorf("fsdp: gather unit %s for the final model: %w", u.Name, err)}
 	}
-	if err := e.exportWhole(unit, staging, false); err != nil {
-		return err
+	for r := 0; r < len(parts) && takes[e.rank] && data != nil; r++ {
+		s.each(p.owned[r], p.all[r], func(off, n, at int) { copy(data[4*off:], parts[r][4*at:][:4*n]) })
 	}
-	return a.reclaim(&a.giving, 0)
+	e.peers.Untimed()
+	return a.reclaim(&a.giving, 1)
 }
 
 // eachFinal calls f with the final model's parameters for each run of h: those of the best step, if one is kept. It
@@ -64,30 +100,6 @@ func (e *Engine) eachFinal(h *holding, f func(off, at int, p kernel.Buffer)) {
 
 // exports reports whether this member wants the final parameters.
 func (e *Engine) exports() bool { return e.cfg.Export != nil && !e.place.Spared }
-
-// exportWhole puts a unit's parameters in order and passes them to Config.Export.
-func (e *Engine) exportWhole(unit int, staging []byte, everywhere bool) error {
-	if !e.exports() {
-		return nil
-	}
-	u := e.units[unit]
-	t := e.dev.Alloc(kernel.Gathered, kernel.F32, u.Len)
-	defer e.dev.Free(t)
-	if everywhere {
-		for _, h := range u.holdings() {
-			e.eachFinal(h, func(off, _ int, p kernel.Buffer) { e.dev.Copy(t.Slice(off, p.Len), p) })
-		}
-	} else {
-		e.unstage(t, unit, staging, 4)
-	}
-	data := e.lend(kernel.Gathered, 4*u.Len) // staging may still be on its way to others
-	defer e.spare.give(data)
-	defer e.dev.Meter().Add(kernel.Gathered, -int64(len(data)))
-	if err := e.dev.Download(data, t); err != nil {
-		return err
-	}
-	return e.exportTensors(u, data)
-}
 
 // exportTensors calls Config.Export for each tensor of a unit. data holds the unit's flat vector.
 func (e *Engine) exportTensors(u *unit, data []byte) error {

@@ -13,7 +13,7 @@ import (
 // inspect notes the ranks whose part of a gathered unit is not finite.
 func (a *attempt) inspect(g *gathering) {
 	width := a.e.cfg.ParamType.Size()
-	for r, part := range a.e.staged(g.unit, g.staging, width) {
+	for r, part := range g.parts {
 		if r != a.e.rank && !slices.Contains(a.nanFrom, r) && !allFinite(part, width) {
 			a.nanFrom = append(a.nanFrom, r)
 		}

@@ -9,9 +9,9 @@ import (
 
 // gathering is an all-gather in flight.
 type gathering struct {
-	unit    int
-	staging []byte // the whole unit in wire format, local shard included; nil if nothing has to arrive
-	wait    func() error
+	slice
+	parts [][]byte // by rank: the slice in wire format, local shard included; nil if nothing has to arrive
+	wait  func() error
 }
 
 // startSchedule requests the first units of a schedule, so that they travel while the samples are read. shares
@@ -50,15 +50,26 @@ func (a *attempt) gather(sched schedule, unit int) error {
 	} else {
 		e.at(PhaseGather, unit)
 	}
-	if idle {
+	for range e.layout.slices(unit) {
+		if err := a.gatherSlice(sched, unit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gatherSlice is gather for a unit's next slice.
+func (a *attempt) gatherSlice(sched schedule, unit int) error {
+	e := a.e
+	if !a.takes[e.rank] {
 		a.startGather(sched)
 		a.inflight = nil
 		defer e.endSpan(e.startSpan(TraceWait, unit))
-		return a.waitForRoom(&a.giving, maxGiving)
+		return a.waitForRoom(&a.giving, e.window.giving)
 	}
 	a.prefetch(sched)
 	if len(a.inflight) == 0 || a.inflight[0].unit != unit {
-		return fmt.Errorf("fsdp: unit %s is used before it is gathered", u.Name)
+		return fmt.Errorf("fsdp: unit %s is used before it is gathered", e.units[unit].Name)
 	}
 	g := a.inflight[0]
 	if err := a.await(g); err != nil {
@@ -70,44 +81,53 @@ func (a *attempt) gather(sched schedule, unit int) error {
 	return nil
 }
 
-// await waits until the whole unit has arrived and this member's outgoing shards are within their limit.
+// await waits until the slice has arrived and this member's outgoing shards are within their limit.
 func (a *attempt) await(g *gathering) error {
 	e := a.e
 	defer e.endSpan(e.startSpan(TraceWait, g.unit))
 	if err := g.wait(); err != nil {
 		return interrupted{fmt.Errorf("fsdp: gather unit %s at step %d: %w", e.units[g.unit].Name, e.step, err)}
 	}
-	return a.waitForRoom(&a.giving, maxGiving)
+	return a.waitForRoom(&a.giving, e.window.giving)
 }
 
-// prefetch starts gathering the next units to keep the network busy: minAhead of them, or more while they fit in
+// prefetch starts gathering the next units to keep the network busy: as many as the window has, or more while they fit in
 // a.ahead bytes. It stops at a unit that is already in flight, because whether that unit must be sent again is only
 // known once it has arrived.
 func (a *attempt) prefetch(sched schedule) {
 	for a.planned < len(sched.gathers) {
-		unit := sched.gathers[a.planned]
-		if len(a.inflight) >= minAhead && bytesOf(a.giving)+a.wireBytes(unit) > a.ahead {
+		s := a.next(sched)
+		if len(a.inflight) >= a.e.window.ahead && bytesOf(a.giving)+a.wireBytes(s) > a.ahead {
 			return
 		}
-		if slices.ContainsFunc(a.inflight, func(g *gathering) bool { return g.unit == unit }) {
+		if slices.ContainsFunc(a.inflight, func(g *gathering) bool { return g.slice == s }) {
 			return
 		}
 		a.startGather(sched)
 	}
 }
 
-// wireBytes returns the size of a unit's parameters in wire format.
-func (a *attempt) wireBytes(unit int) int64 {
-	return int64(a.e.units[unit].Len * a.e.cfg.ParamType.Size())
+// next returns the next slice to gather. The schedule lists a unit once for each of its slices.
+func (a *attempt) next(sched schedule) slice {
+	s := a.e.layout.slice(sched.gathers[a.planned], 0)
+	if s.of > 1 {
+		s.i = a.planned - slices.Index(sched.gathers, s.unit)
+	}
+	return s
 }
 
-// startGather starts gathering the next unit of the schedule. The unit goes to the members that compute and don't hold
-// all of it. Nothing is sent if everybody still has a fresh copy.
+// wireBytes returns about the size of a slice's parameters in wire format.
+func (a *attempt) wireBytes(s slice) int64 {
+	return int64(a.e.units[s.unit].Len * a.e.cfg.ParamType.Size() / s.of)
+}
+
+// startGather starts gathering the next slice of the schedule. It goes to the members that compute and don't hold all
+// of its unit. Nothing is sent if everybody still has a fresh copy.
 func (a *attempt) startGather(sched schedule) {
 	if a.planned == len(sched.gathers) {
 		return
 	}
-	g := &gathering{unit: sched.gathers[a.planned], wait: func() error { return nil }}
+	g := &gathering{slice: a.next(sched), wait: func() error { return nil }}
 	a.planned++
 	a.lacking = a.lacking[:0]
 	for r, whole := range a.e.place.units[g.unit].whole {
@@ -119,29 +139,23 @@ func (a *attempt) startGather(sched schedule) {
 	a.inflight = append(a.inflight, g)
 }
 
-// gatherShards starts the all-gather of a unit's parameters. The staging buffer holds each rank's runs, in rank order.
+// gatherShards starts the all-gather of a slice's parameters.
 func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	e := a.e
 	defer e.endSpan(e.startSpan(TracePack, g.unit))
-	u := e.units[g.unit]
-	width := e.cfg.ParamType.Size()
-	var staging, mine []byte
-	parts := make([][]byte, e.place.Size)
+	width, own := e.cfg.ParamType.Size(), e.units[g.unit].own.p
+	staging, mine, parts := e.stage(g.slice, takes[e.rank], width)
 	if takes[e.rank] {
-		staging = e.lend(kernel.Gathered, u.Len*width)
-		g.staging, parts = staging, e.staged(g.unit, staging, width)
-		mine = parts[e.rank]
-	} else {
-		staging = e.lend(kernel.Gathered, u.own.p.Len*width)
-		mine = staging
+		g.parts = parts
 	}
-	if e.cfg.ParamType == kernel.BF16 {
-		t := e.dev.Alloc(kernel.Parameters, kernel.BF16, u.own.p.Len)
-		e.dev.ToBF16(t, u.own.p)
+	share := g.in(own.Len)
+	if own = own.Slice(share.off, share.n); e.cfg.ParamType == kernel.BF16 {
+		t := e.dev.Alloc(kernel.Parameters, kernel.BF16, own.Len)
+		e.dev.ToBF16(t, own)
 		e.dev.Download(mine, t)
 		e.dev.Free(t)
 	} else {
-		e.dev.Download(mine, u.own.p)
+		e.dev.Download(mine, own)
 	}
 	start := e.now()
 	a.tag++
@@ -150,74 +164,91 @@ func (a *attempt) gatherShards(g *gathering, takes []bool) {
 	a.giving = append(a.giving, lent{staging, kernel.Gathered, given})
 }
 
-// staged divides a staging area for a unit among ranks.
-func (e *Engine) staged(unit int, staging []byte, width int) [][]byte {
-	parts := make([][]byte, e.place.Size)
-	for r, n := range e.place.units[unit].all {
-		parts[r], staging = staging[:n*width:n*width], staging[n*width:]
+// stage lends the memory for an all-gather of a slice, and divides it among the ranks. A member that takes nothing only
+// needs its own part.
+func (e *Engine) stage(s slice, takes bool, width int) (staging, mine []byte, parts [][]byte) {
+	all, size := e.place.units[s.unit].all, 0
+	parts = make([][]byte, len(all))
+	if !takes {
+		staging = e.lend(kernel.Gathered, s.in(all[e.rank]).n*width)
+		return staging, staging, parts
 	}
-	return parts
+	for _, n := range all {
+		size += s.in(n).n * width
+	}
+	staging = e.lend(kernel.Gathered, size)
+	for r, room := 0, staging; r < len(all); r++ {
+		n := s.in(all[r]).n * width
+		parts[r], room = room[:n:n], room[n:]
+	}
+	return staging, parts[e.rank], parts
 }
 
-// unpack converts a gathered unit to the float32 that the stages use. If nothing had to be received, it rounds the
+// unpack converts a gathered slice to the float32 that the stages use. If nothing had to be received, it rounds the
 // local parameters in the same way.
 func (a *attempt) unpack(g *gathering) {
 	e := a.e
 	defer e.endSpan(e.startSpan(TraceUnpack, g.unit))
-	u := e.units[g.unit]
+	u, p, width := e.units[g.unit], &e.place.units[g.unit], e.cfg.ParamType.Size()
 	if e.inPlace(u) {
 		u.full = u.own.p
 		return
 	}
-	u.full = e.dev.Alloc(kernel.Gathered, kernel.F32, u.Len)
-	t := u.whole
-	if t.None() {
-		t = e.dev.Alloc(kernel.Gathered, e.cfg.ParamType, u.Len)
-		defer e.dev.Free(t)
+	if g.i == 0 {
+		u.full = e.dev.Alloc(kernel.Gathered, kernel.F32, u.Len)
 	}
-	bf16 := e.cfg.ParamType == kernel.BF16
 	switch {
-	case g.staging != nil:
+	case g.parts != nil:
 		a.inspect(g)
-		e.unstage(t, g.unit, g.staging, e.cfg.ParamType.Size())
-	case u.fresh:
-	case bf16:
-		e.assemble(u, func(off, n int, p kernel.Buffer) { e.dev.ToBF16(t.Slice(off, n), p) })
-	default:
-		e.assemble(u, func(off, n int, p kernel.Buffer) { e.dev.Copy(t.Slice(off, n), p) })
+		for r, part := range g.parts {
+			g.each(p.owned[r], p.all[r], func(off, n, at int) {
+				e.fillFull(u, off, n, func(t kernel.Buffer) { e.dev.Upload(t, part[at*width:][:n*width]) })
+			})
+		}
+	case !u.fresh:
+		for _, h := range u.holdings() {
+			g.each(h.runs, h.p.Len, func(off, n, at int) {
+				from, round := h.p.Slice(g.in(h.p.Len).off+at, n), e.dev.Copy
+				if e.cfg.ParamType == kernel.BF16 {
+					round = e.dev.ToBF16
+				}
+				e.fillFull(u, off, n, func(t kernel.Buffer) { round(t, from) })
+			})
+		}
+	case g.last():
+		e.widen(u.full, u.whole)
 	}
-	u.fresh = u.fresh || !u.whole.None() && !slices.Contains(a.takes, false)
-	if bf16 {
-		e.dev.FromBF16(u.full, t)
+	u.fresh = u.fresh || g.last() && !u.whole.None() && !slices.Contains(a.takes, false)
+}
+
+// fillFull lets fill write n of a unit's parameters in wire format, and puts them into u.full at off.
+func (e *Engine) fillFull(u *unit, off, n int, fill func(t kernel.Buffer)) {
+	switch full := u.full.Slice(off, n); {
+	case !u.whole.None():
+		fill(u.whole.Slice(off, n))
+		e.widen(full, u.whole.Slice(off, n))
+	case e.cfg.ParamType == kernel.F32:
+		fill(full)
+	default:
+		t := e.dev.Alloc(kernel.Gathered, kernel.BF16, n)
+		fill(t)
+		e.widen(full, t)
+		e.dev.Free(t)
+	}
+}
+
+// widen converts parameters from their wire format to float32.
+func (e *Engine) widen(dst, src kernel.Buffer) {
+	if e.cfg.ParamType == kernel.BF16 {
+		e.dev.FromBF16(dst, src)
 	} else {
-		e.dev.Copy(u.full, t)
+		e.dev.Copy(dst, src)
 	}
 }
 
 // inPlace reports whether the stages can use this member's master copy of a unit directly.
 func (e *Engine) inPlace(u *unit) bool {
 	return e.cfg.ParamType == kernel.F32 && !e.cfg.Offload && u.whole.None() && slices.Equal(u.own.runs, []run{{0, u.Len}})
-}
-
-// unstage uploads a staging buffer to t, converting from rank order to the unit's order. Elements have width bytes.
-func (e *Engine) unstage(t kernel.Buffer, unit int, staging []byte, width int) {
-	for _, runs := range e.place.units[unit].owned {
-		for _, r := range runs {
-			e.dev.Upload(t.Slice(r.off, r.n), staging[:r.n*width])
-			staging = staging[r.n*width:]
-		}
-	}
-}
-
-// assemble calls f for each run of a unit that is held here. p has n parameters, starting at element off of the unit.
-func (e *Engine) assemble(u *unit, f func(off, n int, p kernel.Buffer)) {
-	for _, h := range u.holdings() {
-		at := 0
-		for _, r := range h.runs {
-			f(r.off, r.n, h.p.Slice(at, r.n))
-			at += r.n
-		}
-	}
 }
 
 // release frees a gathered unit.

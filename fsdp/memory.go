@@ -1,6 +1,10 @@
 package fsdp
 
-import "cmp"
+import (
+	"cmp"
+
+	"shoal/kernel"
+)
 
 // Need estimates the bytes that this member needs for parameters, gradients and optimizer state in the view
 // c.Start.View, backups included. The first result is the memory at rest, between steps. The second is the peak, which
@@ -34,20 +38,46 @@ func Need(c *Config) (rest, peak int64) {
 			rest += 4 * (trained - h.ownTrained)
 		}
 	}
-	gathered := 4 * (root + 2*largest)
-	if c.KeepGathered {
-		gathered = 4 * all
+	// Buffers for slices and for blocks are pooled apart, so both kinds count.
+	w, slice := l.window(), root/int64(l.slices(0))+int64(size)
+	transfers := largest + slice
+	if l.slices(0) == 1 {
+		transfers = max(largest, root)
 	}
-	gathered += openBaseBytes(c)
-	travelling := max((maxGiving+1)*width*max(root, largest), min(c.ahead(), 2*width*all))
-	gradients := 4 * (root + largest + max(root, largest)) // two units in fixed point, one stage in float32
-	sending := max((maxSending+1)*4*max(root, largest), min(c.ahead()+4*max(root, largest), 4*all))
+	gathered := 4*(root+largest) + openBaseBytes(c)
+	if c.KeepGathered {
+		gathered = 4*all + openBaseBytes(c)
+	}
+	if c.ParamType == kernel.BF16 { // before they are widened
+		gathered += width * max(largest, slice)
+	}
+	travelling := max(int64(w.giving+1)*width*transfers, min(c.ahead(), 2*width*all))
+	gradients := 4 * (root + max(2*largest, l.rootStage())) // sums in fixed point, one stage in float32
+	sending := max(int64(w.sending+1)*4*transfers, min(c.ahead()+4*max(largest, slice), 4*all))
 	if size == 1 {
-		travelling = width * max(root, largest)
-	} else if c.Backups != 0 {
-		sending += 4 * all / int64(size) * int64(backups(c, size)) // sums on their way to backups
+		travelling, sending = 0, 4*transfers
+	}
+	for _, u := range l.Units {
+		if !u.byRange() { // sums on their way to backups
+			sending += 4 * int64(u.Len) / int64(size) * int64(backups(c, size))
+		}
 	}
 	return rest, rest + gathered + travelling + gradients + sending
+}
+
+// rootStage returns the most elements of the root unit that one stage uses.
+func (l *Layout) rootStage() (most int64) {
+	root := &l.Units[0]
+	for _, tensors := range l.stages {
+		n := 0
+		for _, t := range tensors {
+			if t < len(root.Spans) {
+				n += root.span(t).N
+			}
+		}
+		most = max(most, int64(n))
+	}
+	return most
 }
 
 // ahead returns Config.Ahead or its default.

@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,51 +29,54 @@ func (a *attempt) reduceScatter(unit, n int) error {
 	e.at(PhaseReduce, unit)
 	defer e.endSpan(e.startSpan(TraceGive, unit))
 	e.format.encode(e.dev, work)
-	parts, data, err := e.summands(unit, work, u.added || e.format.addHere(e, u, work))
-	if err != nil {
-		return err
-	}
-	start := e.now()
-	wait := e.traced(TraceReduce, unit, start, e.peers.Give(a.ctx, Gradient, uint32(unit), parts, n))
-	a.sending = append(a.sending, lent{data, kernel.GradientWork, wait})
-	if u.own.trained > 0 {
-		err := errors.Join(a.Add(Gradient, unit, e.rank, 0, parts[e.rank]), a.Done(Gradient, unit, e.rank, n))
+	added, others := u.added || e.format.addHere(e, u, work), u.others
+	// The first slice goes last. It is never empty, so its tag tells the mesh that the whole gradient has arrived.
+	for i := e.layout.slices(unit) - 1; i >= 0; i-- {
+		s := e.layout.slice(unit, i)
+		parts, data, err := e.summands(s, work, added, &others)
 		if err != nil {
 			return err
 		}
+		start, tag := e.now(), s.tag(len(e.units))
+		wait := e.traced(TraceReduce, unit, start, e.peers.Give(a.ctx, Gradient, tag, parts, n))
+		a.sending = append(a.sending, lent{data, kernel.GradientWork, wait})
+		if u.own.trained > 0 {
+			if err = a.Add(Gradient, int(tag), e.rank, 0, parts[e.rank]); i == 0 {
+				err = errors.Join(err, a.Done(Gradient, unit, e.rank, n))
+			}
+		}
+		if err := cmp.Or(err, a.waitForRoom(&a.sending, e.window.sending)); err != nil {
+			return err
+		}
 	}
-	return a.waitForRoom(&a.sending, maxSending)
+	return nil
 }
 
-// summands downloads a unit's local sum and splits it by owner. If added is set, this member's own part is left out.
-// data is the spare memory that was lent for the parts. Under zero1, the other owners' parts use u.others instead.
-func (e *Engine) summands(unit int, work kernel.Buffer, added bool) (parts [][]byte, data []byte, err error) {
-	u, p := e.units[unit], &e.place.units[unit]
-	room, size := u.others, 4*u.Trained-len(u.others)
-	if added {
-		size -= 4 * u.own.trained
+// summands downloads a slice of a unit's local sum and splits it by owner. If added is set, this member's own part is
+// left out. data is the spare memory that was lent for the parts. Under zero1, the other owners' parts are taken from
+// others instead, which is what is left of u.others.
+func (e *Engine) summands(s slice, work kernel.Buffer, added bool, others *[]byte) (parts [][]byte, data []byte,
+	err error) {
+	p, kept, size := &e.place.units[s.unit], e.units[s.unit].others != nil, 0
+	for r, n := range p.trained {
+		if r == e.rank && !added || r != e.rank && !kept {
+			size += 4 * s.in(n).n
+		}
 	}
-	if data = e.lend(kernel.GradientWork, size); room == nil {
-		room = data
-	}
-	parts = make([][]byte, e.place.Size)
+	data, parts = e.lend(kernel.GradientWork, size), make([][]byte, e.place.Size)
+	lent := data
 	for r := range parts {
 		if added && r == e.rank {
 			continue
 		}
-		n := 4 * p.trained[r]
-		if r == e.rank && u.others != nil {
-			parts[r] = data
-		} else {
-			parts[r], room = room[:n:n], room[n:]
+		room, n := &lent, 4*s.in(p.trained[r]).n
+		if kept && r != e.rank {
+			room = others
 		}
-		at := 0
-		for _, x := range p.owned[r] {
-			if x.off < u.Trained {
-				err = errors.Join(err, e.dev.Download(parts[r][4*at:4*(at+x.n)], work.Slice(x.off, x.n)))
-				at += x.n
-			}
-		}
+		parts[r], *room = (*room)[:n:n], (*room)[n:]
+		s.each(p.owned[r], p.trained[r], func(off, n, at int) {
+			err = errors.Join(err, e.dev.Download(parts[r][4*at:][:4*n], work.Slice(off, n)))
+		})
 	}
 	return parts, data, err
 }
@@ -84,7 +88,7 @@ func (a *attempt) expect() {
 	for i, u := range e.units {
 		x := &a.units[i]
 		*x = arrival{from: make([][][]int32, e.place.Size), got: make([]bool, e.place.Size), to: make([][]run, e.place.Size)}
-		x.added, x.copied = make([]int, e.place.Size), make([]int, e.place.Size)
+		x.added, x.copied, x.whole = make([]int, e.place.Size), make([]int, e.place.Size), make([]bool, e.place.Size)
 		if a.want == 0 {
 			continue
 		}
@@ -104,12 +108,14 @@ func (a *attempt) expect() {
 }
 
 // addGradient adds a piece of a member's gradient to the sum that this member owns.
-func (a *attempt) addGradient(unit, source, offset int, data []byte) error {
-	u, err := a.unit(unit, source)
+func (a *attempt) addGradient(tag, source, offset int, data []byte) error {
+	s := a.e.layout.tagged(tag)
+	u, err := a.unit(s.unit, source)
 	if err != nil {
 		return err
 	}
-	if n := len(data) / 4; offset > len(u.own.acc)-n {
+	first := s.in(len(u.own.acc)).off
+	if n := len(data) / 4; offset > len(u.own.acc)-first-n {
 		return fmt.Errorf("fsdp: gradient of unit %s from rank %d: %d elements at offset %d do not fit in %d",
 			u.Name, source, n, offset, len(u.own.acc))
 	}
@@ -118,8 +124,8 @@ func (a *attempt) addGradient(unit, source, offset int, data []byte) error {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	a.units[unit].added[source] += len(data) / 4
-	a.e.format.add(u, u.own.acc, source, offset, data)
+	a.units[s.unit].added[source] += len(data) / 4
+	a.e.format.add(u, u.own.acc, source, first+offset, data)
 	return nil
 }
 
@@ -130,8 +136,11 @@ func (a *attempt) unit(unit, source int) (*unit, error) {
 	return a.e.units[unit], nil
 }
 
-// gradientDone counts the microbatches in a member's gradient. Once the sum is complete, it goes to the backups.
-func (a *attempt) gradientDone(unit, source, microbatches int) error {
+// gradientDone counts the microbatches in a member's gradient, once all its slices have arrived. Once the sum is
+// complete, it goes to the backups.
+func (a *attempt) gradientDone(tag, source, microbatches int) error {
+	s := a.e.layout.tagged(tag)
+	unit := s.unit
 	u, err := a.unit(unit, source)
 	if err != nil {
 		return err
@@ -140,7 +149,15 @@ func (a *attempt) gradientDone(unit, source, microbatches int) error {
 	if want := share.Last - share.First; microbatches != want {
 		return fmt.Errorf("fsdp: unit %s has %d microbatches from rank %d, want %d", u.Name, microbatches, source, want)
 	}
-	if n := x.added[source]; source != a.e.rank && n != u.own.trained {
+	u.mu.Lock()
+	n, counts := x.added[source], !x.whole[source]
+	x.whole[source] = n == u.own.trained
+	u.mu.Unlock()
+	switch {
+	case source == a.e.rank:
+	case s.of > 1 && (n < u.own.trained || n == u.own.trained && !counts): // another slice's end counts
+		return nil
+	case n != u.own.trained:
 		return fmt.Errorf("fsdp: unit %s has %d elements from rank %d, want %d", u.Name, n, source, u.own.trained)
 	}
 	a.mu.Lock()

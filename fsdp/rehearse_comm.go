@@ -115,14 +115,16 @@ func (r *rehearsal) Give(ctx context.Context, kind Kind, tag uint32, parts [][]b
 			carried = append(carried, r.carry(Given{Width: 4, Data: part, To: []int{rank}}))
 		}
 	}
-	carried = append(carried, r.company.reach(ctx, r.Rank, gives))
+	if kind == Gradient { // members send different numbers of sums to backups
+		carried = append(carried, r.company.reach(ctx, r.Rank, gives))
+	}
 	done, sink, shares := make(chan error, 1), r.sink, r.shares
 	go func() {
 		var err error
 		for _, wait := range carried {
 			err = errors.Join(err, wait())
 		}
-		if err == nil && kind == Gradient {
+		if err == nil && kind == Gradient && int(tag) < len(r.units) { // the last of its slices
 			err = r.arrive(sink, shares, int(tag))
 		}
 		done <- err

@@ -1,5 +1,7 @@
 package fsdp
 
+import "slices"
+
 // pass is one stage, forward or backward, over all of a member's microbatches.
 type pass struct {
 	stage    int
@@ -53,6 +55,14 @@ func newSchedule(units []int, training, keep bool) schedule {
 		if u == 0 || keep {
 			sched.passes[i].release = true
 		}
+	}
+	return sched
+}
+
+// sliced lists the root unit once for each of its slices.
+func (sched schedule) sliced(l *Layout) schedule {
+	if at := slices.Index(sched.gathers, 0); at >= 0 {
+		sched.gathers = slices.Insert(sched.gathers, at, make([]int, l.slices(0)-1)...)
 	}
 	return sched
 }

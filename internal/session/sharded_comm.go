@@ -122,6 +122,7 @@ func engineEntry(e swarm.Entry) fsdp.Entry {
 		to.View.NoFiles, to.View.Standby = make([]bool, len(v.Members)), v.Standby
 		keepers := keepers(v.Members)
 		to.View.Exporting, to.View.Spared = len(keepers) > 0, !slices.Contains(keepers, v.Rank)
+		to.View.Keepers = keepers
 		for r, p := range v.Members {
 			to.View.NoFiles[r] = p.Offer.Kind != "daemon"
 		}
