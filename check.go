@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/cache"
 	"shoal/internal/device"
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
@@ -129,7 +130,7 @@ func CheckModel(run RunFile) error {
 // CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
 // an error if the run can't train on them.
 func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
-	t, err := task.New(ctx, run, new(Config).session().Inputs())
+	t, err := task.New(ctx, run, (&Config{Cache: cache.None}).session().Inputs())
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}

@@ -132,7 +132,7 @@ type Config struct {
 	OnNotice func(text string)
 	// OnWork reports how far a long piece of work has come, such as "tokenizing chats.jsonl". A total of 0 means that the
 	// amount is unknown. Unless the work fails, its last call has done == total > 0. OnWork may be called often, and from
-	// several goroutines, so it must be quick.
+	// several goroutines, so it must be quick. If it is nil, OnNotice hears of slow work before the first step.
 	OnWork func(what string, done, total int64)
 	// OnWait is called whenever the number of peers changes before the run starts.
 	OnWait func(have, want int)

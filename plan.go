@@ -10,6 +10,7 @@ import (
 	"math"
 	"time"
 
+	"shoal/internal/cache"
 	"shoal/internal/device"
 	"shoal/internal/predict"
 	"shoal/internal/setting"
@@ -124,7 +125,7 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	t, err := task.New(ctx, *cfg.RunFile, (&Config{Files: cfg.Files}).session().Inputs())
+	t, err := task.New(ctx, *cfg.RunFile, (&Config{Files: cfg.Files, Cache: cache.None}).session().Inputs())
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}

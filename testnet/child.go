@@ -47,7 +47,7 @@ func NewChild(out io.Writer, points []string) (*Child, error) {
 func (c *Child) Watch(cfg *shoal.Config) {
 	e := c.events
 	cfg.OnSelf, cfg.OnOwnLink, cfg.OnWait, cfg.Progress, cfg.OnNotice = e.Self, e.Link, e.Wait, e.Progress, e.Notice
-	cfg.OnLive, cfg.OnHistory = c.begin, e.history
+	cfg.OnLive, cfg.OnHistory, cfg.OnWork = c.begin, e.history, e.work()
 	cfg.At = func(p fsdp.Point) { c.pauses.At(p.Step+1, p.Phase) }
 }
 

@@ -63,6 +63,8 @@ type Config struct {
 	OnHistory func(report.History)
 	// OnNotice receives messages for the user. It may be nil.
 	OnNotice func(text string)
+	// OnWork receives some of the first surviving peer's calls of shoal.Config.OnWork. It may be nil.
+	OnWork func(what string, done, total int64)
 	// Verbose receives the logs of all peers. Nil turns logging off.
 	Verbose io.Writer
 }

@@ -27,6 +27,7 @@ type event struct {
 	At     *atEvent      `json:"at,omitempty"`
 	View   *Standing     `json:"view,omitempty"`
 	Paused *pausedEvent  `json:"paused,omitempty"`
+	Work   *workEvent    `json:"work,omitempty"`
 
 	History *report.History `json:"history,omitempty"`
 }

@@ -317,6 +317,8 @@ func (n *network) handleEvent(t peerEvent) error {
 		return n.stepped(p, e.Step)
 	case p == n.speaker() && e.Notice != "" && n.cfg.OnNotice != nil:
 		n.cfg.OnNotice(e.Notice)
+	case p == n.speaker() && e.Work != nil && n.cfg.OnWork != nil:
+		n.cfg.OnWork(e.Work.What, e.Work.Done, e.Work.Total)
 	case p == n.speaker() && e.Wait != nil && n.cfg.OnWait != nil:
 		n.cfg.OnWait(e.Wait.Have, e.Wait.Want)
 	}

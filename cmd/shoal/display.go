@@ -24,17 +24,22 @@ type display struct {
 	w     io.Writer
 	width func() int // terminal width, or 0 in a pipe
 	now   func() time.Time
+	early *display // takes over while the link is due in a pipe; may be nil
 
 	mu       sync.Mutex
 	held     func()    // a call of Wait that is postponed until the link is shown, or nil
 	notices  []string  // not yet shown
-	linkDue  bool      // the link is still to come and must be the first line
+	linkDue  bool      // the link is still to come; in a pipe it must be the first line
 	drawn    int       // length of the live line, or 0 if there is none
 	waiting  func()    // redraws the line with the waiting time; nil when not waiting
 	since    time.Time // when the waiting began
 	lastLine time.Time // when the last progress line was shown
 	shown    shoal.Phase
 	rate     rate
+
+	bars              []bar // see bar.go
+	barDrawn          bool  // the live line is one of them
+	lastLook, lastBar time.Time
 
 	stop chan struct{}
 	done sync.WaitGroup
@@ -54,16 +59,16 @@ func (d *display) Close() {
 	default:
 		close(d.stop)
 	}
-	d.waiting = nil
+	d.waiting, d.bars, d.linkDue = nil, nil, false
 	d.endLive()
 	d.showNotices()
 	d.mu.Unlock()
 	d.done.Wait()
 }
 
-// tick keeps the waiting time on a terminal up to date.
+// tick keeps the waiting time and the bars up to date.
 func (d *display) tick() {
-	t := time.NewTicker(time.Second)
+	t := time.NewTicker(time.Second / 2)
 	defer t.Stop()
 	for {
 		select {
@@ -71,9 +76,10 @@ func (d *display) tick() {
 			return
 		case <-t.C:
 			d.mu.Lock()
-			if d.waiting != nil && d.width() > 0 {
+			if d.showBar(); d.waiting != nil && d.width() > 0 && !d.barDrawn {
 				d.waiting()
 			}
+			d.showNotices()
 			d.mu.Unlock()
 		}
 	}
@@ -87,20 +93,29 @@ func (d *display) Line(format string, args ...any) {
 	fmt.Fprintf(d.w, format+"\n", args...)
 }
 
-// Notice prints a message for the user. While the link is due, it holds the message back until Link or Close.
+// Notice prints a message for the user.
 func (d *display) Notice(text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.notices = append(d.notices, withFlags(text))
-	if !d.linkDue {
-		d.showNotices()
-	}
+	d.showNotices()
 }
 
+// beforeLink reports whether nothing may be printed yet, because a script may read the link from the first line.
+func (d *display) beforeLink() bool { return d.linkDue && d.width() == 0 }
+
+// showNotices prints the notices. In a pipe they follow the link, unless the start is slow: then they go to d.early.
 func (d *display) showNotices() {
+	if len(d.notices) == 0 || d.beforeLink() && (d.early == nil || !d.early.spoke()) {
+		return
+	}
 	for _, line := range d.notices {
-		d.endLive()
-		fmt.Fprintln(d.w, text.Line(line))
+		if d.beforeLink() {
+			d.early.Line("%s", text.Line(line))
+		} else {
+			d.endLive()
+			fmt.Fprintln(d.w, text.Line(line))
+		}
 	}
 	d.notices = nil
 }
@@ -160,7 +175,8 @@ var phases = map[shoal.Phase]string{
 func (d *display) Progress(p shoal.Progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p.Eval != nil {
+	d.bars = nil // nobody reports the end of a step that was abandoned
+	if d.eraseBar(); p.Eval != nil {
 		d.shown = p.Phase
 		d.replaceLive(evalLine(p))
 		return
@@ -220,12 +236,12 @@ func (d *display) draw(text string) {
 	}
 	n := utf8.RuneCountInString(text)
 	fmt.Fprint(d.w, "\r", text, strings.Repeat(" ", max(0, min(d.drawn, d.width()-1)-n)))
-	d.drawn = n
+	d.drawn, d.barDrawn = n, false
 }
 
-// endLive leaves the live line where it is and goes to the next one.
+// endLive leaves the live line where it is and goes to the next one. A bar leaves no line.
 func (d *display) endLive() {
-	if d.drawn > 0 {
+	if d.eraseBar(); d.drawn > 0 {
 		fmt.Fprintln(d.w)
 		d.drawn = 0
 	}

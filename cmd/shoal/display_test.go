@@ -98,19 +98,12 @@ func TestDisplayOnTerminal(t *testing.T) {
 	*now = now.Add(3 * time.Second)
 	d.waiting()
 	d.Close()
-	// Replay the carriage returns to get the final screen.
-	var rows []string
-	for _, row := range strings.Split(out.String(), "\n") {
-		var cells []rune
-		for _, part := range strings.Split(row, "\r") {
-			r := []rune(part)
-			if len(r) >= 40 {
-				t.Errorf("%d columns are too many for a terminal of 40: %q", len(r), part)
-			}
-			cells = append(r, cells[min(len(r), len(cells)):]...)
+	for _, part := range strings.FieldsFunc(out.String(), func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if len(part) >= 40 {
+			t.Errorf("%d columns are too many for a terminal of 40: %q", len(part), part)
 		}
-		rows = append(rows, strings.TrimRight(string(cells), " "))
 	}
+	rows := screen(out.String())
 	want := []string{
 		"step 2/450  loss 1.5000  320 samples/s", "a line that stays", "evaluating on held-out samples, 3 s", "",
 	}

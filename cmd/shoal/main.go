@@ -20,9 +20,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/cache"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
 	"shoal/internal/version"
+	"shoal/internal/work"
 	"shoal/peer"
 )
 
@@ -69,6 +71,7 @@ type app struct {
 	stdout, stderr io.Writer
 	verbose        bool
 	log            *slog.Logger // nil unless verbose
+	bars           *display     // shows long work on stderr, unless a run's display does
 }
 
 // printJSON prints a command's result as indented JSON.
@@ -86,10 +89,11 @@ func (e wrongInput) Unwrap() error { return e.error }
 // run runs the program and returns its exit code. It prints an error as one line on stderr. If a run file has several
 // problems, each gets its own line.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
+	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, bars: newDisplay(stderr)}
 	root := a.root()
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := root.ExecuteContext(work.With(ctx, a.bars.Work))
+	a.bars.Close()
 	if err == nil || errors.Is(err, errReaderGone) {
 		return exitOK
 	}
@@ -147,7 +151,10 @@ func (a *app) root() *cobra.Command {
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		a.log = a.logger()
-		return expandHomeInPaths(cmd, args)
+		err := expandHomeInPaths(cmd, args)
+		folder, _ := cmd.Flags().GetString("cache") // most commands have the default
+		cmd.SetContext(cache.With(cmd.Context(), cache.At(folder)))
+		return err
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
 	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.runCommand(),

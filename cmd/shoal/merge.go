@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 )
@@ -31,7 +30,7 @@ func (a *app) mergeCommand() *cobra.Command {
 			}
 			defer t.Close()
 			t.DType = dtype
-			if err := t.Merge(cmd.Context(), out, func(line string) { fmt.Fprintln(a.stderr, line) }); err != nil {
+			if err := t.Merge(cmd.Context(), out, a.bars.Notice); err != nil {
 				return err
 			}
 			printModel(a.stdout, modelPaths{dir: out}, "")

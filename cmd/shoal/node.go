@@ -140,6 +140,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	defer tracked.close()
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
+	cfg.OnWork, d.early = d.Work, a.bars
 	cfg.MapPorts = n.mapsPorts(&cfg)
 	if dir, err := os.UserConfigDir(); err == nil {
 		cfg.Links = filepath.Join(dir, "shoal", "runs")

@@ -125,7 +125,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		cfg.OnWait, cfg.OnNotice, cfg.OnHistory = d.Wait, d.Notice, tracked.History
+		cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.OnWork = d.Wait, d.Notice, tracked.History, d.Work
 		var folders pauseFolders
 		if f.Changed("soak") {
 			cfg.Out = ""

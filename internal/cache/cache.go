@@ -8,6 +8,7 @@
 package cache
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"os"
@@ -46,6 +47,20 @@ func At(setting string) *Cache {
 		setting = filepath.Join(user, "shoal", "chunks")
 	}
 	return &Cache{folder: setting, limit: Limit}
+}
+
+type contextKey struct{}
+
+// With returns a context that has c. The command uses it to reach the functions that read data, but take no Config.
+// For other programs, these write no files.
+func With(ctx context.Context, c *Cache) context.Context {
+	return context.WithValue(ctx, contextKey{}, c)
+}
+
+// Of returns the cache of ctx, or nil.
+func Of(ctx context.Context) *Cache {
+	c, _ := ctx.Value(contextKey{}).(*Cache)
+	return c
 }
 
 // Folder returns the cache's folder, or "" if c is nil.

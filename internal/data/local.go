@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
+
+	"shoal/internal/ordered"
+	"shoal/internal/work"
 )
 
 // ErrChanged is wrapped when a file has changed since it was opened.
@@ -91,7 +95,7 @@ func NewLocal(ctx context.Context, kind string, parts ...Part) (_ *Local, err er
 	return l, nil
 }
 
-// add hashes f and makes it the next file of the manifest.
+// add hashes f on all cores, and makes it the next file of the manifest.
 func (l *Local) add(ctx context.Context, name string, f *localFile) error {
 	if f.size > MaxFileSize {
 		return fmt.Errorf("%d bytes are too many, at most %d are allowed", f.size, int64(MaxFileSize))
@@ -102,23 +106,40 @@ func (l *Local) add(ctx context.Context, name string, f *localFile) error {
 	}
 	first := len(m.Leaves)
 	m.Files = append(m.Files, File{Name: name, Size: f.size})
-	for i := range n {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
+	bar := work.Begin(ctx, "hashing "+filepath.Base(f.Path), f.size)
+	defer bar.End()
+	var q ordered.Queue
+	for i := 0; i < n && ctx.Err() == nil; i++ {
 		_, offset, size := m.Place(first + i)
-		b, err := f.view.chunk(offset, size)
-		if err != nil {
-			return err
+		if q.Go(size, func() func() error {
+			h, err := f.hash(offset, size)
+			return func() error {
+				m.Leaves = append(m.Leaves, h)
+				bar.Add(int64(size))
+				return err
+			}
+		}) != nil {
+			break
 		}
-		var h Hash
-		if err := guarded(func() { h = leaf(b) }); err != nil {
-			return err
-		}
-		m.Leaves = append(m.Leaves, h)
+	}
+	if err := q.Wait(ctx.Err()); err != nil {
+		return err
 	}
 	m.Files[len(m.Files)-1].Root = merkleRoot(m.Leaves[first:])
 	return nil
+}
+
+var chunkBuffers = sync.Pool{New: func() any { return new([ChunkSize]byte) }}
+
+// hash returns a chunk's hash. It doesn't use the view, which reads one chunk at a time.
+func (f *localFile) hash(offset int64, n int) (Hash, error) {
+	if f.File == nil {
+		return leaf(f.Bytes[offset:][:n]), nil
+	}
+	b := chunkBuffers.Get().(*[ChunkSize]byte)
+	defer chunkBuffers.Put(b)
+	_, err := f.File.ReadAt(b[:n], offset)
+	return leaf(b[:n]), err
 }
 
 // Manifest describes the files as they were when opened. The caller must not modify it.

@@ -8,6 +8,7 @@ import (
 	"shoal/internal/cache"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
+	"shoal/internal/work"
 	"shoal/model"
 	"shoal/model/lora"
 )
@@ -50,11 +51,12 @@ func (m *Model) form() base.Form {
 // loadBase verifies the model, and loads a Store from computed. Only the base of an adapter that Shoal has trained is
 // cached: it has been hashed by now, and its run may have converted it already.
 func (m *Model) loadBase(ctx context.Context, store *base.Store, h Host) error {
+	ctx = work.With(ctx, h.Progress)
 	if err := m.verify(ctx); err != nil {
 		return err
 	}
 	memory := task.SpareMemory(1)
-	o := base.Options{Room: memory - memory/8, Progress: h.Progress}
+	o := base.Options{Room: memory - memory/8, Progress: work.Of(ctx)}
 	if m.adapter != nil && m.adapter.own {
 		o.Cache, o.Parent = h.Cache, m.Config.Base
 	}

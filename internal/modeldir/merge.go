@@ -10,6 +10,7 @@ import (
 	"shoal/internal/data"
 	"shoal/internal/setting"
 	"shoal/internal/task"
+	"shoal/internal/work"
 	"shoal/kernel"
 	"shoal/kernel/cpu/gemm"
 	"shoal/kernel/ref"
@@ -95,6 +96,7 @@ func (m *Model) Merge(ctx context.Context, out, dtype string, notice func(string
 			return setting.Invalid("out", fmt.Errorf("%s is one of the two folders to merge: choose another", out))
 		}
 	}
+	ctx = work.With(ctx, m.Host.Progress)
 	if err := m.verify(ctx); err != nil {
 		return setting.Wrap(ctx, err)
 	}
@@ -103,7 +105,8 @@ func (m *Model) Merge(ctx context.Context, out, dtype string, notice func(string
 		t.Manifest = &data.Manifest{Identity: *id}
 	}
 	return writeAll(out, t, half, notice, func(w *Writer) error {
-		read, done, total := m.reader(ctx), int64(0), int64(t.Layout().Parameters())
+		read, bar := m.reader(ctx), work.Begin(ctx, "merging", int64(t.Layout().Parameters()))
+		defer bar.End()
 		// Hashing reads each value once, so it is written on the way.
 		hash, err := m.stateHash(m.network, func(name string, first int, dst []float32) error {
 			if err := read(name, first, dst); err != nil {
@@ -112,9 +115,7 @@ func (m *Model) Merge(ctx context.Context, out, dtype string, notice func(string
 			if half {
 				roundToBF16(dst)
 			}
-			if done += int64(len(dst)); m.Host.Progress != nil {
-				m.Host.Progress("merging", done, total)
-			}
+			bar.Add(int64(len(dst)))
 			return w.addAt(name, first, dst)
 		})
 		if err != nil {

@@ -54,4 +54,5 @@
 //	status.go      the type Live and its Status
 //	live.go        the other methods of Live
 //	notice.go      messages for the user
+//	work.go        how far a step or other long work has come
 package session

@@ -127,12 +127,13 @@ func (r *islands) computer() round.Computer {
 		starts = 0
 	}
 	s.task.UseDevice(&c.Engine, s.opened, s.device, s.memory-starts)
-	if c.Engine.Trace = s.cfg.Trace; s.cfg.At != nil {
+	c.Engine.Trace = s.cfg.Trace
+	if at := withStepBar(s, s.cfg.At); at != nil {
 		var one sync.Mutex // computing and adding run side by side
 		c.Engine.At = func(p fsdp.Point) {
 			one.Lock()
 			defer one.Unlock()
-			s.cfg.At(p)
+			at(p)
 		}
 	}
 	c.OnIsland = func(ctx context.Context, step, number int) {
@@ -181,19 +182,10 @@ func (r *islands) getStart(ctx context.Context, contacts []swarm.Contact) (err e
 	return err
 }
 
-// fetchProgress returns a callback that shows the progress of fetching the parameters, if that takes a while.
+// fetchProgress returns a callback that shows the progress of fetching the parameters.
 func (r *islands) fetchProgress() func(done, total int64) {
-	s := r.s
-	told, before := time.Now(), int64(0)
-	return func(done, total int64) {
-		if done < before || before == total { // another transfer has begun
-			told = time.Now()
-		}
-		if before = done; time.Since(told) >= transferEvery {
-			told = time.Now()
-			s.notice("fetching the parameters: %d%% of %s", 100*done/total, report.Bytes(total))
-		}
-	}
+	tell := r.s.onWork()
+	return func(done, total int64) { tell("fetching the parameters, "+report.Bytes(total), done, total) }
 }
 
 // tellRound is called with the losses of a round that ends with the given step and total of samples. Its steps are told

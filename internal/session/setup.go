@@ -56,7 +56,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	if cfg.RunFile == nil {
 		return errors.New("Config.RunFile is needed to start a run, Config.Link or Config.LAN to join one")
 	}
-	in := cfg.Inputs()
+	in := s.inputs()
 	if cfg.Resume {
 		in.Original, in.Resume, in.Fetch = checkpoint.DataOf(cfg.Checkpoint), cfg.Checkpoint, s.fetch
 	}
@@ -86,7 +86,7 @@ func (s *session) fetchTask(ctx context.Context) (start entry, err error) {
 	if err != nil {
 		return start, err
 	}
-	if s.task, err = task.ParseDescription(ctx, b, s.cfg.Inputs(), s.fetch); err != nil {
+	if s.task, err = task.ParseDescription(ctx, b, s.inputs(), s.fetch); err != nil {
 		return start, err
 	}
 	s.runID = s.task.RunID

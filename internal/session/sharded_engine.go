@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"time"
 
 	"shoal/fsdp"
 	"shoal/internal/pretrained"
@@ -40,7 +39,7 @@ func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	}
 	s.task.UseDevice(&cfg, s.opened, s.device, s.memory)
 	progress := s.newProgress(cfg.Hyper)
-	cfg.At, cfg.Computed = progress.at, s.live.computed
+	cfg.At, cfg.Computed = withStepBar(s, progress.at), s.live.computed
 	cfg.Progress = func(o *fsdp.Outcome, losses []float64, hashes []fsdp.StepHash) {
 		m.decided(progress, o, losses, hashes)
 	}
@@ -128,14 +127,12 @@ func (m *sharded) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engin
 // progress to the other members, so that they don't time out while waiting for this peer.
 func (m *sharded) downloadProgress() func(done, total int64) {
 	s := m.s
-	var told time.Time
+	tell := s.onWork()
 	return func(done, total int64) {
 		s.node.Untimed()
+		tell("fetching this peer's part of the model, "+report.Bytes(total), done, total)
 		if done == total {
 			s.notice("this peer has its part of the model: %s", report.Bytes(total))
-		} else if time.Since(told) >= transferEvery {
-			told = time.Now()
-			s.notice("fetching this peer's part of the model: %d%% of %s", 100*done/total, report.Bytes(total))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -17,6 +18,7 @@ import (
 	"shoal/internal/checkpoint"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
+	"shoal/internal/work"
 	"shoal/model"
 	"shoal/runfile"
 )
@@ -69,9 +71,9 @@ type Inputs struct {
 	Files, From string
 	OnNotice    func(text string)
 
-	// Cache, which may be nil, keeps what is derived from the files.
+	// Cache keeps what is derived from the files. If it is nil, the context's is used, if there is one.
 	Cache *cache.Cache
-	// Progress, which may be nil, is shoal.Config.OnWork. It may be called from several goroutines, and often.
+	// Progress is shoal.Config.OnWork. If it is nil, the context's listener is used; see package work.
 	Progress func(what string, done, total int64)
 
 	// Original identifies the data that the run started with or the model was trained on. It is nil if unknown.
@@ -100,9 +102,8 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	if err := run.Validate(); err != nil {
 		return nil, err
 	}
-	if in.Progress == nil {
-		in.Progress = func(string, int64, int64) {}
-	}
+	ctx = work.With(ctx, in.Progress)
+	in.Progress, in.Cache = work.Of(ctx), cmp.Or(in.Cache, cache.Of(ctx))
 	t := &Task{Run: run, Model: in.Model, Data: in.Data, Eval: in.Eval, cache: in.Cache, progress: in.Progress}
 	defer func() {
 		if err != nil {
