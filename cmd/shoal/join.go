@@ -72,8 +72,7 @@ func (a *app) joinCommand() *cobra.Command {
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: fetch them from other members)")
 	cmd.Flags().StringVar(&from, "from", "",
 		"`folder` with a copy of the model that the run starts from (default: fetch it from other members)")
-	cmd.Flags().StringVar(&cache, "cache", "",
-		"`folder` for fetched data, or none (default: shoal/chunks in the user's cache folder)")
+	cmd.Flags().StringVar(&cache, "cache", "", cacheUsage)
 	cmd.Flags().BoolVar(&computeOnly, "compute-only", false,
 		"in a run on islands, only compute, so that no round waits for this device or its line")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "`time` to wait for a run that is paused or not there yet, as in 12h "+

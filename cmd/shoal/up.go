@@ -82,7 +82,7 @@ func (a *app) upCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&resume, "resume", false,
 		"resume from the newest checkpoint in the --checkpoint folder, or in those of the --peers that join")
 	cmd.Flags().StringVar(&cache, "cache", "",
-		"with --resume: the `folder` that was given to shoal join --cache, with the data and model that it fetched")
+		cacheUsage+"; with --resume, the one that shoal join was given")
 	cmd.Flags().Lookup("page").Usage += " (default: all interfaces, a free port near 4780)"
 	cmd.Flags().IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
 	cmd.Flags().StringVar(&plan, "plan", "",

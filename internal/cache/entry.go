@@ -39,6 +39,7 @@ type Entry struct {
 
 	path, label string
 	tag         *os.File
+	cache       *Cache // of a draft
 }
 
 // Open returns a complete entry, or nil if there is none. It doesn't wait for one that is being made.
@@ -151,21 +152,18 @@ func (c *Cache) draft(path, label string, size int64) (*Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Entry{path: path, label: label, tag: f}
+	e := &Entry{path: path, label: label, tag: f, cache: c}
 	if e.openContent() { // another process was faster
 		e.share()
 		return e, nil
 	}
 	e.Draft = true
 	os.Remove(path) // somebody may have mapped it, so it must not be overwritten
-	if err = f.Truncate(0); err == nil && !c.makeRoom(size) {
-		err = errors.New("no room")
-	}
-	if err == nil {
+	if err = f.Truncate(0); err == nil {
 		e.File, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	}
-	if err == nil {
-		err = allocate(e.File, size)
+	if err == nil && !e.Grow(size) {
+		err = errors.New("no room")
 	}
 	if err != nil {
 		e.Close()
@@ -173,6 +171,9 @@ func (c *Cache) draft(path, label string, size int64) (*Entry, error) {
 	}
 	return e, nil
 }
+
+// Grow gives an empty draft its size, for those who don't know that when they create it. It reports whether it fits.
+func (e *Entry) Grow(size int64) bool { return e.cache.makeRoom(size) && allocate(e.File, size) == nil }
 
 // share turns the exclusive lock into a shared one. Another process may get between the two, but only for a moment.
 func (e *Entry) share() {

@@ -12,7 +12,7 @@ const (
 	bytesPerCore = 4 << 20
 )
 
-// A Queue runs jobs. Its zero value is ready. One goroutine uses it, and must call Wait in the end.
+// A Queue runs jobs. Its zero value is ready. One goroutine uses it, and calls Wait for the last results.
 type Queue struct {
 	cores   chan struct{}
 	waiting []job

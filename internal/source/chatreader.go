@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/chat"
 	"shoal/internal/data"
+	"shoal/internal/ordered"
 	"shoal/internal/setting"
 	"shoal/internal/text"
 )
@@ -33,6 +34,7 @@ type chatReader struct {
 	system  string // the system text that all chats so far share
 	longest int    // the context that the longest sample needs
 	filled  int    // records with a text or an answer that is not empty
+	failed  bool   // a chat has failed, perhaps in a turn that a shorter context would skip
 	unused  unusedKeys
 	bad     badLines
 	tallies []tally
@@ -162,25 +164,61 @@ func (r *chatReader) readFile(ctx context.Context, path string, emit func(chat.S
 	}
 	defer func() { r.file.Close() }()
 	r.form, r.notes = "", append(r.notes, r.file.notes...)
-	return r.file.each(ctx, func(line int, value []byte, bad error) error {
-		var samples []chat.Sample
-		if r.line = line; bad == nil {
-			samples, bad = r.samples(value)
-		}
-		switch {
-		case errors.Is(bad, chat.ErrRunaway):
-			return r.file.errorf("%s: %w", r.file.place(line), bad)
-		case bad != nil:
-			return r.bad.add(r.file, line, bad)
-		}
-		r.bad.good++
-		for _, s := range samples {
-			if err := emit(s); err != nil {
-				return err
+	r.meter.next(path)
+	var q ordered.Queue
+	return q.Wait(r.file.each(ctx, func(line int, value []byte, bad error) error {
+		r.meter.at(r.file.at, r.file.size)
+		compare := r.records < compared
+		return q.Go(len(value), func() func() error {
+			e := encoded{bad: bad}
+			if bad == nil {
+				e = r.encode(value, compare)
 			}
+			return func() error { return r.add(line, value, &e, emit) }
+		})
+	}))
+}
+
+// encoded is what can be said about a record without knowing those before it.
+type encoded struct {
+	record   *chat.Record // nil if it can't be parsed, or is a table's row that is not filled in
+	samples  []chat.Sample
+	bad      error
+	tokens   int  // of a text
+	complete bool // a text has its own special tokens
+	differs  bool // earlier releases made other samples
+}
+
+// encode tokenizes a record. It changes nothing in r, because it runs on all cores.
+func (r *chatReader) encode(value []byte, compare bool) (e encoded) {
+	switch e.record, e.bad = r.parse(value); {
+	case e.record == nil:
+	case e.record.Form == chat.FormText:
+		r.splitText(&e)
+	default:
+		e.samples, e.bad = r.template.Samples(e.record, r.Context)
+		e.differs = compare && e.bad == nil && r.differs(value, &e)
+	}
+	return e
+}
+
+// add takes the records in the order of the file.
+func (r *chatReader) add(line int, value []byte, e *encoded, emit func(chat.Sample) error) error {
+	r.line = line
+	samples, bad := r.samples(value, e)
+	switch {
+	case errors.Is(bad, chat.ErrRunaway):
+		return r.file.errorf("%s: %w", r.file.place(line), bad)
+	case bad != nil:
+		return r.bad.add(r.file, line, bad)
+	}
+	r.bad.good++
+	for _, s := range samples {
+		if err := emit(s); err != nil {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // parse reads a record. It returns nil for a table's row that is not filled in.
@@ -197,16 +235,8 @@ func (r *chatReader) parse(value []byte) (*chat.Record, error) {
 	switch {
 	case errors.Is(err, chat.ErrNoForm) && r.file.table:
 		return nil, nil
-	case errors.Is(err, chat.ErrNoForm) && r.bad.good == 0 && r.Columns == nil:
-		var object map[string]json.RawMessage
-		json.Unmarshal(value, &object) // Parse has checked it
-		keys := slices.Sorted(maps.Keys(object))
-		return nil, fmt.Errorf("its keys are %.40q: %s", keys[:min(len(keys), 10)], r.nameColumns(nil))
 	case err != nil:
 		return nil, err
-	}
-	if r.form = cmp.Or(r.form, record.Form); (record.Form == chat.FormText) != (r.form == chat.FormText) {
-		return nil, fmt.Errorf("it has %s, but the lines before have %s: use one form per file", record.Form, r.form)
 	}
 	return &record, nil
 }
@@ -226,45 +256,55 @@ func (p *present) UnmarshalJSON(value []byte) error {
 	return nil
 }
 
-// samples returns the samples of one record.
-func (r *chatReader) samples(value []byte) (samples []chat.Sample, err error) {
-	record, err := r.parse(value)
+// samples returns the samples of one record, and counts what is remarkable about it.
+func (r *chatReader) samples(value []byte, e *encoded) ([]chat.Sample, error) {
+	record, samples := e.record, e.samples
 	switch {
-	case err != nil:
-		return nil, err
+	case errors.Is(e.bad, chat.ErrNoForm) && r.bad.good == 0 && r.Columns == nil:
+		var object map[string]json.RawMessage
+		json.Unmarshal(value, &object) // Parse has checked it
+		keys := slices.Sorted(maps.Keys(object))
+		return nil, fmt.Errorf("its keys are %.40q: %s", keys[:min(len(keys), 10)], r.nameColumns(nil))
+	case record == nil && e.bad != nil:
+		return nil, e.bad
 	case record == nil:
 		r.records++
 		r.count(blank)
 		return nil, nil
-	case record.Form == chat.FormText:
-		samples, err = r.splitText(record.Text)
-	default:
-		if samples, err = r.template.Samples(record, r.Context); err == nil {
-			r.compare(value, record, samples)
-			samples = r.fit(samples)
-		}
 	}
-	if err == nil {
-		r.inspect(record)
+	if r.form = cmp.Or(r.form, record.Form); (record.Form == chat.FormText) != (r.form == chat.FormText) {
+		return nil, fmt.Errorf("it has %s, but the lines before have %s: use one form per file", record.Form, r.form)
 	}
-	return samples, err
+	if e.bad != nil {
+		r.failed = true
+		return nil, e.bad
+	}
+	if e.complete {
+		r.count(complete)
+	}
+	if e.differs && r.records < compared {
+		r.count(corrected)
+	}
+	if r.longest = max(r.longest, e.tokens-1); record.Form != chat.FormText {
+		samples = r.fit(samples)
+	}
+	r.inspect(record)
+	return samples, nil
 }
 
-// compare makes sure that the user hears of it if earlier releases made other samples from a record.
-func (r *chatReader) compare(value []byte, record *chat.Record, samples []chat.Sample) {
-	if r.earlier == nil || r.records >= compared || r.file.table || r.Columns != nil || len(record.Remarks) > 0 {
-		return
+// differs reports whether earlier releases made other samples from a record. The user must hear of that.
+func (r *chatReader) differs(value []byte, e *encoded) bool {
+	if r.earlier == nil || r.file.table || r.Columns != nil || len(e.record.Remarks) > 0 {
+		return false
 	}
 	old, err := chat.Parser{Legacy: true}.Parse(value)
 	if err != nil {
-		return
+		return false
 	}
 	oldSamples, err := r.earlier.Samples(&old, r.Context)
-	if err == nil && !slices.EqualFunc(samples, oldSamples, func(a, b chat.Sample) bool {
+	return err == nil && !slices.EqualFunc(e.samples, oldSamples, func(a, b chat.Sample) bool {
 		return slices.Equal(a.IDs, b.IDs) && slices.Equal(a.Learned, b.Learned)
-	}) {
-		r.count(corrected)
-	}
+	})
 }
 
 // inspect keeps what the user should hear about a record.
@@ -291,28 +331,25 @@ func (r *chatReader) inspect(record *chat.Record) {
 }
 
 // splitText cuts a text into as many samples as it needs. All of its tokens are learned.
-func (r *chatReader) splitText(text string) (samples []chat.Sample, err error) {
+func (r *chatReader) splitText(e *encoded) {
 	var ids []int32
 	w := tokenWriter{t: r.template.Tokenizer, legacy: r.legacy, emit: func(more []int32) error {
 		ids = append(ids, more...)
 		return nil
 	}}
-	if r.legacy || len(text) <= maxChat {
-		err = w.wrap(func(emit func([]int32) error) error { return emit(w.t.Encode(text)) })
+	if text := e.record.Text; r.legacy || len(text) <= maxChat {
+		more, end := w.wrap()
+		e.bad = cmp.Or(more(w.t.Encode(text)), end())
 	} else {
-		err = w.add(strings.NewReader(text))
+		e.bad = cmp.Or(w.add(strings.NewReader(text)), w.flush())
 	}
-	if w.complete > 0 {
-		r.count(complete)
-	}
-	r.longest = max(r.longest, len(ids)-1)
+	e.tokens, e.complete = len(ids), w.complete > 0
 	learned := slices.Repeat([]bool{true}, min(len(ids), r.Context+1))
 	for len(ids) > 1 {
 		n := min(len(ids), r.Context+1)
-		samples = append(samples, chat.Sample{IDs: ids[:n], Learned: learned[:n]})
+		e.samples = append(e.samples, chat.Sample{IDs: ids[:n], Learned: learned[:n]})
 		ids = ids[n-1:]
 	}
-	return samples, err
 }
 
 // fit cuts the samples of one chat to the context, and drops those that are left with nothing to learn.
@@ -395,12 +432,16 @@ func (r *chatReader) allNotes() []string {
 	if len(r.system) > maxSystem {
 		notes = append(notes, "the system text has more than 32 KiB, so it is not stored with the model")
 	}
-	switch {
-	case !r.hasChats():
-	case r.endNote != "":
-		notes = append(notes, r.endNote)
-	case r.template.Default && r.Began == nil:
-		notes = append(notes, `the model has no chat template, so it learns a plain one with "User:" and "Assistant:"`)
-	}
 	return notes
+}
+
+// templateNotes returns what the user should know about the template, if there are chats.
+func (r *chatReader) templateNotes() []string {
+	switch {
+	case r.endNote != "":
+		return []string{r.endNote}
+	case r.template.Default && r.Began == nil:
+		return []string{`the model has no chat template, so it learns a plain one with "User:" and "Assistant:"`}
+	}
+	return nil
 }

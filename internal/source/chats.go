@@ -17,7 +17,7 @@ import (
 )
 
 // chats converts files of chats. It returns two parts for training, and two more if files are held out.
-func (f *Files) chats(ctx context.Context, s *Set) (parts []data.Part, err error) {
+func (f *Files) chats(ctx context.Context, s *Set) ([]data.Part, error) {
 	r, err := f.newChatReader()
 	if err != nil {
 		return nil, err
@@ -26,6 +26,23 @@ func (f *Files) chats(ctx context.Context, s *Set) (parts []data.Part, err error
 	if err != nil {
 		return nil, err
 	}
+	c, err := f.tokenize(ctx, slices.Concat(files.train, files.held),
+		fmt.Sprint(len(files.train), r.template.Default, r.template.Source),
+		func() (*converted, error) { return r.readAll(ctx, files) })
+	if err != nil {
+		return nil, err
+	}
+	parts := c.addTo(s)
+	if c.HasChats {
+		s.Notes = append(s.Notes, r.templateNotes()...)
+	}
+	s.noteSplit(f, append(files.notes(), c.Split...))
+	s.noteSkipped(f.Paths[0], files.rest)
+	return parts, nil
+}
+
+func (r *chatReader) readAll(ctx context.Context, files *selection) (c *converted, err error) {
+	c = new(converted)
 	var seen overlap
 	var firstHeld int
 	for i, paths := range [][]string{files.train, files.held} {
@@ -35,21 +52,18 @@ func (f *Files) chats(ctx context.Context, s *Set) (parts []data.Part, err error
 		tokens, lengths := newSpool(ctx), newSpool(ctx)
 		firstHeld = len(seen)
 		err = r.read(ctx, paths, func(sample chat.Sample) error { return writeSample(tokens, lengths, &seen, sample) })
-		parts = append(parts, tokens.input(paths[0]).Part, lengths.input(paths[0]).Part)
+		c.parts = append(c.parts, tokens.input(paths[0]), lengths.input(paths[0]))
 		if i == 0 { // held-out chats don't shape the model
-			s.Contents, s.chat, firstHeld = r.contents(), r.usage(), data.TrainingChats(len(seen))
+			c.Contents, c.Chat, firstHeld = r.contents(), r.usage(), data.TrainingChats(len(seen))
 		}
 	}
 	if err = cmp.Or(err, r.bad.check()); err != nil {
-		for _, p := range parts {
-			p.Close()
-		}
+		c.close()
 		return nil, err
 	}
-	s.Notes = append(s.Notes, r.allNotes()...)
-	s.noteSplit(f, append(files.notes(), seen.notes(firstHeld, "chats")...))
-	s.noteSkipped(f.Paths[0], files.rest)
-	return parts, nil
+	c.Notes, c.Split, c.HasChats = r.allNotes(), seen.notes(firstHeld, "chats"), r.hasChats()
+	c.Longest, c.Bound = r.longest, r.longest > r.Context || r.failed
+	return c, nil
 }
 
 func writeSample(tokens, lengths *spool, seen *overlap, s chat.Sample) error {

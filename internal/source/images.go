@@ -1,17 +1,18 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 
 	"shoal/internal/data"
+	"shoal/internal/ordered"
+	"shoal/internal/work"
 )
 
 // An imageFolder is a folder with a subfolder of pictures for each class.
@@ -266,38 +267,26 @@ func (d *decoder) decodeAll(ctx context.Context, list []picture) (images, labels
 		_, err = classes.Write(data.IdxHeader(0))
 	}
 	count := 0
-	for block := range slices.Chunk(list, 16*runtime.GOMAXPROCS(0)) {
-		read, failed := make([][]byte, len(block)), make([]error, len(block))
-		var wait sync.WaitGroup
-		next := make(chan int)
-		for range runtime.GOMAXPROCS(0) {
-			wait.Go(func() {
-				for i := range next {
-					read[i], failed[i] = d.readFile(block[i].path)
+	bar := work.Begin(ctx, "reading pictures", int64(len(list)))
+	defer bar.End()
+	var q ordered.Queue
+	for i := 0; i < len(list) && err == nil; i++ {
+		p := list[i]
+		err = q.Go(size*size*channels, func() func() error {
+			b, failed := d.readFile(p.path)
+			return func() error {
+				if bar.Add(1); failed != nil {
+					bad = append(bad, fmt.Sprintf("%s: %v", p.path, failed))
+					return nil
 				}
-			})
-		}
-		for i := range block {
-			next <- i
-		}
-		close(next)
-		wait.Wait()
-		for i, b := range read {
-			if failed[i] != nil {
-				bad = append(bad, fmt.Sprintf("%s: %v", block[i].path, failed[i]))
-				continue
+				count++
+				d.seen.add(b)
+				_, err := pixels.Write(b)
+				return cmp.Or(err, binary.Write(classes, binary.BigEndian, uint32(p.class)))
 			}
-			count++
-			d.seen.add(b)
-			if _, err = pixels.Write(b); err == nil {
-				_, err = classes.Write(binary.BigEndian.AppendUint32(nil, uint32(block[i].class)))
-			}
-			if err != nil {
-				return nil, nil, nil, err
-			}
-		}
+		})
 	}
-	if err == nil {
+	if err = q.Wait(err); err == nil {
 		err = errors.Join(pixels.setHeader(data.IdxHeader(count, channels, size, size)),
 			classes.setHeader(data.IdxHeader(count)))
 	}

@@ -19,6 +19,7 @@ func (c *corpus) joinLines(ctx context.Context, j documentWriter, file *recordFi
 	values, without, other := 0, 0, 0 // other counts values without text, except nulls
 	var first, lacks string           // the first value without text, and what it has instead
 	err := file.each(ctx, func(line int, value []byte, bad error) error {
+		c.meter.at(file.at, file.size)
 		var content, lack string
 		switch {
 		case bad != nil:

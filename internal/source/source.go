@@ -11,10 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"shoal/internal/cache"
 	"shoal/internal/chat"
 	"shoal/internal/data"
 	"shoal/internal/text"
 	"shoal/internal/tokenizer"
+	"shoal/internal/work"
 )
 
 // Files names the files to open, and the run's requirements for them.
@@ -33,6 +35,8 @@ type Files struct {
 
 	// Parent is the folder of the model that the run starts from, or nil. Its tokenizer encodes texts and chats.
 	Parent fs.FS
+	// ParentName names it in the cache.
+	ParentName string
 	// Likeness, if not nil, is pretrained.Likeness for the parent.
 	Likeness func(id int32) float64
 	// FixedHead says that the run doesn't train the parent's head, so it can't learn a token that is like others.
@@ -40,14 +44,16 @@ type Files struct {
 	// EvalOnly says that nothing is trained on the data.
 	EvalOnly bool
 
-	// Notice, if not nil, is called with a message before a slow operation.
-	Notice func(text string)
+	// Cache, which may be nil, keeps the tokens.
+	Cache *cache.Cache
 	// Began identifies the data set that the run or model started with, or is nil. If an earlier release's way of
 	// reading gives that data set, the files are read in that way.
 	Began *data.Identity
 
-	tokenizer *tokenizer.Tokenizer // for texts; nil if each byte is a token
-	legacy    bool                 // read as releases did before data.Identity had a Reading
+	tokenizer    *tokenizer.Tokenizer // for texts; nil if each byte is a token
+	legacy       bool                 // read as releases did before data.Identity had a Reading
+	parentHashes map[string]data.Hash // of the files that were read from Parent
+	meter        meter
 }
 
 func (f *Files) parser() chat.Parser { return chat.Parser{Columns: f.Columns, Legacy: f.legacy} }
@@ -74,13 +80,17 @@ func Open(ctx context.Context, f Files) (*Set, error) {
 	if len(f.Paths) == 0 {
 		return nil, errors.New("data: no files were named")
 	}
+	defer work.Begin(ctx, "reading "+f.name(), 0).End()
+	if f.Parent != nil && f.Cache != nil {
+		f.parentHashes = map[string]data.Hash{}
+		f.Parent = hashedFS{f.Parent, f.parentHashes}
+	}
 	if s, err := f.openRaw(ctx); s != nil || err != nil {
 		return s, err
 	}
 	if err := f.loadTokenizer(); err != nil {
 		return nil, err
 	}
-	f.announceTokenizing()
 	if f.legacy = f.Began != nil && f.Began.Kind == f.Kind && f.Began.Reading == 0; f.legacy {
 		if s, err := f.open(ctx); err == nil && f.Began.Compare(s.Manifest().Identity) == "" {
 			return s, nil
@@ -146,9 +156,6 @@ func (f *Files) openRaw(ctx context.Context) (*Set, error) {
 	return s, nil
 }
 
-// manyPictures is the number of pictures that takes more than a few seconds to read.
-const manyPictures = 1000
-
 func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error) {
 	switch f.Kind {
 	case "text":
@@ -175,9 +182,6 @@ func (f *Files) parts(ctx context.Context, s *Set) (parts []data.Part, err error
 			return nil, fmt.Errorf("data: %s has %d classes, but model.classes is %d",
 				a.path, len(a.classes), f.Classes)
 		}
-		if n := len(a.train) + len(a.held); n >= manyPictures && f.Notice != nil {
-			f.Notice(fmt.Sprintf("reading %d pictures, which takes a while", n))
-		}
 		parts, err := a.parts(ctx, f.Image, f.Channels)
 		s.Notes = append(s.Notes, a.notes...)
 		s.noteSkipped(a.path, a.rest)
@@ -193,56 +197,89 @@ func (f *Files) text(ctx context.Context, s *Set) ([]data.Part, error) {
 	if len(f.Paths) > 1 || isFolder(f.Paths[0]) {
 		return nil, fmt.Errorf("data: text takes one file: give several files, or the folder %s, as texts", f.Paths[0])
 	}
+	c, err := f.convertTexts(ctx, f.Paths, "", func() (*converted, error) { return f.oneText(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	parts := c.addTo(s)
+	if files, err := f.gather(); err == nil {
+		s.noteSplit(f, files.notes())
+	}
+	return parts, nil
+}
+
+// convertTexts is tokenize if there is a tokenizer. Bytes aren't worth keeping.
+func (f *Files) convertTexts(ctx context.Context, paths []string, settings string,
+	convert func() (*converted, error)) (*converted, error) {
+	if f.tokenizer == nil {
+		return convert()
+	}
+	return f.tokenize(ctx, paths, settings, convert)
+}
+
+func (f *Files) oneText(ctx context.Context) (*converted, error) {
 	in, err := openText(ctx, f.Paths[0])
 	if err != nil {
 		return nil, err
 	}
+	c := new(converted)
 	if text := in.remark(); text != "" {
-		s.Notes = append(s.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
-	}
-	if files, err := f.gather(); err == nil {
-		s.noteSplit(f, files.notes())
+		c.Notes = append(c.Notes, fmt.Sprintf("%s %s", f.Paths[0], text))
 	}
 	if f.tokenizer != nil {
-		content := text.Clean(in.from(0))
+		f.meter.next(f.Paths[0])
+		content := text.Clean(f.meter.reader(ctx, in))
 		in, err = in.convert(ctx, func(to io.Writer) error {
 			w := f.tokenWriter(to)
-			defer func() { s.Notes = append(s.Notes, noteComplete(w.complete)...) }()
-			return w.add(content)
+			err := cmp.Or(w.add(content), w.flush())
+			c.Notes = append(c.Notes, noteComplete(w.complete)...)
+			return err
 		})
-		if err != nil {
-			return nil, err
-		}
 	}
-	return []data.Part{in.Part}, nil
+	c.parts = []*input{in}
+	return c, err
 }
 
 // concatenate joins the training files into one part and the held-out files, if any, into another.
-func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err error) {
+func (f *Files) concatenate(ctx context.Context, s *Set) ([]data.Part, error) {
 	files, err := f.gather()
 	if err != nil {
 		return nil, err
 	}
 	folder := len(f.Paths) == 1 && isFolder(f.Paths[0])
-	texts := corpus{Files: f, folder: folder, bad: badLines{skip: f.SkipBad}}
+	var lists [2][]string
 	rest := files.rest
-	for _, list := range [][]string{files.train, files.held} {
-		if f.Kind == "tokens" && folder && f.Width != 8 {
-			var texts []string
-			list, texts = withoutTexts(list)
-			rest = append(rest, texts...)
-		}
+	for i, list := range [][]string{files.train, files.held} {
+		var others []string
 		if f.Kind != "tokens" {
-			var media []string
-			if list, media, err = withoutMedia(list); err != nil {
-				break
-			}
-			rest = append(rest, media...)
+			list, others, err = withoutMedia(list)
+		} else if folder && f.Width != 8 {
+			list, others = withoutTexts(list)
 		}
+		if err != nil {
+			return nil, err
+		}
+		lists[i], rest = list, append(rest, others...)
+	}
+	if len(lists[0]) == 0 {
+		return nil, fmt.Errorf("data: %s: there are no texts in it", f.Paths[0])
+	}
+	c, err := f.convertTexts(ctx, slices.Concat(lists[:]...), fmt.Sprint(len(lists[0]), folder),
+		func() (*converted, error) { return f.joinLists(ctx, lists, folder) })
+	if err != nil {
+		return nil, err
+	}
+	parts := c.addTo(s)
+	s.noteSplit(f, files.notes())
+	s.noteSkipped(f.Paths[0], append(rest, c.Rest...))
+	return parts, nil
+}
+
+// joinLists makes a part of each list that has files.
+func (f *Files) joinLists(ctx context.Context, lists [2][]string, folder bool) (c *converted, err error) {
+	c, texts := new(converted), corpus{Files: f, folder: folder, bad: badLines{skip: f.SkipBad}}
+	for _, list := range lists {
 		if len(list) == 0 {
-			if len(parts) == 0 {
-				err = fmt.Errorf("data: %s: there are no texts in it", f.Paths[0])
-			}
 			break
 		}
 		var in *input
@@ -254,19 +291,15 @@ func (f *Files) concatenate(ctx context.Context, s *Set) (parts []data.Part, err
 		if err != nil {
 			break
 		}
-		parts = append(parts, in.Part)
+		c.parts = append(c.parts, in)
 	}
 	if err = cmp.Or(err, texts.bad.check()); err != nil {
-		for _, p := range parts {
-			p.Close()
-		}
+		c.close()
 		return nil, err
 	}
-	s.Notes = slices.Concat(s.Notes, texts.notes, texts.bad.notes(), texts.unused.notes(useKnownKeys),
-		noteComplete(texts.complete))
-	s.noteSplit(f, files.notes())
-	s.noteSkipped(f.Paths[0], append(rest, texts.rest...))
-	return parts, nil
+	c.Notes = slices.Concat(texts.notes, texts.bad.notes(), texts.unused.notes(useKnownKeys), noteComplete(texts.complete))
+	c.Rest = texts.rest
+	return c, nil
 }
 
 // openIdx opens the files of a set like MNIST.

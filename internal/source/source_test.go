@@ -23,6 +23,7 @@ import (
 	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/traditionalchinese"
 
+	"shoal/internal/cache"
 	"shoal/internal/data"
 )
 
@@ -52,6 +53,9 @@ func contents(t testing.TB, f Files) ([]string, *Set, error) {
 		return nil, nil, err
 	}
 	defer s.Close()
+	if f.Parent != nil && s.Manifest().Files[0].Size < 1<<16 { // whatever a test reads must survive the cache
+		throughCache(t, f, cache.At(t.TempDir()))
+	}
 	var list []string
 	for i := range s.Manifest().Leaves {
 		b, err := s.Chunk(t.Context(), i)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -67,6 +66,7 @@ const maxBinaryShare = 0.25
 // A documentWriter joins documents into one file: a joiner for bytes, or a tokenWriter.
 type documentWriter interface {
 	add(document io.Reader) error
+	flush() error
 }
 
 // A joiner writes documents one after the other, with an empty line between them.
@@ -97,6 +97,8 @@ func (j *joiner) add(document io.Reader) error {
 	return err
 }
 
+func (j *joiner) flush() error { return nil }
+
 // A corpus is a list of text files to be joined.
 type corpus struct {
 	*Files
@@ -122,13 +124,10 @@ func (c *corpus) join(ctx context.Context, paths []string) (*input, error) {
 	var read, left int64 // bytes on disk
 	var first error
 	for _, path := range paths {
+		c.meter.next(path)
 		err := c.add(ctx, j, path, len(paths) == 1)
 		var bad notTextError
-		size := int64(0)
-		if st, err := os.Stat(path); err == nil {
-			size = st.Size()
-		}
-		switch {
+		switch size := sizeOf(path); {
 		case err == nil:
 			read += size
 		case c.folder && errors.As(err, &bad):
@@ -143,6 +142,10 @@ func (c *corpus) join(ctx context.Context, paths []string) (*input, error) {
 	if left > read { // most of the folder is unusable
 		s.discard()
 		return nil, first
+	}
+	if err := j.flush(); err != nil {
+		s.discard()
+		return nil, fmt.Errorf("data: %s: %w", paths[len(paths)-1], err)
 	}
 	return s.input(paths[0]), nil
 }
@@ -185,7 +188,7 @@ func (c *corpus) add(ctx context.Context, j documentWriter, path string, alone b
 			c.notes, c.remarked = append(c.notes, path+" "+text), true
 		}
 	}
-	content := in.from(0)
+	content := c.meter.reader(ctx, in)
 	if c.tokenizer != nil {
 		content = text.Clean(content)
 	}

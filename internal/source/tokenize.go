@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
 	"shoal/internal/data"
+	"shoal/internal/ordered"
 	"shoal/internal/tokenizer"
 )
 
@@ -48,6 +48,7 @@ type tokenWriter struct {
 	emit     func(ids []int32) error
 	legacy   bool
 	complete int // documents that had a special token of their own at the start or the end
+	queue    ordered.Queue
 }
 
 // tokenWriter returns one that writes little-endian 32-bit ids.
@@ -56,16 +57,29 @@ func (f *Files) tokenWriter(w io.Writer) *tokenWriter {
 		emit: func(ids []int32) error { return binary.Write(w, binary.LittleEndian, ids) }}
 }
 
+// add tokenizes a document on all cores. Its last ids are emitted by a later add, or by flush.
 func (w *tokenWriter) add(document io.Reader) error {
-	return w.wrap(func(emit func([]int32) error) error { return w.t.EncodeReader(document, emit) })
+	more, end := w.wrap()
+	if err := w.t.Blocks(document, func(size int, encode func() []int32) error {
+		return w.queue.Go(size, func() func() error {
+			ids := encode()
+			return func() error { return more(ids) }
+		})
+	}); err != nil {
+		return err
+	}
+	return w.queue.Go(0, func() func() error { return end })
 }
 
-// wrap puts the special tokens around the ids that encode emits, unless a text was formatted with them beforehand.
-func (w *tokenWriter) wrap(encode func(emit func([]int32) error) error) error {
-	prefix, end := w.t.Prefix(), endOfText(w.t)
+func (w *tokenWriter) flush() error { return w.queue.Wait(nil) }
+
+// wrap returns the functions that take one document's ids and end it. They put the special tokens around the ids,
+// unless the text was formatted with them beforehand.
+func (w *tokenWriter) wrap() (more func(ids []int32) error, end func() error) {
+	prefix := w.t.Prefix()
 	eos, hasEOS := w.t.EOS()
 	begins, ends := false, false
-	err := encode(func(ids []int32) error {
+	more = func(ids []int32) error {
 		if len(prefix) > 0 && len(ids) > 0 {
 			if begins = !w.legacy && ids[0] == prefix[0]; !begins {
 				ids = append(prefix, ids...)
@@ -79,14 +93,16 @@ func (w *tokenWriter) wrap(encode func(emit func([]int32) error) error) error {
 			}
 		}
 		return w.emit(ids)
-	})
-	if begins || ends {
-		w.complete++
 	}
-	if err != nil || ends {
-		return err
+	return more, func() error {
+		if begins || ends {
+			w.complete++
+		}
+		if ends {
+			return nil
+		}
+		return w.emit(append(prefix, endOfText(w.t)...))
 	}
-	return w.emit(append(prefix, end...))
 }
 
 func noteComplete(n int) []string {
@@ -102,27 +118,4 @@ func endOfText(t *tokenizer.Tokenizer) []int32 {
 		return []int32{id}
 	}
 	return t.Encode("\n\n")
-}
-
-// muchText is the size in bytes above which a text takes more than a few seconds to tokenize.
-const muchText = 8 << 20
-
-// announceTokenizing tells the user if tokenizing will be slow. Errors are reported when the files are read.
-func (f *Files) announceTokenizing() {
-	if f.Notice == nil || f.tokenizer == nil && f.Kind != "chat" {
-		return
-	}
-	files, err := f.gather()
-	if err != nil {
-		return
-	}
-	size := int64(0)
-	for _, path := range slices.Concat(files.train, files.held) {
-		if st, err := os.Stat(path); err == nil {
-			size += st.Size()
-		}
-	}
-	if size >= muchText {
-		f.Notice(fmt.Sprintf("tokenizing %d MiB, which takes a while", size>>20))
-	}
 }

@@ -16,7 +16,10 @@ func (t *Task) openPaths(ctx context.Context, paths []string, in *Inputs) error 
 	m, d := t.Run.Model, t.Run.Data
 	files := source.Files{Kind: d.Source, Paths: paths, Width: d.Width, Vocab: m.Vocab, Context: m.Context,
 		Columns: d.ColumnNames(), SkipBad: d.SkipBad, Parent: t.Parent, EvalOnly: in.EvalOnly,
-		Image: m.Image, Channels: m.Channels, Classes: m.Classes, Began: in.Original, Notice: in.OnNotice}
+		Image: m.Image, Channels: m.Channels, Classes: m.Classes, Began: in.Original, Cache: in.Cache}
+	if t.Origin != nil {
+		files.ParentName = t.Origin.Name
+	}
 	if m.From != "" { // t.Parent may lack the weights
 		files.Likeness = func(id int32) float64 { return pretrained.Likeness(os.DirFS(m.From), int(id)) }
 		frozen, _ := fsdp.FrozenBy(t.Run.Train.Frozen) // the run is valid

@@ -7,17 +7,19 @@ import (
 	"unicode/utf8"
 )
 
-// maxBlock is the most text that EncodeReader holds, in bytes.
+// maxBlock is the most text in a block, in bytes.
 const maxBlock = 4 << 20
 
-// EncodeReader is like Encode, but streams a text of any length. It splits the text into blocks at word boundaries, and
-// calls emit with each block's ids. A word is split only if it is longer than 4 MiB.
-func (t *Tokenizer) EncodeReader(r io.Reader, emit func(ids []int32) error) error {
+// Blocks streams a text of any length. It splits the text into blocks at word boundaries, and calls each with a block's
+// size and a function that encodes it, at any time. Together the ids are those of Encode. A word is split only if it is
+// longer than 4 MiB.
+func (t *Tokenizer) Blocks(r io.Reader, each func(size int, encode func() []int32) error) error {
 	blocks := bufio.NewScanner(r)
 	blocks.Buffer(nil, maxBlock)
 	blocks.Split(scanBlock)
 	for at := atStart; blocks.Scan(); at = continued {
-		if err := emit(t.encode(blocks.Text(), at)); err != nil {
+		text, at := blocks.Text(), at // the loop changes its own
+		if err := each(len(text), func() []int32 { return t.encode(text, at) }); err != nil {
 			return err
 		}
 	}

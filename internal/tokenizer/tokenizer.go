@@ -27,7 +27,7 @@ type position int
 const (
 	atStart   position = iota // of the whole text
 	afterCut                  // after an added token or a word
-	continued                 // after a cut that only EncodeReader made
+	continued                 // after a cut that only Blocks made
 )
 
 // Encode returns the ids of text, without Prefix and Suffix. A control token that is spelled out in the text becomes

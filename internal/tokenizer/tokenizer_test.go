@@ -100,14 +100,14 @@ func TestReferenceRealTokenizers(t *testing.T) {
 	t.Logf("%d texts", len(cases))
 }
 
-func TestEncodeReader(t *testing.T) {
+func TestBlocks(t *testing.T) {
 	k := decode[kinds](gunzip("testdata/kinds.json.gz"))
 	text := strings.Repeat("It's  the\n\n 12 é. ", 1000) + strings.Repeat("line\n", 4000)
 	for name, kind := range k.Kinds {
 		tok := must(parse(kind.Tokenizer))
 		var blocks [][]int32
-		err := tok.EncodeReader(strings.NewReader(text), func(ids []int32) error {
-			blocks = append(blocks, ids)
+		err := tok.Blocks(strings.NewReader(text), func(_ int, encode func() []int32) error {
+			blocks = append(blocks, encode())
 			return nil
 		})
 		if err != nil || len(blocks) < 3 || !slices.Equal(slices.Concat(blocks...), tok.Encode(text)) {
