@@ -27,7 +27,7 @@ var commandGroups = []group{
 	{"Join", []string{"join", "doctor", "relay"}},
 	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
 	{"Use a model", []string{"chat", "sample", "eval", "merge", "tokens"}},
-	{"Tools", []string{"devices", "bench", "completion", "version"}},
+	{"Tools", []string{"devices", "cache", "bench", "completion", "version"}},
 }
 
 // flagGroups serves all commands, so that a flag is under the same heading everywhere.

@@ -162,7 +162,7 @@ func (a *app) root() *cobra.Command {
 		a.showCommand(),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
 		a.checkCommand(), a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
-		a.pauseCommand(), a.benchCommand(), a.tabCommand(), &cobra.Command{
+		a.pauseCommand(), a.cacheCommand(), a.benchCommand(), a.tabCommand(), &cobra.Command{
 			Use:   "version",
 			Short: "Print the version",
 			Args:  takes(0, ""),

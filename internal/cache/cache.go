@@ -73,7 +73,7 @@ func (c *Cache) Folder() string {
 
 // Key names an entry.
 type Key struct {
-	Kind string // one word, such as "tokens"
+	Kind string // one word in lower case, such as "tokens"
 	ID   string // any text; it must cover all that the content depends on, and the version of the code that makes it
 }
 

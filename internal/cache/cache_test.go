@@ -5,9 +5,13 @@ package cache
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -176,5 +180,62 @@ func TestWaitingForADraft(t *testing.T) {
 	defer second.Close()
 	if second == nil || !second.Draft || !inPlace(second.File) {
 		t.Errorf("after the first draft was abandoned: %+v", second)
+	}
+}
+
+func write(t *testing.T, c *Cache, names ...string) {
+	for _, name := range names {
+		path := filepath.Join(c.folder, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content("a"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+var aChunk = strings.Repeat("0f", 32)
+
+func TestClear(t *testing.T) {
+	c := At(t.TempDir())
+	foreign := []string{"notes.part", "checkpoints/run-1/" + aChunk, "models/model.safetensors", "derived/my.tag", "key"}
+	write(t, c, foreign...)
+	write(t, c, aChunk, "models/"+aChunk, "models/0f0f0f0f-123.part")
+	used, _ := put(t, c, "a")
+	unused, _ := put(t, c, "b")
+	unused.Close()
+	release := c.HoldChunks(c.folder, 0, 0)
+	write(t, c, "derived/lost-"+aChunk[:32]) // without a tag
+	var listed []string
+	for _, it := range c.List() {
+		listed = append(listed, fmt.Sprint(it.Label, " ", it.Size, it.InUse))
+	}
+	slices.Sort(listed)
+	if want := []string{"data fetched from other peers 1000 true", "models fetched from other peers 2000 true",
+		"the entry a 1000 true", "the entry b 1000 false", "unfinished lost 1000 false"}; !slices.Equal(listed, want) {
+		t.Errorf("listed %q, want %q", listed, want)
+	}
+	if freed, kept, err := c.Clear(); freed != 2000 || len(kept) != 3 || err != nil || !has(c, "a") || has(c, "b") {
+		t.Errorf("freed %d and kept %v: %v", freed, kept, err)
+	}
+	release()
+	used.Close()
+	if freed, _, err := c.Clear(); freed != 4000 || err != nil || len(c.List()) > 0 {
+		t.Errorf("freed %d and left %v: %v", freed, c.List(), err)
+	}
+	for _, name := range foreign {
+		if _, err := os.Stat(filepath.Join(c.folder, name)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestChunksAndEntriesShareTheLimit(t *testing.T) {
+	c := small(t)
+	write(t, c, aChunk)
+	e, _ := put(t, c, "abc")
+	if e.Close(); len(c.List()) != 1 || !has(c, "abc") {
+		t.Errorf("after a large entry: %v", c.List())
+	}
+	if c.HoldChunks(c.folder, 1000, 2000)(); has(c, "abc") {
+		t.Error("there is no room for a download")
 	}
 }

@@ -154,7 +154,7 @@ func (c *Cache) draft(path, label string, size int64) (*Entry, error) {
 	}
 	e := &Entry{path: path, label: label, tag: f, cache: c}
 	if e.openContent() { // another process was faster
-		e.share()
+		share(f)
 		return e, nil
 	}
 	e.Draft = true
@@ -175,9 +175,9 @@ func (c *Cache) draft(path, label string, size int64) (*Entry, error) {
 // Grow gives an empty draft its size, for those who don't know that when they create it. It reports whether it fits.
 func (e *Entry) Grow(size int64) bool { return e.cache.makeRoom(size) && allocate(e.File, size) == nil }
 
-// share turns the exclusive lock into a shared one. Another process may get between the two, but only for a moment.
-func (e *Entry) share() {
-	for i := 0; i < mostLooks && errors.Is(durable.LockFile(e.tag, false), durable.ErrLocked); i++ {
+// share takes a shared lock, in place of any exclusive one. Another process may be in the way, but only for a moment.
+func share(tag *os.File) {
+	for i := 0; i < mostLooks && errors.Is(durable.LockFile(tag, false), durable.ErrLocked); i++ {
 		time.Sleep(lookEvery)
 	}
 }
@@ -188,7 +188,7 @@ func (e *Entry) Commit() {
 	if !hasFiles {
 		return
 	}
-	defer e.share()
+	defer share(e.tag)
 	info, err := e.File.Stat()
 	if err != nil || durable.Sync(e.File) != nil || !inPlace(e.File) {
 		return

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/cache"
 	"shoal/internal/data"
 )
 
@@ -159,7 +160,13 @@ func TestFetchFromDisk(t *testing.T) {
 	for i := range 4 {
 		same(t, first, l, i)
 	}
+	if _, kept, _ := cache.At(cfg.Folder).Clear(); len(kept) != 1 {
+		t.Errorf("clearing the cache during a run has kept %v", kept)
+	}
 	first.Close()
+	if list := cache.At(cfg.Folder).List(); len(list) != 1 || list[0].InUse || list[0].Size < 3*data.ChunkSize {
+		t.Errorf("after the run, the cache has %v", list)
+	}
 	path := filepath.Join(cfg.Folder, l.Manifest().Leaves[2].String())
 	if err := os.WriteFile(path, make([]byte, data.ChunkSize), 0o600); err != nil {
 		t.Fatal(err)

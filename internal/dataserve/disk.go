@@ -26,9 +26,10 @@ const (
 // disk caches chunks in a folder. Each file is named after its hash, so that runs and processes can share it. A file's
 // modification time records its last use. When the folder exceeds its limit, the least recently used files are removed.
 type disk struct {
-	folder string
-	limit  int64 // bytes
-	log    *slog.Logger
+	folder  string
+	limit   int64 // bytes
+	log     *slog.Logger
+	release func() // lets `shoal cache clear` and other entries take the chunks; may be called twice
 
 	mu      sync.Mutex
 	known   map[data.Hash]bool // files found by the last scan or written since

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"shoal/internal/cache"
 	"shoal/internal/data"
 )
 
@@ -128,6 +129,7 @@ func Open(ctx context.Context, cfg Config, id data.Identity) (*Fetcher, error) {
 		if f.disk, err = openDisk(cfg.Folder, cfg.Disk, cfg.Log); err != nil {
 			return nil, err
 		}
+		f.disk.release = cache.At(f.cfg.Folder).HoldChunks(cfg.Folder, int64(total)*data.ChunkSize, cfg.Disk)
 	}
 	f.ctx, f.stop = context.WithCancelCause(context.Background())
 	if f.manifest, err = f.fetchHashes(ctx, id); err != nil {
@@ -361,5 +363,7 @@ func (f *Fetcher) Close() {
 		h.closeIdle()
 	}
 	f.mu.Unlock()
-	f.tasks.Wait()
+	if f.tasks.Wait(); f.disk != nil {
+		f.disk.release()
+	}
 }
