@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
+	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // bpe is a byte-pair encoding: a vocabulary, and the order in which neighboring tokens merge.
@@ -13,7 +16,17 @@ type bpe struct {
 	bpeOptions
 	vocab  map[string]int32
 	merges map[[2]int32]merge
+	recent [1 << 16]atomic.Pointer[knownWord] // by hash; most words come again, and merging takes half of the time
 }
+
+type knownWord struct {
+	word string
+	ids  []int32
+}
+
+const maxKnownWord = 64 // bytes
+
+var wordSeed = maphash.MakeSeed()
 
 type bpeOptions struct {
 	Unknown      string `json:"unk_token"`
@@ -92,6 +105,18 @@ type symbol struct {
 
 // appendWord appends the tokens of one word to ids.
 func (m *merger) appendWord(ids []int32, word string) []int32 {
+	slot := &m.recent[maphash.String(wordSeed, word)%uint64(len(m.recent))]
+	if known := slot.Load(); known != nil && known.word == word {
+		return append(ids, known.ids...)
+	}
+	first := len(ids)
+	if ids = m.appendMerged(ids, word); len(word) <= maxKnownWord {
+		slot.Store(&knownWord{strings.Clone(word), slices.Clone(ids[first:])})
+	}
+	return ids
+}
+
+func (m *merger) appendMerged(ids []int32, word string) []int32 {
 	if m.IgnoreMerges {
 		if id, ok := m.vocab[word]; ok {
 			return append(ids, id)
