@@ -49,6 +49,9 @@ type nodeFlags struct {
 // kernelUsage is the help text of --kernel in every command.
 const kernelUsage = "CPU code `path`: avx512, avx2, neon (arm64) or generic (default: the best available)"
 
+// cacheUsage is the help text of --cache.
+const cacheUsage = "`folder` for tokens, converted bases and fetched files, or none (default: in your cache folder)"
+
 // deviceUsage is the help text of --device.
 const deviceUsage = "device to compute on: cpu, cuda, cuda:1 for one of several GPUs, or auto " +
 	"(default: auto, which picks a suitable GPU if there is one)"
@@ -140,6 +143,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	defer tracked.close()
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
+	cfg.OnWork, d.early = d.Work, a.bars
 	cfg.MapPorts = n.mapsPorts(&cfg)
 	if dir, err := os.UserConfigDir(); err == nil {
 		cfg.Links = filepath.Join(dir, "shoal", "runs")
