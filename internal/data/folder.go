@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"shoal/internal/cache"
 )
 
 // ModelKind is the Kind of the files of a model folder. They are hashed and shared like a data set, but keep their
@@ -66,7 +68,12 @@ func (id Identity) checkModelNames() error {
 
 // OpenModel hashes the named files of a model folder. The names must be sorted. The files are not mapped: they are
 // large and read only once, and mapped pages would count as the process's memory for the whole run.
-func OpenModel(ctx context.Context, dir string, names []string) (_ *Local, err error) {
+func OpenModel(ctx context.Context, dir string, names []string) (*Local, error) {
+	return OpenCachedModel(ctx, dir, names, nil)
+}
+
+// OpenCachedModel is OpenModel with a cache for the hashes, which may be nil.
+func OpenCachedModel(ctx context.Context, dir string, names []string, c *cache.Cache) (_ *Local, err error) {
 	l := &Local{manifest: Manifest{Identity: Identity{Kind: ModelKind}}}
 	defer func() {
 		if err != nil {
@@ -85,9 +92,11 @@ func OpenModel(ctx context.Context, dir string, names []string) (_ *Local, err e
 			return nil, err
 		}
 		f.size, f.time = st.Size(), st.ModTime()
+		f.known = knownOf(c, f)
 		if err := l.add(ctx, name, f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Path, err)
 		}
+		f.known.save(ctx)
 	}
 	l.verified = make([]bool, len(l.manifest.Leaves))
 	return l, l.manifest.checkModelNames()

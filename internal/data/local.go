@@ -57,6 +57,8 @@ type localFile struct {
 	view view
 	size int64     // bytes
 	time time.Time // modification time; guarded by Local.mu
+
+	known *known // nil unless its hashes are cached
 }
 
 // watched reports whether other programs may change the file.
@@ -139,7 +141,7 @@ func (f *localFile) hash(offset int64, n int) (Hash, error) {
 	b := chunkBuffers.Get().(*[ChunkSize]byte)
 	defer chunkBuffers.Put(b)
 	_, err := f.File.ReadAt(b[:n], offset)
-	return leaf(b[:n]), err
+	return f.known.hash(int(offset/ChunkSize), b[:n]), err
 }
 
 // Manifest describes the files as they were when opened. The caller must not modify it.
@@ -177,7 +179,9 @@ func (l *Local) Chunk(ctx context.Context, i int) ([]byte, error) {
 		return b, nil
 	}
 	ok := false
-	if err := guarded(func() { ok = l.manifest.Verify(i, b) }); err != nil {
+	if f.known != nil {
+		ok = f.known.same(int(offset/ChunkSize), b)
+	} else if err := guarded(func() { ok = l.manifest.Verify(i, b) }); err != nil {
 		return nil, fmt.Errorf("data: %s: bytes from %d on: %w", f.Path, offset, err)
 	}
 	if !ok {

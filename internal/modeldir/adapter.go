@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"shoal/internal/base"
+	"shoal/internal/cache"
 	"shoal/internal/data"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
@@ -94,7 +95,7 @@ func (m *Model) otherBase(trainedOn *data.Parent, what string) error {
 }
 
 // verifyAdapter checks the adapter against its state hash, and the base against the hashes of its weights' files.
-func (m *Model) verifyAdapter(ctx context.Context) error {
+func (m *Model) verifyAdapter(ctx context.Context, hashes *cache.Cache) error {
 	trained, err := task.Adapt(m.network, m.run)
 	if err != nil {
 		return err
@@ -106,7 +107,7 @@ func (m *Model) verifyAdapter(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	files, err := data.OpenModel(ctx, m.dir, names)
+	files, err := data.OpenCachedModel(ctx, m.dir, names, hashes)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (m *Model) form() base.Form {
 // cached: it has been hashed by now, and its run may have converted it already.
 func (m *Model) loadBase(ctx context.Context, store *base.Store, h Host) error {
 	ctx = work.With(ctx, h.Progress)
-	if err := m.verify(ctx); err != nil {
+	if err := m.verify(ctx, h); err != nil {
 		return err
 	}
 	memory := task.SpareMemory(1)

@@ -88,7 +88,7 @@ func (m *Model) Evaluate(ctx context.Context, dev *device.Device, t *task.Task, 
 	if t.Base != nil {
 		c.Initial, err = m.readAdapter, m.loadBase(ctx, t.Base, h)
 	} else {
-		c.Initial, err = m.reader(ctx), m.verify(ctx)
+		c.Initial, err = m.reader(ctx), m.verify(ctx, h)
 	}
 	if err != nil {
 		return nil, err

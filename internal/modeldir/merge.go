@@ -97,7 +97,7 @@ func (m *Model) Merge(ctx context.Context, out, dtype string, notice func(string
 		}
 	}
 	ctx = work.With(ctx, m.Host.Progress)
-	if err := m.verify(ctx); err != nil {
+	if err := m.verify(ctx, m.Host); err != nil {
 		return setting.Wrap(ctx, err)
 	}
 	t := &task.Task{Run: m.run, Model: m.network, Parent: m.folder, Origin: m.Config.Base}

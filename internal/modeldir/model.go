@@ -153,10 +153,10 @@ func until(ctx context.Context, read base.Read) base.Read {
 }
 
 // verify checks the parameters against the state hash in config.json, if Shoal wrote the folder.
-func (m *Model) verify(ctx context.Context) error {
+func (m *Model) verify(ctx context.Context, h Host) error {
 	switch {
 	case m.adapter != nil && m.adapter.own:
-		return m.verifyAdapter(ctx)
+		return m.verifyAdapter(ctx, h.Cache)
 	case m.own():
 		return m.checkHash(m.network, until(ctx, m.weights.Read))
 	}

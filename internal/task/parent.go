@@ -129,7 +129,7 @@ func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) err
 	if in.DataOnly {
 		names = slices.DeleteFunc(names, func(name string) bool { return data.File{Name: name}.Weights() })
 	}
-	files, err := data.OpenModel(ctx, dir, names)
+	files, err := data.OpenCachedModel(ctx, dir, names, t.cache)
 	if err != nil {
 		return err
 	}
