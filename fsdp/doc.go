@@ -29,7 +29,7 @@
 //	attempt.go         the state and buffers of one attempt
 //	deal.go            who computes which microbatches, with sizes.go if they differ; microbatch.go loads them
 //	schedule.go        when units are gathered and released; mesh.reshard takes effect here
-//	gather.go          the all-gather, with prefetching
+//	gather.go          the all-gather, with prefetching; slices.go cuts the root unit for it
 //	base.go            the tensors under an adapter, which are read instead of gathered
 //	fixed.go           quantizes gradients to integers; float.go is the alternative, format.go the interface
 //	learning_rate.go   warmup and cosine decay

@@ -7,7 +7,7 @@
 //	data.go         the data keys: opening the samples; files.go reads local files, fetch.go gets them from peers
 //	sizes.go        how much computing samples of different lengths take
 //	parent.go       model.from: opening the model that the run starts from; weights.go reads its weights
-//	lora.go         the lora keys: adding adapters, and loading the parent as their base
+//	lora.go         the lora keys: adding adapters; base.go loads the parent as their base
 //	pixels.go       the scale on which a pretrained model takes its images
 //	finetune.go     the defaults of a run that starts from a model; survey.go fits a new one to its peers
 //	description.go  the description from which a joining peer builds the same task
