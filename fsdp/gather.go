@@ -91,8 +91,8 @@ func (a *attempt) await(g *gathering) error {
 	return a.waitForRoom(&a.giving, e.window.giving)
 }
 
-// prefetch starts gathering the next units to keep the network busy: as many as the window has, or more while they fit in
-// a.ahead bytes. It stops at a unit that is already in flight, because whether that unit must be sent again is only
+// prefetch starts gathering the next units to keep the network busy: as many as the window has, or more while they fit
+// in a.ahead bytes. It stops at a unit that is already in flight, because whether that unit must be sent again is only
 // known once it has arrived.
 func (a *attempt) prefetch(sched schedule) {
 	for a.planned < len(sched.gathers) {

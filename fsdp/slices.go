@@ -66,7 +66,7 @@ type window struct {
 	sending int // units whose gradients may be on their way before the backward pass waits
 }
 
-// largeUnit is the number of elements from which a unit takes so long to send that a second one in flight gains nothing.
+// largeUnit is the number of elements from which a unit takes so long to send that one more in flight gains nothing.
 const largeUnit = 16 << 20
 
 func (l *Layout) window() window {

@@ -265,7 +265,7 @@ func (j *job) finished() (hash string, ok bool) {
 		}
 	}
 	dir := cmp.Or(s.cfg.Out, s.cfg.Cluster.Out)
-	if dir == "" {
+	if dir == "" || !onDisk {
 		return "", false
 	}
 	m, err := modeldir.Open(dir)

@@ -95,10 +95,17 @@ const (
 	Pausing    Phase = "pausing"
 )
 
+// onDisk is false in a browser. Testing it keeps the code for model folders out of the download.
+const onDisk = kind == "daemon"
+
 // Inputs returns the fields that a task is built from.
 func (c *Config) Inputs() task.Inputs {
-	return task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, From: c.From,
-		OnNotice: c.OnNotice, Cache: cache.At(c.Cache), Progress: c.OnWork, Export: modeldir.Export}
+	in := task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, From: c.From,
+		OnNotice: c.OnNotice, Cache: cache.At(c.Cache), Progress: c.OnWork}
+	if onDisk {
+		in.Export = modeldir.Export
+	}
+	return in
 }
 
 // Hardware returns the fields that select the device.

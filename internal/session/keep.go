@@ -12,7 +12,7 @@ import (
 // modelWriter returns a writer for the final parameters. It returns nil if this peer did not ask for the model and
 // can't inherit it either (see heir).
 func (s *session) modelWriter() (w *modeldir.Writer, err error) {
-	if s.cfg.Out == "" && s.heir() != swarm.IsAHeir {
+	if !onDisk || s.cfg.Out == "" && s.heir() != swarm.IsAHeir {
 		return nil, nil
 	}
 	if w, err = modeldir.Create(s.cfg.Out, s.task); err != nil {

@@ -120,6 +120,9 @@ func (s *session) checkOut() error {
 	if s.cfg.Out == "" {
 		return nil
 	}
+	if !onDisk {
+		return setting.Invalid("out", errors.New("a browser can't save the model: leave this out"))
+	}
 	if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
 		return err
 	}
