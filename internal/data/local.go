@@ -203,7 +203,7 @@ const timeGrain = 2 * time.Second
 func (l *Local) checkFile(file, i int) (verified, settled bool, err error) {
 	f := l.files[file]
 	if !f.watched() {
-		return l.known(i), true, nil
+		return true, true, nil // it was hashed here, and nobody else can change it
 	}
 	st, err := f.File.Stat()
 	if err != nil {
@@ -221,12 +221,6 @@ func (l *Local) checkFile(file, i int) (verified, settled bool, err error) {
 		clear(l.verified[first : first+chunks(f.size)])
 	}
 	return l.verified[i], time.Since(f.time) > timeGrain, nil
-}
-
-func (l *Local) known(i int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.verified[i]
 }
 
 // Close closes the files. No chunk may be in use.

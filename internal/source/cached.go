@@ -10,6 +10,8 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"path/filepath"
@@ -26,7 +28,7 @@ import (
 const tokensVersion = 1
 
 // converted is what has been made from a list of files. In the cache, its gob is followed by the parts, and then by a
-// SHA-256 of the key and all of that.
+// checksum.
 type converted struct {
 	Contents    string
 	Chat        *data.Chat
@@ -168,18 +170,24 @@ func (f *Files) find(ctx context.Context, key cache.Key, paths []string) (*conve
 	return nil, nil
 }
 
+// checksum starts the checksum of an entry. It only has to notice damage, and SHA-256 would slow every start down.
+func checksum(key cache.Key) hash.Hash {
+	h := crc32.NewIEEE()
+	io.WriteString(h, key.ID)
+	return h
+}
+
 // store fills a draft and commits it, if the disk allows.
 func (c *converted) store(draft *cache.Entry, key cache.Key) {
 	var head bytes.Buffer
-	content, size := []io.Reader{&head}, int64(sha256.Size)
+	content, size := []io.Reader{&head}, int64(crc32.Size)
 	for _, in := range c.parts {
 		c.Parts, content, size = append(c.Parts, storedPart{in.Path, in.size}), append(content, in.from(0)), size+in.size
 	}
 	if gob.NewEncoder(&head).Encode(c) != nil || !draft.Grow(size+int64(head.Len())) {
 		return
 	}
-	h := sha256.New()
-	io.WriteString(h, key.ID)
+	h := checksum(key)
 	_, err := io.Copy(io.MultiWriter(draft.File, h), io.MultiReader(content...))
 	if err == nil {
 		_, err = draft.File.Write(h.Sum(nil))
@@ -214,17 +222,16 @@ func load(ctx context.Context, e *cache.Entry, key cache.Key, paths []string) *c
 	return c
 }
 
-// verified returns an entry's content without its hash, if that is right.
+// verified returns an entry's content without its checksum, if that is right.
 func verified(e *cache.Entry, key cache.Key) (*bufio.Reader, error) {
 	info, err := e.File.Stat()
 	if err != nil {
 		return nil, err
 	}
-	size, h, want := max(0, info.Size()-sha256.Size), sha256.New(), make([]byte, sha256.Size)
-	io.WriteString(h, key.ID)
-	io.Copy(h, io.NewSectionReader(e.File, 0, size)) // after an error, the hashes differ
+	size, h, want := max(0, info.Size()-crc32.Size), checksum(key), make([]byte, crc32.Size)
+	io.Copy(h, io.NewSectionReader(e.File, 0, size)) // after an error, the sums differ
 	if e.File.ReadAt(want, size); !bytes.Equal(h.Sum(nil), want) {
-		return nil, errors.New("wrong hash")
+		return nil, errors.New("wrong checksum")
 	}
 	return bufio.NewReader(io.NewSectionReader(e.File, 0, size)), nil
 }
