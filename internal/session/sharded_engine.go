@@ -127,11 +127,15 @@ func (m *sharded) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engin
 // progress to the other members, so that they don't time out while waiting for this peer.
 func (m *sharded) downloadProgress() func(done, total int64) {
 	s := m.s
-	tell := s.onWork()
+	const what = "fetching this peer's part of the model"
+	tell, begun := s.onWork(), false
 	return func(done, total int64) {
 		s.node.Untimed()
-		tell("fetching this peer's part of the model, "+report.Bytes(total), done, total)
-		if done == total {
+		if !begun && done < total {
+			s.notice("%s: %s", what, report.Bytes(total))
+		}
+		begun = true
+		if tell(what, done, total); done == total {
 			s.notice("this peer has its part of the model: %s", report.Bytes(total))
 		}
 	}
