@@ -167,6 +167,9 @@ func (d *tabDaemons) serve(h *Host) {
 			}
 		}
 		c.Write(sum.Sum(nil))
+		// Megabytes are still on their way, and after Close a slow tab would have only closeLinger to read them.
+		c.(*streamConn).CloseWrite()
+		io.Copy(io.Discard, c)
 	})
 	h.Handle(doProto, func(from string, c net.Conn) {
 		defer c.Close()

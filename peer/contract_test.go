@@ -156,14 +156,16 @@ func report(c transport.CapableConn, text string) {
 
 // roundTrip sends text on a new stream and checks the echo.
 func roundTrip(c transport.CapableConn, text string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patient)
+	// A browser takes only a hundred streams at a time, and on a busy machine a thousand take it a minute.
+	const limit = 9 * patient
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	s, err := c.OpenStream(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	s.SetDeadline(time.Now().Add(9 * patient)) // a busy machine's tab needs a minute for a thousand streams
+	s.SetDeadline(time.Now().Add(limit))
 	if _, err := io.WriteString(s, text); err != nil {
 		return err
 	}
