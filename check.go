@@ -13,9 +13,11 @@ import (
 	"shoal/internal/cache"
 	"shoal/internal/device"
 	"shoal/internal/modeldir"
+	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel/cpu/gemm"
+	"shoal/model"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/swarm/member"
@@ -128,9 +130,15 @@ func CheckModel(run RunFile) error {
 }
 
 // CheckData reads the files in a run's data.path the way the run would, and returns a summary for the user. It returns
-// an error if the run can't train on them.
+// an error if the run can't train on them. A model whose weights are not downloaded yet only gets a note.
 func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
-	t, err := task.New(ctx, run, (&Config{Cache: cache.None}).session().Inputs())
+	in := (&Config{Cache: cache.None}).session().Inputs()
+	t, err := task.New(ctx, run, in)
+	cantStart := err
+	if errors.Is(err, pretrained.ErrNoWeights) || errors.Is(err, model.ErrLargeUnit) && run.Model.From != "" {
+		in.DataOnly = true
+		t, err = task.New(ctx, run, in)
+	}
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
@@ -138,7 +146,9 @@ func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 	if t.Manifest != nil { // the data is not generated
 		notes = t.DataSummary()
 	}
-	if t.Origin != nil {
+	if cantStart != nil {
+		notes = append(notes, t.StepsSummary(), "this run can be planned, but can't start yet: "+cantStart.Error())
+	} else if t.Origin != nil {
 		notes = append(notes, t.ParentSummary(), t.StepsSummary())
 	}
 	return notes, nil

@@ -10,13 +10,16 @@ import (
 	"math"
 	"time"
 
+	"shoal/fsdp"
 	"shoal/internal/cache"
 	"shoal/internal/device"
 	"shoal/internal/predict"
+	"shoal/internal/pretrained"
 	"shoal/internal/setting"
+	"shoal/internal/sysinfo"
 	"shoal/internal/task"
 	"shoal/kernel"
-	"shoal/report"
+	"shoal/model"
 )
 
 // PlanConfig describes the run that MakePlan plans. The zero value of each field selects its default.
@@ -71,6 +74,16 @@ type Plan struct {
 	NeedBytes  int64 `json:"need_bytes"`  // the minimum that a peer needs to start
 	LimitBytes int64 `json:"limit_bytes"` // what a peer offers
 	Fits       bool  `json:"fits"`
+	OfferBytes int64 `json:"offer_bytes,omitempty"` // the smallest offer that fits
+
+	// ProcessBytes estimates the memory of a peer's whole process at the peak of a step.
+	ProcessBytes int64 `json:"process_bytes,omitempty"`
+	// Scaled says that only a small part of the run was measured. The peak then comes from formulas.
+	Scaled bool `json:"scaled,omitempty"`
+	// LongestSample is the number of tokens in the longest chat, or 0 for other data.
+	LongestSample int `json:"longest_sample,omitempty"`
+	// Obstacle says why the run can't start on any machine, and is empty if it can.
+	Obstacle string `json:"obstacle,omitempty"`
 
 	// Bytes that a peer receives before packing; mean over the peers. It sends the same amount.
 	StepTraffic int64   `json:"step_traffic_bytes"`
@@ -85,6 +98,8 @@ type Plan struct {
 	// With LoRA: the size of the base, and how much of it RestBytes includes. The rest is read again for each pass.
 	BaseBytes     int64 `json:"base_bytes,omitempty"`
 	BaseHeldBytes int64 `json:"base_held_bytes,omitempty"`
+	// BaseOfferBytes is the smallest offer with which the steps find the base in memory.
+	BaseOfferBytes int64 `json:"base_offer_bytes,omitempty"`
 
 	Backend          string   `json:"backend"`
 	Cores            int      `json:"cores"`
@@ -94,6 +109,9 @@ type Plan struct {
 	NetworkSeconds   *float64 `json:"network_seconds"`    // transfer time per step; nil if the network is left out
 	StepSeconds      float64  `json:"step_seconds"`       // total per step
 	SamplesPerSecond float64  `json:"samples_per_second"` // all peers together
+
+	Steps     int `json:"steps,omitempty"`      // of the run
+	PassSteps int `json:"pass_steps,omitempty"` // of one pass over the data; 0 if the run file names none
 
 	// AloneSamplesPerSecond is the speed of one peer training alone. It is 0 if the model wouldn't fit or Peers is 1.
 	AloneSamplesPerSecond float64 `json:"alone_samples_per_second,omitempty"`
@@ -119,22 +137,25 @@ const maxStepSeconds = 1e12
 const planVersion = 1
 
 // MakePlan computes a run's memory and traffic from formulas, and measures a peer's step time on this machine. It runs
-// for a few seconds and uses as much memory as cfg.Here peers would. It returns a *ConfigError if cfg is invalid.
+// for a few seconds in at most 3 GiB, whatever the model's size, and doesn't need the weights of the model that the run
+// starts from. It returns a *ConfigError if cfg is invalid.
 func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	offered := cfg.Memory != 0
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	t, err := task.New(ctx, *cfg.RunFile, (&Config{Files: cfg.Files, Cache: cache.None}).session().Inputs())
+	t, err := predict.Open(ctx, *cfg.RunFile, (&Config{Files: cfg.Files, Cache: cache.None}).session().Inputs())
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
 	defer t.Close()
-	if err := t.LoadBase(ctx, min(cfg.Memory, task.SpareMemory(1))); err != nil {
+	plain := t.WithoutIslands(t.Run.Train.Batch)
+	views := plain.EqualViews(cfg.Peers)
+	downloads, err := predict.Downloaded(plain, views)
+	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
-	plain := t.WithoutIslands(t.Run.Train.Batch)
-	p, alone, err := planSharded(ctx, plain, &cfg, offered)
+	p, alone, err := planSharded(ctx, plain, &cfg, views, offered)
 	if err != nil {
 		return nil, err
 	}
@@ -148,12 +169,22 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		p.AloneSamplesPerSecond = samples / alone.Step
 	}
 	if cfg.Link > 0 && cfg.Peers+cfg.Workers > 1 {
-		p.Options = predict.Compare(t, cfg.predict(), p.StepSeconds, alone)
+		p.Options = predict.Compare(t, cfg.predict(), downloads, p.StepSeconds, alone)
 	}
+	p.Parent, p.DownloadBytes = downloads.Parent, downloads.Sharded
 	if t.Run.Train.InRounds() {
 		if err := p.onIslands(ctx, t, &cfg); err != nil {
 			return nil, task.ExplainMemory(err)
 		}
+		if cfg.Peers+cfg.Workers > 1 {
+			p.DownloadBytes = downloads.Islands
+		}
+	}
+	p.DownloadSeconds = predict.Download(cfg.predict(), p.DownloadBytes)
+	if errors.Is(model.Validate(t.Model), model.ErrLargeUnit) {
+		p.Obstacle = fmt.Sprintf("a unit has %v, so use LoRA", model.ErrLargeUnit)
+	} else if downloads.NoWeights {
+		p.Obstacle = pretrained.ErrNoWeights.Error()
 	}
 	p.Run, p.SamplesPerSecond = runHash(&t.Run), samples/p.StepSeconds
 	return p, nil
@@ -170,31 +201,27 @@ func (p *Plan) onIslands(ctx context.Context, t *task.Task, cfg *PlanConfig) err
 	rounds := predict.OnIslands(t, cfg.predict(), rules, r.Step)
 	inner := float64(rounds.Inner)
 	p.Rounds, p.Strategy, p.Backups, p.Packing, p.Packed = &rounds, "islands", cfg.Peers-1, "off", 1
-	p.RestBytes, p.NeedBytes, p.PeakBytes = rest+t.Base.Held(), need, need+t.Base.Held()+r.Peak
-	p.Fits, p.Share = p.PeakBytes <= cfg.Memory, r.Share
+	p.setMemory(rest, need, r.Memory(t, need, need, cfg.Memory))
+	p.Share, p.Scaled = r.Share, r.Scaled()
 	p.StepTraffic = int64(float64(rounds.RoundBytes) / inner)
 	p.RunTraffic = p.StepTraffic * int64(t.Run.Train.Steps)
 	p.StepSeconds, p.ComputeSeconds = rounds.RoundSeconds/inner, (rounds.RoundSeconds-rounds.ExchangeSeconds)/inner
 	if cfg.Link > 0 {
 		p.NetworkSeconds = new(rounds.ExchangeSeconds / inner)
 	}
-	if !t.Seeded() && cfg.Peers+cfg.Workers > 1 {
-		p.DownloadBytes = 4 * p.ModelParameters
-		p.DownloadSeconds = predict.Download(cfg.predict(), p.DownloadBytes)
-	}
 	return nil
 }
 
+// setMemory takes the results of the formulas for a peer's state, and adds what a step needs.
+func (p *Plan) setMemory(rest, need int64, m predict.Memory) {
+	p.RestBytes, p.NeedBytes, p.PeakBytes, p.OfferBytes = rest+m.Base, need, m.Peak, m.Least
+	p.ProcessBytes = sysinfo.ForProcess(m.Peak)
+	p.BaseHeldBytes, p.BaseOfferBytes, p.Fits = m.Base, m.BaseOffer, max(need, m.Peak) <= p.LimitBytes
+}
+
 // planSharded plans a task without islands. offered says whether the user chose cfg.Memory.
-func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, offered bool) (*Plan, predict.Rehearsal, error) {
-	var r predict.Rehearsal
-	views := t.EqualViews(cfg.Peers)
-	f := t.Forecast(views)
-	if has := task.SpareMemory(cfg.Here); f.Need > has {
-		return nil, r, setting.Invalid("peers", fmt.Errorf("a peer's part of the model needs about %s, "+
-			"and this machine has %s for each of %s: plan more peers, or on another machine",
-			report.Bytes(f.Need), report.Bytes(has), count(cfg.Here, "peer")))
-	}
+func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsdp.View,
+	offered bool) (*Plan, predict.Rehearsal, error) {
 	r, err := predict.Rehearse(ctx, t, cfg.predict(), views)
 	if errors.Is(err, kernel.ErrMemory) {
 		return nil, r, setting.Invalid("peers", task.ExplainMemory(err))
@@ -205,22 +232,16 @@ func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, offered boo
 	if card := r.Card / int64(cfg.Here); r.Card > 0 && !r.Offload && (!offered || cfg.Memory > card) {
 		cfg.Memory = card
 	}
+	f := t.Forecast(views)
 	p := newPlan(t, cfg, f)
-	p.Backend, p.Share, p.Packed = r.Backend, r.Share, r.Packed
-	p.PeakBytes = f.Rest + r.Peak
-	p.Fits = max(p.NeedBytes, p.PeakBytes) <= cfg.Memory
+	p.Backend, p.Share, p.Packed, p.Scaled = r.Backend, r.Share, r.Packed, r.Scaled()
+	p.setMemory(f.Rest, f.Need, r.Memory(t, f.Rest, f.Need, cfg.Memory))
 	r.Step += r.Packing * f.Received / float64(cfg.Cores)
 	p.ComputeSeconds = r.Step
 	p.StepSeconds = r.Step
 	if cfg.Link > 0 {
 		transfer, step := predict.OnLink(t, cfg.predict(), views, f, r)
 		p.NetworkSeconds, p.StepSeconds = &transfer, step
-	}
-	if p.DownloadBytes, err = t.DownloadBytes(views); err != nil {
-		return nil, r, err
-	}
-	if t.Origin != nil {
-		p.Parent, p.DownloadSeconds = t.Origin.Name, predict.Download(cfg.predict(), p.DownloadBytes)
 	}
 	return p, r, nil
 }
@@ -278,9 +299,10 @@ func newPlan(t *task.Task, cfg *PlanConfig, f task.Forecast) *Plan {
 		ModelParameters: int64(t.Layout().Parameters()), Microbatches: t.Microbatches(),
 		Strategy: t.Run.Mesh.Strategy, Packing: t.Run.Wire.Packing, Backups: t.Copies(cfg.Peers),
 		Peers: cfg.Peers, Here: cfg.Here, Cores: cfg.Cores,
-		RestBytes: f.Rest, NeedBytes: f.Need, LimitBytes: cfg.Memory,
-		BaseBytes: t.Base.Size(), BaseHeldBytes: t.Base.Held(),
-		StepTraffic: int64(math.Round(f.Received)), RunTraffic: int64(math.Round(f.Run)),
+		LimitBytes: cfg.Memory, BaseBytes: t.Base.Size(),
+		Steps: t.Run.Train.Steps, PassSteps: predict.StepsPerPass(t),
+		LongestSample: max(task.LongestSample(t.Data), task.LongestSample(t.Eval)),
+		StepTraffic:   int64(math.Round(f.Received)), RunTraffic: int64(math.Round(f.Run)),
 		LinkBits: cfg.Link, LatencySeconds: cfg.Latency.Seconds(),
 	}
 }

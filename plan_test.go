@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -191,10 +193,60 @@ func TestPlanRefuses(t *testing.T) {
 			t.Errorf("%s: error %v", field, err)
 		}
 	}
-	big := smallPlan(func(c *shoal.PlanConfig) { c.RunFile.Model.Dim, c.RunFile.Model.Depth = 8192, 1024 })
-	var wrong *shoal.ConfigError
-	if _, err := shoal.MakePlan(t.Context(), big); !errors.As(err, &wrong) || wrong.Field != "peers" {
-		t.Errorf("a model larger than this machine: %v", err)
+}
+
+// A model that is larger than any machine gets an answer too.
+func TestPlanOfHugeModel(t *testing.T) {
+	skipIfShort(t)
+	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
+		c.RunFile.Model.Dim, c.RunFile.Model.Depth = 8192, 1024
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p.Fits || !p.Scaled || p.OfferBytes < 12*p.ModelParameters || p.PeakBytes <= p.NeedBytes || p.StepSeconds <= 0 {
+		t.Errorf("planned %+v", p)
+	}
+}
+
+// The plan of uneven chats has the peak of the step with the longest, wherever that is. Its ranking counts downloads.
+func TestPlanOfChats(t *testing.T) {
+	skipIfShort(t)
+	var chats strings.Builder
+	for i := range 20 {
+		words := map[bool]int{true: 480, false: 3}[i == 7]
+		fmt.Fprintf(&chats, `{"messages": [{"role": "user", "content": "%d?"}, {"role": "assistant", "content": "a%s"}]}`+
+			"\n", i, strings.Repeat(" a", words))
+	}
+	path := filepath.Join(t.TempDir(), "chats.jsonl")
+	if err := os.WriteFile(path, []byte(chats.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run, err := shoal.ParseRunFile(fmt.Appendf(nil, "model: {from: %q}\nlora: {rank: 2}\n"+
+		"data: {source: chat, path: %q, eval: 0}\ntrain: {steps: 9, batch: 2}",
+		tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := runTogether(t, shoal.Config{RunFile: &run, Cores: 1})[0].Peers[0].ActivationPeakBytes
+	plan := func(peers int, link float64) *shoal.Plan {
+		p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
+			c.RunFile, c.Peers, c.Link = &run, peers, link
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	p := plan(1, 0)
+	if got := p.PeakBytes - p.NeedBytes - p.BaseHeldBytes; !near(float64(got), float64(want), 0.1) ||
+		p.PassSteps != 9 || p.LongestSample < 480 {
+		t.Errorf("%d bytes of activations, but the run had %d; planned %+v", got, want, p)
+	}
+	p = plan(3, 1e6)
+	if o := p.Options.Sharded; p.DownloadBytes <= p.BaseBytes || o.DownloadSeconds != p.DownloadSeconds ||
+		!near(o.Seconds, 9*p.StepSeconds+p.DownloadSeconds, 1e-9) || p.Options.Alone.DownloadSeconds != 0 {
+		t.Errorf("with three peers: %+v", p)
 	}
 }
 

@@ -65,6 +65,20 @@ func Rehearse(ctx context.Context, c Config, about time.Duration, carry func(Giv
 		Microbatch: median.High(r.clock.costs), Update: median.High(r.clock.updates)}, nil
 }
 
+// Dealt deals a step to equally fast members. It returns, by rank, the samples of each microbatch.
+func Dealt(c *Config, step, members int) [][][]int {
+	order, dealt := c.Order(step), make([][][]int, members)
+	all := microbatches(len(order), c.Hyper.Microbatch)
+	x := (&Decider{Hyper: c.Hyper, Sizes: c.Sizes}).dealStep(step, len(all), make([]int64, members))
+	for rank, s := range x.shares {
+		for i := s.First; i < s.Last; i++ {
+			m := all[x.number(i)]
+			dealt[rank] = append(dealt[rank], order[m[0]:m[1]])
+		}
+	}
+	return dealt
+}
+
 var errRehearsed = errors.New("fsdp: the rehearsal is over")
 
 // rehearsalClock measures a member's steps, from one attempt to the next.

@@ -8,10 +8,12 @@ import (
 	"math"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/predict"
 	"shoal/internal/setting"
 	"shoal/internal/text"
 	"shoal/report"
@@ -29,7 +31,8 @@ func (a *app) planCommand() *cobra.Command {
 		Short:      "Predict what a run needs, and how fast it will be",
 		Long: "Predict what a run of equal peers needs before anyone joins. Memory and traffic\n" +
 			"come from formulas. The step time is measured by computing one peer's share on\n" +
-			"this machine for a few seconds. Run it on an idle machine.",
+			"this machine for a few seconds; of a large model, only a part is computed. The\n" +
+			"model's folder needs no weights yet. Run it on an idle machine.",
 		Example: "  shoal plan run.yaml --peers 4 --link 100Mbit --latency 20ms\n" +
 			"  shoal plan run.yaml --peers 8 --memory 2GiB --cores 2\n" +
 			"  shoal plan run.yaml --peers 2 --here 2 --cores 1     # both on this machine\n" +
@@ -103,14 +106,18 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		row("parameters", report.Count(p.ModelParameters), "in the adapters")
 		row("base", report.Bytes(p.BaseBytes), basePlace(p))
 	}
+	if p.LongestSample > 0 {
+		row("longest chat", report.Grouped(int64(p.LongestSample), ","), "tokens")
+	}
 	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
 	row("memory in a step", report.Bytes(p.PeakBytes),
-		"per peer; offer at least "+report.Bytes(max(p.NeedBytes, p.PeakBytes, setting.MinMemory)))
+		"per peer; offer at least "+report.Bytes(predict.RoundUp(max(p.OfferBytes, setting.MinMemory))))
 	fits := "this is enough"
 	if !p.Fits {
 		fits = "THIS IS TOO LITTLE"
 	}
 	row("memory offered", report.Bytes(p.LimitBytes), fits)
+	row("the whole process", report.Bytes(p.ProcessBytes), "in a step, with the program; roughly")
 	if p.DownloadBytes > 0 {
 		row("download", report.Bytes(p.DownloadBytes), "of the model, once per joining peer")
 	}
@@ -123,6 +130,12 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		stepRows(row, p)
 	}
 	row("step", seconds(p.StepSeconds), "")
+	if p.PassSteps > 0 {
+		row("one pass over the data", seconds(float64(p.PassSteps)*p.StepSeconds), counted(p.PassSteps, "step"))
+	}
+	if p.Steps != p.PassSteps {
+		row("the run", seconds(float64(p.Steps)*p.StepSeconds), counted(p.Steps, "step"))
+	}
 	all, alone := p.SamplesPerSecond, p.AloneSamplesPerSecond
 	row("samples", threeDigits(all), "per second, all peers together")
 	if alone > 0 {
@@ -135,6 +148,18 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 		fmt.Fprintf(&b, "\n%d peers are slower than one: %s samples a second, and %s alone.\n"+
 			"Train alone, or raise train.batch to do more work for the same traffic.\n",
 			p.Peers, threeDigits(all), threeDigits(alone))
+	}
+	if !p.Fits {
+		b.WriteString("\nTo need less memory, " + lessMemory(p) + ".\n")
+	}
+	if p.Scaled {
+		b.WriteString("\nThe times are scaled up from a small part of the run.\n")
+	}
+	if p.Scaled && p.PassSteps == 0 {
+		b.WriteString("No data is named, so every sample is taken to fill model.context.\n")
+	}
+	if p.Obstacle != "" {
+		fmt.Fprintf(&b, "\nThis run can't start yet: %s.\n", p.Obstacle)
 	}
 	_, err := io.WriteString(w, b.String())
 	return unlessGone(err)
@@ -158,10 +183,25 @@ func measuredOn(p *shoal.Plan) string {
 	return fmt.Sprintf("%s, %s, %s here", p.Backend, counted(p.Cores, "core"), counted(p.Here, "peer"))
 }
 
+// lessMemory names the remedies for what takes the most memory: the parameters' state, or the activations.
+func lessMemory(p *shoal.Plan) string {
+	switch {
+	case p.NeedBytes > p.PeakBytes/2 && p.BaseBytes > 0:
+		return "lower lora.rank, or set lora.layers"
+	case p.NeedBytes > p.PeakBytes/2 && p.Rounds != nil:
+		return "use LoRA, or no islands"
+	case p.NeedBytes > p.PeakBytes/2:
+		return "plan more peers, or use LoRA"
+	case p.Share > 1:
+		return "use a smaller train.batch, shorter samples or more peers"
+	}
+	return "use a smaller train.microbatch or shorter samples"
+}
+
 // basePlace says where a peer keeps the base of a LoRA run.
 func basePlace(p *shoal.Plan) string {
-	if rest := p.BaseBytes - p.BaseHeldBytes; rest > 0 {
-		return report.Bytes(rest) + " don't fit: read from disk"
+	if p.LimitBytes < p.BaseOfferBytes {
+		return "read from disk; in memory from " + report.Bytes(predict.RoundUp(p.BaseOfferBytes))
 	}
 	return "on each peer, in memory"
 }
@@ -173,8 +213,12 @@ func seconds(s float64) string {
 		return fmt.Sprintf("%.2f ms", 1000*s)
 	case s < 1:
 		return fmt.Sprintf("%.0f ms", 1000*s)
+	case s < 100:
+		return fmt.Sprintf("%.2f s", s)
+	case s < 100*3600:
+		return roughly(time.Duration(s * float64(time.Second)))
 	}
-	return fmt.Sprintf("%.2f s", s)
+	return fmt.Sprintf("%.0f days", s/(24*3600))
 }
 
 // readPlan reads the output of `shoal plan --json` and checks that it matches run and peers. It returns nil if file is

@@ -208,3 +208,45 @@ func TestPlanAdvisesAValidOffer(t *testing.T) {
 		t.Errorf("want %q in\n%s", want, out)
 	}
 }
+
+// Qwen2.5-72B can be set up and planned before its weights are downloaded. Only adapters can be trained.
+func TestPlanWithoutWeights(t *testing.T) {
+	skipShort(t)
+	dir := filepath.Join(t.TempDir(), "qwen")
+	if err := os.CopyFS(dir, os.DirFS("../../testdata/hf/tokenizer")); err != nil {
+		t.Fatal(err)
+	}
+	write := func(name, text string) string {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, name)
+	}
+	write("config.json", `{"model_type": "qwen2", "hidden_size": 8192, "intermediate_size": 29568, "vocab_size": 152064,
+		"num_attention_heads": 64, "num_key_value_heads": 8, "num_hidden_layers": 80, "max_position_embeddings": 32768,
+		"tie_word_embeddings": false, "torch_dtype": "bfloat16"}`)
+	write("model.safetensors.index.json", `{"weight_map": {"lm_head.weight": "model-00037-of-00037.safetensors"}}`)
+	for _, c := range []struct {
+		flag, file, refusal string
+		plan                []string
+	}{
+		{"--lora", "base: bf16", "the weights are missing: download",
+			[]string{" 135 GiB  read from disk", "this is enough", "one pass over", "start yet: the weights are missing"}},
+		{"--lora=false", "untied: true", "more than 2147483647 parameters: use LoRA",
+			[]string{" 72.7G", "TOO LITTLE", "plan more peers", "start yet: a unit has more than 2147483647"}},
+	} {
+		text := shoalOut(t, "init", "--from", dir, "--data", "chat:../../examples/log.jsonl", c.flag)
+		has(t, text, c.file)
+		file := write("run.yaml", text)
+		out := shoalOut(t, "plan", file, "--memory", "16GiB", "--device", "cpu")
+		for _, want := range c.plan {
+			has(t, out, want)
+		}
+		var stdout, stderr bytes.Buffer
+		code := run(t.Context(), withoutModel([]string{"up", file}), strings.NewReader(""), &stdout, &stderr)
+		if said := stderr.String(); code != exitWrongInput || !strings.Contains(said, c.refusal) ||
+			strings.Count(said, "\n") != 1 {
+			t.Errorf("up with %s: exit code %d, stderr %q", c.flag, code, said)
+		}
+	}
+}

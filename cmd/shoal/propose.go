@@ -49,7 +49,11 @@ func optionsTable(options shoal.PlanOptions) string {
 		if o.Islands > 0 {
 			name = islandsInWords(o.Islands, o.Inner)
 		}
-		fmt.Fprintf(&b, "  %-32s %9d steps %10s\n", name, o.Steps, clock(time.Duration(o.Seconds*float64(time.Second))))
+		took := func(s float64) string { return clock(time.Duration(min(s, 1e9) * float64(time.Second))) }
+		fmt.Fprintf(&b, "  %-32s %9d steps %10s\n", name, o.Steps, took(o.Seconds))
+		if o.DownloadSeconds >= 1 {
+			fmt.Fprintf(&b, "    %-46s %10s\n", "of that, to download the model", took(o.DownloadSeconds))
+		}
 	}
 	if islands, plain := options.Islands.Steps, options.Alone.Steps; islands > 0 {
 		fmt.Fprintf(&b, "Islands need about %.1f times the tokens. That estimate comes from small models.\n",

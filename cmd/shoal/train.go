@@ -18,7 +18,6 @@ import (
 	"shoal/cmd/shoal/internal/recipe"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
-	"shoal/internal/task"
 	"shoal/internal/text"
 	"shoal/report"
 	"shoal/runfile"
@@ -166,7 +165,7 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (p
 	if err := showFirstSample(ctx, out, r.Run); err != nil {
 		return "", err
 	}
-	if err := printForecast(ctx, out, r, o.survey, cfg); err != nil {
+	if err := printForecast(ctx, out, r, cfg); err != nil {
 		return "", err
 	}
 	if path, err = saveRunFile(header, &r.Run); err != nil {
@@ -190,22 +189,16 @@ func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
 	return r, makePathsAbsolute(&r.Run)
 }
 
-// printForecast measures a few steps, and prints what will be trained and for how long. s may be nil.
-func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, s *task.Survey, cfg *shoal.Config) error {
+// printForecast measures a few steps, and prints what will be trained and for how long.
+func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoal.Config) error {
 	fmt.Fprintln(w, "measuring this machine's speed")
 	p, err := shoal.MakePlan(ctx, shoal.PlanConfig{RunFile: cfg.RunFile, Peers: cfg.Peers,
 		Memory: cfg.Memory, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device})
 	if err != nil {
 		return err
 	}
-	seconds := p.StepSeconds
-	if s != nil && s.Uneven() { // the few chats that were measured don't stand for the rest
-		if seconds, err = r.StepSeconds(ctx, s, cfg.Peers); err != nil {
-			return err
-		}
-	}
 	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
-	fmt.Fprintf(w, "time        %s\n", timeInWords(r, seconds, cfg.Peers))
+	fmt.Fprintf(w, "time        %s\n", timeInWords(r, p.StepSeconds, cfg.Peers))
 	if all := r.StepsPerEpoch(); r.Run.Train.Steps < all {
 		fmt.Fprintf(w, "data        these steps see %d%% of it; --steps %d sees it all\n", 100*r.Run.Train.Steps/all, all)
 	}

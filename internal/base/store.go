@@ -82,6 +82,16 @@ func (s *Store) Fits() bool {
 	return !slices.ContainsFunc(s.tensors, func(t *tensor) bool { return t.kept == nil && (s.fetched || !t.lookedUp()) })
 }
 
+// Multiplied returns the bytes of the tensors that a step reads whole. With this much room, s Fits.
+func (s *Store) Multiplied() (n int64) {
+	for _, t := range s.tensors {
+		if !t.lookedUp() {
+			n += t.room()
+		}
+	}
+	return n
+}
+
 // Cached reports whether the image is a file in the cache.
 func (s *Store) Cached() bool { return s.file != nil }
 

@@ -18,6 +18,8 @@ type Option struct {
 	Inner   int     `json:"inner,omitempty"`
 	Steps   int     `json:"steps"`
 	Seconds float64 `json:"seconds"`
+
+	DownloadSeconds float64 `json:"download_seconds,omitempty"` // the part of Seconds before the first step
 }
 
 // minRounds is the fewest rounds that are proposed. Shorter runs lose far more than worth says.
@@ -38,7 +40,7 @@ func (o Options) Sorted() []Option {
 }
 
 // Compare returns the options for a task. shardedStep is the seconds of a sharded step, and alone comes from Alone.
-func Compare(t *task.Task, cfg *Config, shardedStep float64, alone Rehearsal) (o Options) {
+func Compare(t *task.Task, cfg *Config, d Downloads, shardedStep float64, alone Rehearsal) (o Options) {
 	train := t.Run.Train
 	steps := float64(train.Steps)
 	if train.InRounds() {
@@ -46,11 +48,19 @@ func Compare(t *task.Task, cfg *Config, shardedStep float64, alone Rehearsal) (o
 	}
 	plain := max(1, int(math.Round(steps)))
 	if cfg.Peers > 1 {
-		o.Sharded = Option{Mode: "sharded", Steps: plain, Seconds: steps * shardedStep}
+		o.Sharded = Option{Mode: "sharded", Steps: plain, Seconds: steps * shardedStep}.after(Download(cfg, d.Sharded))
 	}
 	if alone.Step > 0 {
 		o.Alone = Option{Mode: "alone", Steps: plain, Seconds: steps * alone.Step}
-		o.Islands = bestIslands(t, cfg, steps, alone)
+		o.Islands = bestIslands(t, cfg, steps, alone).after(Download(cfg, d.Islands))
+	}
+	return o
+}
+
+// after returns o with a download before it, unless o isn't possible.
+func (o Option) after(download float64) Option {
+	if o.Steps > 0 {
+		o.Seconds, o.DownloadSeconds = o.Seconds+download, download
 	}
 	return o
 }

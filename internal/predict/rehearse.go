@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/fsdp"
+	"shoal/internal/device"
 	"shoal/internal/sysinfo"
 	"shoal/internal/task"
 	"shoal/kernel"
@@ -31,16 +32,67 @@ type Rehearsal struct {
 	Card         int64   // bytes that were free on the GPU; 0 without one
 	Offload      bool    // the shards are kept in main memory, not on the GPU
 	Share        int     // microbatches per step
-	Peak         int64   // bytes that a step needs on top of the resting state
+	Peak         int64   // bytes that the measured step needs on top of the resting state; see Memory
 	Step, Update float64 // seconds for a whole step, and for its update alone
 	Packed       float64 // fraction of the bytes left after packing
 	Packing      float64 // cost of packing in core-seconds per byte
+
+	microbatch float64   // the seconds of Step that each microbatch takes
+	formulas   *workload // nil if the task itself was rehearsed
 }
 
-// Rehearse runs the steps of cfg.Here peers on this machine. They wait for each other as in a real run. Peers that
+// Scaled reports whether only a part of the task was measured.
+func (r *Rehearsal) Scaled() bool { return r.formulas != nil }
+
+// offer returns how much of an offer the rehearsed device can use.
+func (r *Rehearsal) offer(cfg *Config) int64 {
+	if r.Card > 0 && !r.Offload {
+		return min(cfg.Memory, r.Card/int64(cfg.Here))
+	}
+	return cfg.Memory
+}
+
+// Rehearse measures a step of the peers with these views. If that would take much time or memory, it measures a part.
+func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View) (r Rehearsal, err error) {
+	w, err := newWorkload(t, cfg.Peers, cfg.Cores)
+	if err != nil {
+		return r, err
+	}
+	need, use := task.Need(t, views), t.DeviceConfig(cfg.Peers)
+	if _, budget := task.Spend(t, need, cfg.Memory); w.whole(t, cfg, need, budget) {
+		return rehearseAll(ctx, t, cfg, views, use)
+	}
+	part, err := w.part(ctx, t, cfg)
+	if err != nil {
+		return r, err
+	}
+	small, err := newWorkload(part, cfg.Peers, cfg.Cores)
+	if err != nil {
+		return r, err
+	}
+	roomy := *cfg
+	roomy.Memory, views = cfg.room(), part.EqualViews(cfg.Peers)
+	if cfg.Peers == 1 { // islands on one machine
+		views = slices.Repeat(views, cfg.Here)
+	}
+	if cfg.Device != "" && cfg.Device != device.Auto { // a GPU that is too small is measured all the same
+		use.Need = 0
+	}
+	if r, err = rehearseAll(ctx, part, &roomy, views, use); err != nil {
+		return r, err
+	}
+	_, budget := task.Spend(t, need, r.offer(cfg))
+	_, smallBudget := task.Spend(part, task.Need(part, views), roomy.Memory)
+	r.formulas = w
+	r.scale(t, part, w.step(budget), small.microbatch(smallBudget))
+	return r, nil
+}
+
+// rehearseAll runs the steps of cfg.Here peers on this machine. They wait for each other as in a real run. Peers that
 // would get no microbatch are left out. It returns the median times and the highest memory use. If one peer fails, all
 // stop.
-func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View) (r Rehearsal, err error) {
+func rehearseAll(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View,
+	use device.Config) (r Rehearsal, err error) {
 	n := cfg.Here
 	var company *fsdp.Company
 	if cfg.Peers > 1 { // islands don't wait for each other
@@ -52,7 +104,7 @@ func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View)
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range list {
 		all.Go(func() (err error) {
-			list[i], err = rehearseOne(ctx, t, cfg, &views[i], company)
+			list[i], err = rehearseOne(ctx, t, cfg, &views[i], use, company)
 			return err
 		})
 	}
@@ -67,9 +119,9 @@ func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View)
 	return r, nil
 }
 
-func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View,
+func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View, use device.Config,
 	company *fsdp.Company) (r Rehearsal, err error) {
-	d, err := cfg.Open(t.DeviceConfig(cfg.Peers))
+	d, err := cfg.Open(use)
 	if err != nil {
 		return r, err
 	}
@@ -101,7 +153,8 @@ func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View,
 	}
 	meter, left := c.Device.Meter(), time.Duration(took.Share-took.Microbatches)
 	r = Rehearsal{Backend: c.Device.Name(), Card: d.Card, Offload: d.Offload, Share: took.Share,
-		Update: took.Update.Seconds(), Step: (took.Step + left*took.Microbatch).Seconds()}
+		Update: took.Update.Seconds(), Step: (took.Step + left*took.Microbatch).Seconds(),
+		microbatch: took.Microbatch.Seconds()}
 	r.Packed, r.Packing = packing.result()
 	rest := meter.Peak(kernel.Parameters) + meter.Peak(kernel.Gradients) +
 		meter.Peak(kernel.Optimizer) + meter.Peak(kernel.Backups)
@@ -113,12 +166,15 @@ func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View,
 // Alone measures one peer that trains alone. Its Step is 0 if the model doesn't fit.
 func Alone(ctx context.Context, t *task.Task, cfg Config) (Rehearsal, error) {
 	views := t.EqualViews(1)
-	if t.Forecast(views).Need > min(cfg.Memory, task.SpareMemory(1)) {
+	c := t.EngineConfigFor(&views[0])
+	rest, need := fsdp.Need(&c)
+	if need > cfg.Memory {
 		return Rehearsal{}, nil
 	}
 	cfg.Peers, cfg.Here, cfg.MeasureFor = 1, 1, cfg.MeasureFor/2
 	r, err := Rehearse(ctx, t, &cfg, views)
-	if err != nil { // the sharded rehearsal succeeded, so the whole model must be too large for one peer
+	// The sharded rehearsal succeeded, so an error means that the whole model is too large for one peer.
+	if err != nil || r.Memory(t, rest, need, cfg.Memory).Peak > cfg.Memory {
 		return Rehearsal{}, context.Cause(ctx)
 	}
 	return r, nil

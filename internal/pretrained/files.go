@@ -63,7 +63,7 @@ func Dir(dir string) (fs.FS, error) {
 
 // Files returns the sorted names of the files that make up the model.
 func Files(fsys fs.FS) ([]string, error) {
-	names, err := companionNames(fsys)
+	names, err := CompanionNames(fsys)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func Files(fsys fs.FS) ([]string, error) {
 
 // Companions returns the contents of the model's files, except for the weights.
 func Companions(fsys fs.FS) (map[string][]byte, error) {
-	names, err := companionNames(fsys)
+	names, err := CompanionNames(fsys)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +92,9 @@ func Companions(fsys fs.FS) (map[string][]byte, error) {
 	return files, nil
 }
 
-// companionNames leaves out the tokenizer of a byte-level model, which is only there for other programs.
-func companionNames(fsys fs.FS) ([]string, error) {
+// CompanionNames returns the sorted names of the model's files, except for the weights. It leaves out the tokenizer of
+// a byte-level model, which is only there for other programs.
+func CompanionNames(fsys fs.FS) ([]string, error) {
 	config, err := readConfig(fsys)
 	if err != nil {
 		return nil, err
@@ -101,7 +102,8 @@ func companionNames(fsys fs.FS) ([]string, error) {
 	if jsonobj.Get(config, "shoal_byte_tokens", false) {
 		return []string{ConfigFile}, nil
 	}
-	return slices.DeleteFunc(slices.Clone(CompanionFiles), func(name string) bool { return !has(fsys, name) }), nil
+	names := slices.Sorted(slices.Values(CompanionFiles))
+	return slices.DeleteFunc(names, func(name string) bool { return !has(fsys, name) }), nil
 }
 
 // weightFiles returns the names of the safetensors files. As in transformers, a single file wins over an index.
@@ -120,12 +122,17 @@ func weightFiles(fsys fs.FS) ([]string, error) {
 	if len(names) == 0 {
 		index.Fail("weight_map names no files: download it again")
 	}
+	absent := 0
 	for _, name := range names {
 		if !shardName.MatchString(name) {
 			index.Fail("%.80q is not the name of a safetensors file in this folder", name)
 		} else if !has(fsys, name) {
+			absent++
 			index.Fail("it lists %s, which is missing: download that too", name)
 		}
+	}
+	if absent > 0 && absent == len(names) {
+		return nil, fmt.Errorf("%w: download the files that %s lists", ErrNoWeights, IndexFile)
 	}
 	return names, index.Err
 }
@@ -150,8 +157,19 @@ func missing(fsys fs.FS, name string) error {
 			return missingFile{name, c.advice}
 		}
 	}
+	if name == WeightsFile {
+		return fmt.Errorf("%w: download %s, or its parts and their index", ErrNoWeights, name)
+	}
 	return missingFile{name, "a model's folder holds " + ConfigFile + " and " + WeightsFile}
 }
+
+// ErrNoWeights means that a folder has no weights at all. That is enough to prepare and plan a run.
+var ErrNoWeights error = noWeights{}
+
+type noWeights struct{}
+
+func (noWeights) Error() string { return "the weights are missing" }
+func (noWeights) Unwrap() error { return fs.ErrNotExist }
 
 type missingFile struct{ name, advice string }
 

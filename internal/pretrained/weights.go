@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 
+	"shoal/internal/jsonobj"
 	"shoal/internal/safetensors"
 	"shoal/model"
 )
@@ -70,17 +71,29 @@ func Open(fsys fs.FS, m model.Model, o Options) (*Weights, error) {
 	return w, nil
 }
 
-// IsBF16 reports whether a folder stores all of its model's parameters as BF16.
+// IsBF16 reports whether a folder stores all of its model's parameters as BF16, or will once it has weights.
 func IsBF16(fsys fs.FS) bool {
 	var w Weights
 	defer w.Close()
 	stored, err := w.openFiles(fsys)
+	if errors.Is(err, ErrNoWeights) {
+		return DeclaredType(fsys) == "bfloat16"
+	}
 	for name, t := range stored {
 		if t.DType != safetensors.BF16 && !unused.MatchString(name) {
 			return false
 		}
 	}
 	return err == nil
+}
+
+// DeclaredType returns the type of the weights according to config.json, such as "float16", or "" if it has none.
+func DeclaredType(fsys fs.FS) string {
+	c, err := readConfig(fsys)
+	if err != nil {
+		return ""
+	}
+	return jsonobj.Get(c, "dtype", jsonobj.Get(c, "torch_dtype", ""))
 }
 
 // openFiles returns all stored tensors by their bare names.

@@ -9,6 +9,9 @@ const (
 // ForTensors returns how many bytes of tensors each process should offer when the given number share this machine.
 func ForTensors(processes int) int64 { return forTensors(Memory(), int64(processes)) }
 
+// ForProcess returns about how much memory a process takes that holds this many bytes of tensors.
+func ForProcess(tensors int64) int64 { return programBytes + tensors + tensors/(marginShare-1) }
+
 func forTensors(memory, processes int64) int64 {
 	left := besideProgram(memory, processes)
 	return (left - left/marginShare) / processes

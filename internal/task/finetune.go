@@ -15,7 +15,6 @@ import (
 const (
 	textContext    = 256        // tokens per sample of running text
 	maxChatContext = 2048       // longer chats need a model.context in the run file, which Choose writes
-	maxContext     = 1 << 16    // the limit of model.context
 	allHeldOut     = 1 << 24    // the limit of data.eval
 	smallModel     = 10_000_000 // up to this many parameters, the usual batch and evaluation take seconds on a CPU
 	manySamples    = 1000       // with fewer samples, the usual batch size would repeat each too often
@@ -141,7 +140,7 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *da
 		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
 	}
 	if measure && whole {
-		run.Model.Context, run.Data.Eval = min(maxContext, run.Model.Positions), allHeldOut
+		run.Model.Context, run.Data.Eval = run.Model.MaxContext(), allHeldOut
 	}
 	t, err := New(ctx, run, Inputs{DataOnly: true, Original: began})
 	if err != nil {
@@ -156,7 +155,7 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *da
 		s.HeldOut = t.Eval.Len()
 	}
 	if measure {
-		d.Default("model.context", min(run.Model.Context, (max(longestSample(t.Data), longestSample(t.Eval))/16+1)*16))
+		d.Default("model.context", min(run.Model.Context, (max(LongestSample(t.Data), LongestSample(t.Eval))/16+1)*16))
 	}
 	return s, nil
 }
@@ -165,8 +164,8 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *da
 // first run stays short: 30 steps for 400 samples, and 150 for 10,000.
 func tuningSteps(samples int) int { return 10 * int(math.Ceil(math.Sqrt(float64(samples))/7)) }
 
-// longestSample returns the tokens in the longest chat of a set, which may be nil.
-func longestSample(set fsdp.Dataset) (longest int) {
+// LongestSample returns the tokens in the longest chat of a set, which may be nil.
+func LongestSample(set fsdp.Dataset) (longest int) {
 	if chats, ok := set.(data.Uneven); ok {
 		for i := range chats.Len() {
 			longest = max(longest, chats.Length(i))

@@ -66,3 +66,23 @@ func periodicEvaluations(c fsdp.Config) float64 {
 	c.Hyper.EvalEvery = 0
 	return float64(n) * float64(with-fsdp.Received(&c, nil))
 }
+
+// Need returns Forecast.Need alone, which is much quicker.
+func Need(t *Task, views []fsdp.View) (most int64) {
+	for i := range views {
+		c := t.EngineConfigFor(&views[i])
+		_, need := fsdp.Need(&c)
+		most = max(most, need)
+	}
+	return most
+}
+
+// Spend returns what LoadBase and UseDevice would do with an offer, on a CPU: the bytes of the base that they keep, and
+// the budget for activations. need is Forecast.Need.
+func Spend(t *Task, need, offer int64) (base, budget int64) {
+	if t.Base != nil {
+		base = t.Base.Kept(t.baseRoom(offer))
+		need += base + t.reserve(offer)/2
+	}
+	return base, activationBudget(offer, need)
+}

@@ -39,9 +39,10 @@ func (t *Task) UseDevice(c *fsdp.Config, opened *device.Device, dev kernel.Devic
 	default: // half of the reserve is for the activations that are needed beyond the budget
 		c.Base, kept = t.Base.On(dev), t.Base.Held()+t.reserve(memory)/2
 	}
-	need := GPUBytes(c, opened.Offload) + kept
-	c.ActivationBudget = max(1, min(memory/4, memory-need))
+	c.ActivationBudget = activationBudget(memory, GPUBytes(c, opened.Offload)+kept)
 }
+
+func activationBudget(memory, taken int64) int64 { return max(1, min(memory/4, memory-taken)) }
 
 // ExplainMemory adds advice to the error of a step that hit the container's memory limit. Other errors pass through.
 func ExplainMemory(err error) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"shoal/internal/checkpoint"
@@ -32,6 +31,9 @@ type LocalParent struct {
 
 	checkpoint *checkpoint.Entry // nil for a model folder
 }
+
+// IsCheckpoint reports whether p is a checkpoint rather than a model folder.
+func (p *LocalParent) IsCheckpoint() bool { return p.checkpoint != nil }
 
 // FindParent reads the architecture of the model folder or checkpoint at path.
 func FindParent(path string) (*LocalParent, error) {
@@ -123,11 +125,11 @@ func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) err
 		}
 	}
 	names, err := pretrained.Files(os.DirFS(dir))
+	if in.DataOnly && (err == nil || errors.Is(err, pretrained.ErrNoWeights)) {
+		names, err = pretrained.CompanionNames(os.DirFS(dir))
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
-	}
-	if in.DataOnly {
-		names = slices.DeleteFunc(names, func(name string) bool { return data.File{Name: name}.Weights() })
 	}
 	files, err := data.OpenCachedModel(ctx, dir, names, t.cache)
 	if err != nil {

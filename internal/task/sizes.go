@@ -11,8 +11,8 @@ import (
 	"shoal/runfile"
 )
 
-// passTokens is what a microbatch costs however short it is, in tokens: each product reads all of its weights.
-const passTokens = 24
+// PassTokens is what a microbatch costs however short it is, in tokens: each product reads all of its weights.
+const PassTokens = 24
 
 // Sizes returns how much computing the microbatches take. It is zero unless the samples differ in length. Every peer
 // gets the same numbers, because all have the lengths, even those that fetch the samples, and all use integers.
@@ -63,7 +63,7 @@ func newSizer(run runfile.Run, parameters int64, train data.Uneven) sizer {
 	for i := range train.Len() {
 		total += s.sample(train.Length(i))
 	}
-	s.mean = passTokens + total/int64(train.Len())*int64(s.microbatch)
+	s.mean = PassTokens + total/int64(train.Len())*int64(s.microbatch)
 	return s
 }
 
@@ -72,7 +72,7 @@ func (s sizer) sample(tokens int) int64 { return int64(tokens) + int64(tokens)*i
 // sizes cuts a list of samples into microbatches, and returns their sizes.
 func (s sizer) sizes(set data.Uneven, samples []int) (sizes []int64) {
 	for part := range slices.Chunk(samples, s.microbatch) {
-		work := int64(passTokens)
+		work := int64(PassTokens)
 		for _, i := range part {
 			work += s.sample(set.Length(i))
 		}

@@ -69,7 +69,7 @@ func TestSizes(t *testing.T) {
 		if got := tk.Data.(data.Uneven).Length(i); got != int(b.Lengths[0]) {
 			t.Errorf("sample %d has %d tokens, not %d", i, b.Lengths[0], got)
 		}
-		lengths = append(lengths, passTokens+int64(b.Lengths[0]))
+		lengths = append(lengths, PassTokens+int64(b.Lengths[0]))
 	}
 	tk.Close()
 	sizes, total := tk.Sizes().Step(0), int64(0)

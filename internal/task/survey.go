@@ -82,9 +82,6 @@ type alike int
 func (a alike) Len() int       { return 1 }
 func (a alike) Length(int) int { return int(a) }
 
-// Uneven reports whether the samples differ in length.
-func (s *Survey) Uneven() bool { return s.lengths != nil }
-
 // StepFLOPs returns the floating-point operations of the busiest of some equal peers, in an average step of a run.
 func (s *Survey) StepFLOPs(run runfile.Run, peers int) float64 {
 	products := 3.0 // for each weight: the output, and the gradients of the input and of the weight

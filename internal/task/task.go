@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -84,7 +85,8 @@ type Inputs struct {
 	Parent fs.FS
 	// Resume is the folder of checkpoints that the run resumes from, if it does.
 	Resume string
-	// DataOnly is set to look at the samples without training. The parent's weights are then not read.
+	// DataOnly is set to look at the samples without training. The parent's weights are then not read, and may be
+	// missing. Data, if set, takes the place of the run's.
 	DataOnly bool
 	// Export is modeldir.Export, which this package can't import. It is needed to start from a checkpoint.
 	Export func(ctx context.Context, e checkpoint.Entry, out string, notice func(string)) error
@@ -124,7 +126,8 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	}
 	t.Run.Train.CountSteps(t.Data.Len())
 	own := t.Model
-	if t.Model, t.Frozen, err = PrepareModel(t.Model, run); err != nil {
+	t.Model, t.Frozen, err = PrepareModel(t.Model, run)
+	if err != nil && !(in.DataOnly && errors.Is(err, model.ErrLargeUnit)) {
 		return nil, err
 	}
 	t.Fingerprint = t.hash(string(t.Run.Canonical()), t.Model)
@@ -163,13 +166,16 @@ func (t *Task) build(ctx context.Context, in Inputs) (err error) {
 	if t.Model, err = Adapt(t.network, t.Run); err != nil {
 		return err
 	}
+	if _, _, err := PrepareModel(t.Model, t.Run); err != nil && !in.DataOnly { // before gigabytes are hashed
+		return err
+	}
 	if t.Run.LoRA.On() {
 		t.Base, t.fetch = base.New(t.Model, base.Form(t.Run.LoRA.Base)), in.Fetch
 		if d := in.joined; d != nil && d.Base != nil && t.Base.Accepts(*d.Base) {
 			t.sharedBase = d.Base
 		}
 	}
-	if err := t.openParent(ctx, &in); err != nil {
+	if err := t.openParent(ctx, &in); err != nil || in.DataOnly && in.Data != nil {
 		return err
 	}
 	if err := t.openData(ctx, in); err != nil {

@@ -42,50 +42,28 @@ func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	return w, nil
 }
 
-// DownloadBytes returns the size of the largest download of the parent by any joining member, given each member's first
-// view.
-func (t *Task) DownloadBytes(views []fsdp.View) (most int64, err error) {
-	if t.Origin == nil || len(views) == 1 {
-		return 0, nil
-	}
-	w, err := t.weightsIn(t.Parent)
-	if err != nil {
-		return 0, err
-	}
-	defer w.Close()
-	m := t.ParentChunks.Manifest()
-	for _, v := range views[1:] {
-		var chunks []int
-		if t.Base == nil {
-			chunks = t.heldChunks(w, &v)
-		}
-		for i := range m.Leaves {
-			if m.Common(i) && !slices.Contains(chunks, i) {
-				chunks = append(chunks, i)
-			}
-		}
-		most = max(most, chunkBytes(m, chunks)+t.Base.Size())
-	}
-	return most, nil
-}
-
 // heldChunks returns the parent's chunks that the member with view v reads, in order of first use.
 func (t *Task) heldChunks(w *pretrained.Weights, v *fsdp.View) (list []int) {
-	layout, seen := t.Layout(), map[int]bool{}
+	seen := map[int]bool{}
+	EachHeld(t.Layout(), v, func(name string, first, n int) {
+		for _, i := range t.ParentChunks.Manifest().ChunksOf(w.Locate(name, first, n)) {
+			if !seen[i] {
+				seen[i], list = true, append(list, i)
+			}
+		}
+	})
+	return list
+}
+
+// EachHeld calls f with each piece of a tensor that the member with view v holds: n elements from element first.
+func EachHeld(layout *fsdp.Layout, v *fsdp.View, f func(name string, first, n int)) {
 	for _, r := range heldRanges(layout, v) {
 		for _, s := range layout.Units[r.Unit].Spans {
-			first, end := max(r.Off, s.Off), min(r.Off+r.N, s.Off+s.N)
-			if first >= end {
-				continue
-			}
-			for _, i := range t.ParentChunks.Manifest().ChunksOf(w.Locate(s.Param.Name, first-s.Off, end-first)) {
-				if !seen[i] {
-					seen[i], list = true, append(list, i)
-				}
+			if first, end := max(r.Off, s.Off), min(r.Off+r.N, s.Off+s.N); first < end {
+				f(s.Param.Name, first-s.Off, end-first)
 			}
 		}
 	}
-	return list
 }
 
 // heldRanges returns a member's ranges in the order that the engine initializes them: in each unit, first those that

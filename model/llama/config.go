@@ -71,14 +71,12 @@ func (c Config) checkHeads() error {
 	return cmp.Or(nn.InRange("head_dim", c.HeadDim, 2, 1<<16), nn.Divides("kv_heads", c.KVHeads, "heads", c.Heads))
 }
 
+// checkSize leaves the root unit to model.Validate, because with LoRA that unit is empty.
 func (c Config) checkSize() error {
-	dim, hidden, embeddings := int64(c.Dim), int64(c.Hidden), int64(c.Vocab)
+	dim, hidden := int64(c.Dim), int64(c.Hidden)
 	q, kv := int64(c.Heads)*int64(c.HeadDim), int64(c.KVHeads)*int64(c.HeadDim)
-	if c.Untied {
-		embeddings *= 2
-	}
 	return cmp.Or(
-		nn.Fits("dim and vocab give a root unit of %d parameters", dim*(embeddings+1)),
+		nn.Fits("dim and vocab give an embedding of %d parameters", dim*int64(c.Vocab)),
 		nn.Fits("dim, heads and hidden give a block with %d weights", dim*(2*q+2*kv+3*hidden+2)),
 		nn.Fits("context, heads and hidden give %d activations in a block for one sample",
 			int64(c.Context)*max(2*hidden, q+2*kv+max(q, dim))),

@@ -54,7 +54,7 @@ func TestConfigErrors(t *testing.T) {
 		"positions is 3":              func(c *llama.Config) { c.Positions = 3 },
 		"norm_eps is NaN":             func(c *llama.Config) { c.NormEps = math.NaN() },
 		"rope_theta is +Inf":          func(c *llama.Config) { c.RopeTheta = math.Inf(1) },
-		"a root unit of":              func(c *llama.Config) { c.Dim, c.Vocab, c.Untied = 1<<10, 1<<20, true },
+		"an embedding of":             func(c *llama.Config) { c.Dim, c.Vocab = 1<<11, 1<<20 },
 		"a block with":                func(c *llama.Config) { c.Dim = 1 << 15 },
 		"activations in a block":      func(c *llama.Config) { c.Context, c.Hidden = 1<<16, 1<<14 },
 		`type is "yarn"`:              scaled("yarn", 4, 0, 0, 0),
