@@ -47,8 +47,7 @@ func Need(c *Config) (rest, peak int64) {
 	gathered := 4*(root+largest) + openBaseBytes(c)
 	if c.KeepGathered {
 		gathered = 4*all + openBaseBytes(c)
-	}
-	if c.ParamType == kernel.BF16 { // before they are widened
+	} else if c.ParamType == kernel.BF16 { // before they are widened
 		gathered += width * max(largest, slice)
 	}
 	travelling := max(int64(w.giving+1)*width*transfers, min(c.ahead(), 2*width*all))
