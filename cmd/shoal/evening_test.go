@@ -372,7 +372,8 @@ func TestResumesWithPartOfTheData(t *testing.T) {
 	ends(t, hash, up, mine.start(t, "join", link, "--data=long.txt"))
 }
 
-// The base is overwritten during a run. A joiner is refused, and the starter, who can mend it, is told.
+// The base's folder is overwritten during a run. The weights are no longer needed, because they have been converted.
+// Without the other files a joiner is refused, and the starter, who can mend it, is told.
 func TestBaseIsOverwritten(t *testing.T) {
 	needLong(t)
 	t.Parallel()
@@ -381,6 +382,11 @@ func TestBaseIsOverwritten(t *testing.T) {
 	link := up.line(t, "shoal:")
 	up.line(t, "step ")
 	saveAs(t, run.Model.From, "model.safetensors", "another model")
+	friend := newLaptop(t).start(t, "join", link)
+	friend.line(t, "step ")
+	friend.cmd.Process.Signal(os.Interrupt)
+	friend.end(t, patient)
+	saveAs(t, run.Model.From, "tokenizer.json", "another tokenizer")
 	newLaptop(t).start(t, "join", link).refused(t, "its files changed since the run began")
 	up.says(t, "other peers can't fetch the model from this one: data: "+run.Model.From)
 }

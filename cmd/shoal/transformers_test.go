@@ -12,6 +12,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -100,7 +101,9 @@ func checkInTransformers(t *testing.T, cases ...folderCase) {
 		if c.run.Data.Source != "chat" {
 			continue
 		}
-		if _, out, errs := chatWith(t, "hi", dir); !theirs.Stopped || out != theirs.Answer+"\n" || errs != "" {
+		_, out, errs := chatWith(t, "hi", dir)
+		errs = regexp.MustCompile("(?m)^loading the model.*\n").ReplaceAllString(errs, "")
+		if !theirs.Stopped || out != theirs.Answer+"\n" || errs != "" {
 			t.Errorf("%s: answers %q, %q", c.name, out, errs)
 		}
 	}
