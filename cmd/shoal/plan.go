@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/predict"
 	"shoal/internal/setting"
 	"shoal/internal/text"
 	"shoal/report"
@@ -111,7 +110,7 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	}
 	row("memory between steps", report.Bytes(p.RestBytes), "per peer, tensors only")
 	row("memory in a step", report.Bytes(p.PeakBytes),
-		"per peer; offer at least "+report.Bytes(predict.RoundUp(max(p.OfferBytes, setting.MinMemory))))
+		"per peer; offer at least "+report.Bytes(setting.RoundUp(max(p.OfferBytes, setting.MinMemory))))
 	fits := "this is enough"
 	if !p.Fits {
 		fits = "THIS IS TOO LITTLE"
@@ -201,7 +200,7 @@ func lessMemory(p *shoal.Plan) string {
 // basePlace says where a peer keeps the base of a LoRA run.
 func basePlace(p *shoal.Plan) string {
 	if p.LimitBytes < p.BaseOfferBytes {
-		return "read from disk; in memory from " + report.Bytes(predict.RoundUp(p.BaseOfferBytes))
+		return "read from disk; in memory from " + report.Bytes(setting.RoundUp(p.BaseOfferBytes))
 	}
 	return "on each peer, in memory"
 }

@@ -13,6 +13,7 @@ import (
 
 	"shoal/fsdp"
 	"shoal/internal/pretrained"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/kernel"
@@ -185,7 +186,7 @@ func TestWhatFitsWhere(t *testing.T) {
 		table += "| " + c.name
 		for _, offer := range []int64{max(qlora.Least, lora.Least), qlora.BaseOffer, lora.BaseOffer,
 			plan("", 1).Least, plan("", 4).Least, plan("", 8).Least, plan("", 32).Least} {
-			table += fmt.Sprintf(" | %s", report.Bytes(RoundUp(offer)))
+			table += fmt.Sprintf(" | %s", report.Bytes(setting.RoundUp(offer)))
 		}
 		table += " |\n"
 	}
@@ -208,7 +209,7 @@ func TestWhatFitsWhere(t *testing.T) {
 func TestRoundUp(t *testing.T) {
 	for bytes, want := range map[int64]string{1 << 20: "1.00 MiB", 1<<20 + 1: "1.01 MiB", 218 << 20: "218 MiB",
 		1001 << 20: "0.98 GiB", 1004 << 20: "0.99 GiB", 10<<30 + 1: "10.1 GiB", 141<<30 + 1<<20: "142 GiB"} {
-		if got := report.Bytes(RoundUp(bytes)); got != want {
+		if got := report.Bytes(setting.RoundUp(bytes)); got != want {
 			t.Errorf("%d bytes are shown as %s, want %s", bytes, got, want)
 		}
 	}

@@ -1,7 +1,6 @@
 package predict
 
 import (
-	"math"
 	"sort"
 
 	"shoal/internal/task"
@@ -47,14 +46,4 @@ func (w *workload) memory(t *task.Task, need, offer int64) (m Memory) {
 // leastOffer returns the smallest offer that is enough, in whole mebibytes.
 func leastOffer(enough func(offer int64) bool) int64 {
 	return int64(sort.Search(1<<30, func(n int) bool { return enough(int64(n) << 20) })) << 20
-}
-
-// RoundUp rounds a positive offer up to the digits that report.Bytes shows, so that the printed figure is enough.
-func RoundUp(bytes int64) int64 {
-	value, unit := float64(bytes), 1.0
-	for value/unit >= 999.5 {
-		unit *= 1024
-	}
-	digit := unit * math.Pow(10, max(0, math.Floor(math.Log10(value/unit)))-2)
-	return int64(math.Ceil(math.Ceil(value/digit-1e-9) * digit))
 }
