@@ -77,10 +77,12 @@ func (a *attempt) exportSlice(s slice, takes []bool, data []byte) (err error) {
 	if err := wait(); err != nil {
 		return interrupted{fmt.Errorf("fsdp: gather unit %s for the final model: %w", u.Name, err)}
 	}
-	for r := 0; r < len(parts) && takes[e.rank] && data != nil; r++ {
-		s.each(p.owned[r], p.all[r], func(off, n, at int) { copy(data[4*off:], parts[r][4*at:][:4*n]) })
+	if takes[e.rank] && data != nil {
+		for r, part := range parts {
+			s.each(p.owned[r], p.all[r], func(off, n, at int) { copy(data[4*off:], part[4*at:][:4*n]) })
+		}
+		e.peers.Untimed()
 	}
-	e.peers.Untimed()
 	return a.reclaim(&a.giving, 1)
 }
 
