@@ -202,7 +202,9 @@ func powerCut(t *testing.T, run *shoal.RunFile, hash string, flags ...string) {
 	all[0].find(t, "comes after a whole checkpoint", func(string) bool { return wholeStep(mine.dir+"/"+dir) > 0 })
 	cutPower(t, all...)
 	alone := mine.start(t, "up", file, "--checkpoint", dir, "--resume")
-	t.Log(alone.line(t, "resuming from the checkpoint of step "))
+	if first := alone.line(t, "step "); strings.HasPrefix(first, "step 0/") || strings.HasPrefix(first, "step 1/") {
+		t.Errorf("it has started afresh: %s", first)
+	}
 	ends(t, hash, alone)
 }
 
