@@ -202,10 +202,14 @@ func powerCut(t *testing.T, run *shoal.RunFile, hash string, flags ...string) {
 	all[0].find(t, "comes after a whole checkpoint", func(string) bool { return wholeStep(mine.dir+"/"+dir) > 0 })
 	cutPower(t, all...)
 	alone := mine.start(t, "up", file, "--checkpoint", dir, "--resume")
-	if first := alone.line(t, "step "); strings.HasPrefix(first, "step 0/") || strings.HasPrefix(first, "step 1/") {
-		t.Errorf("it has started afresh: %s", first)
-	}
+	const resuming = "resuming from the checkpoint of step "
+	first := alone.line(t, resuming, "step ")
 	ends(t, hash, alone)
+	<-alone.exited
+	// With a large model, the notices before the link go to stderr.
+	if !strings.Contains("\n"+first+"\n"+alone.stderr.String(), "\n"+resuming) {
+		t.Errorf("it has started afresh: %s; stderr: %s", first, alone.stderr)
+	}
 }
 
 func cutPower(t *testing.T, all ...*program) {
