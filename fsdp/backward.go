@@ -95,11 +95,18 @@ func (a *attempt) beginSum(u *unit) {
 // gradient and adds it to the unit's local sum. maxima receives each gradient's largest magnitude.
 func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, maxima kernel.Buffer) {
 	u, ids := e.units[e.stages[stage].Unit], e.layout.stages[stage]
-	all := dev.Alloc(kernel.GradientWork, kernel.F32, e.elements(stage, true))
+	sunk, whole := e.sunk[stage], e.elements(stage, true)
+	if sunk >= 0 {
+		whole -= u.span(sunk).N
+	}
+	all := dev.Alloc(kernel.GradientWork, kernel.F32, whole)
 	m.grads = zeroed(m.grads, len(p)) // zero Buffers for frozen and base tensors
 	grads, at := m.grads[len(p)-len(ids):], 0
 	for i, t := range ids {
-		if s := u.span(t); !s.Frozen {
+		if s := u.span(t); t == sunk {
+			slice := func(g kernel.Buffer, off int) { e.collect(dev, stage, m, t, g, off) }
+			grads[i] = kernel.Buffer{Mem: &sink{dev, s.N, maxima.Slice(i, 1), slice}, Len: s.N}
+		} else if !s.Frozen {
 			grads[i] = all.Slice(at, s.N)
 			at += s.N
 		}
@@ -110,17 +117,22 @@ func (e *Engine) backwardOne(dev kernel.Device, stage int, m *microbatch, p []ke
 		m.backward(dev, e.stages[stage].Layer, stage, p)
 	}
 	for i, t := range ids {
-		g := grads[i]
-		if g.None() {
-			continue
+		if g := grads[i]; !g.None() && t != sunk {
+			dev.MaxAbs(maxima.Slice(i, 1), g)
+			e.collect(dev, stage, m, t, g, 0)
 		}
-		dev.MaxAbs(maxima.Slice(i, 1), g)
-		s := u.span(t)
-		e.adding[t].Lock()
-		e.format.collect(dev, u.work.Slice(s.Off, s.N), g, summand{s.Param.Name, e.exps[t], e.step, stage, m.number})
-		e.adding[t].Unlock()
 	}
 	dev.Free(all)
+}
+
+// collect adds g, which is tensor t's gradient from element off on, to the local sum.
+func (e *Engine) collect(dev kernel.Device, stage int, m *microbatch, t int, g kernel.Buffer, off int) {
+	u := e.units[e.stages[stage].Unit]
+	s := u.span(t)
+	e.adding[t].Lock()
+	defer e.adding[t].Unlock()
+	e.format.collect(dev, u.work.Slice(s.Off+off, g.Len), g,
+		summand{s.Param.Name, e.exps[t], e.step, stage, m.number, off})
 }
 
 // backward computes a stage's gradients into m.grads. It first recomputes the activations if they were not kept.

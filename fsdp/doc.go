@@ -31,6 +31,7 @@
 //	schedule.go        when units are gathered and released; mesh.reshard takes effect here
 //	gather.go          the all-gather, with prefetching; slices.go cuts the root unit for it
 //	base.go            the tensors under an adapter, which are read instead of gathered
+//	sink.go            the gradients of embedding and head, in slices
 //	fixed.go           quantizes gradients to integers; float.go is the alternative, format.go the interface
 //	learning_rate.go   warmup and cosine decay
 //	apply.go           follows the log from one attempt to the next

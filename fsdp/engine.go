@@ -75,7 +75,8 @@ type Engine struct {
 	decider   *Decider
 	format    format
 	stages    []model.Stage
-	lowest    int // the backward pass ends with this stage, because no earlier one has trained parameters
+	lowest    int   // the backward pass ends with this stage, because no earlier one has trained parameters
+	sunk      []int // by stage: the tensor whose gradient is computed in slices, or -1
 	train     schedule
 	eval      schedule
 	window    window
@@ -143,6 +144,9 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	e.eval, e.window = newSchedule(units, false, false).sliced(e.layout), e.layout.window()
 	for i := range e.layout.Units {
 		e.units = append(e.units, &unit{UnitLayout: e.layout.Units[i], given: map[int][]byte{}})
+	}
+	for stage := range e.stages {
+		e.sunk = append(e.sunk, e.cfg.sunk(e.layout, stage))
 	}
 	for e.lowest < len(e.stages)-1 && e.elements(e.lowest, true) == 0 {
 		e.lowest++

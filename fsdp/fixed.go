@@ -66,7 +66,7 @@ func roundingKey(seed uint64, s summand) uint64 {
 	for _, part := range []int{s.step, s.microbatch, s.stage} {
 		key = ref.Counter(key, uint64(part))
 	}
-	return key
+	return ref.Skip(key, uint64(s.off))
 }
 
 func (f *fixed) encode(kernel.Device, kernel.Buffer) {}

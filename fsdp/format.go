@@ -86,6 +86,7 @@ type summand struct {
 	tensor                  string
 	exp                     int16
 	step, stage, microbatch int
+	off                     int // of a slice, in the tensor
 }
 
 // part is a part of a tensor's sum.

@@ -86,7 +86,7 @@ func TestRoundingKeys(t *testing.T) {
 			for microbatch := range 3 {
 				for stage := range 3 {
 					for seed := range uint64(2) {
-						key := roundingKey(seed, summand{name, 0, step, stage, microbatch})
+						key := roundingKey(seed, summand{name, 0, step, stage, microbatch, 0})
 						if seen[key] != "" {
 							t.Errorf("%s and %s of step %d have the same key", seen[key], name, step)
 						}

@@ -38,7 +38,7 @@ func (a *attempt) forwardStage(stage int, w *work, training bool) error {
 		most := min(e.concurrency(e.elements(stage, false)), w.abreast())
 		e.dev.Each(len(w.list), most, func(dev kernel.Device, j int) {
 			if a.ctx.Err() == nil {
-				e.forwardOne(dev, stage, w.list[j], p, training)
+				e.forwardOne(dev, stage, w, w.list[j], p, training)
 				if !training {
 					e.peers.Untimed()
 				}
@@ -72,13 +72,15 @@ func (w *work) reportLosses() {
 }
 
 // forwardOne runs a stage's forward pass on one microbatch, with parameters p.
-func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []kernel.Buffer, training bool) {
+func (e *Engine) forwardOne(dev kernel.Device, stage int, w *work, m *microbatch, p []kernel.Buffer, training bool) {
 	x, c := m.inputs[stage], m.context(dev)
 	c.KeepAll = training && stage >= e.lowest && e.cfg.Recompute == RecomputeNever
 	y := e.stages[stage].Layer.Forward(c, p, x)
 	c.EndCall()
+	var toCome int64 // the inputs of later stages, which stay in any case; they are taken to be like y
 	if stage < len(e.stages)-1 {
 		m.inputs[stage+1] = y
+		toCome = 4 * int64(y.Len) * int64(len(e.stages)-2-stage) * w.labels / int64(max(1, m.Labels.Len))
 	} else {
 		m.addLoss(dev, y)
 	}
@@ -90,7 +92,7 @@ func (e *Engine) forwardOne(dev kernel.Device, stage int, m *microbatch, p []ker
 		m.forget(c)
 		dev.Free(x)
 	case e.cfg.Recompute == RecomputeAlways,
-		e.cfg.Recompute == RecomputeAuto && dev.Meter().Live(kernel.Activations) > e.cfg.ActivationBudget:
+		e.cfg.Recompute == RecomputeAuto && dev.Meter().Live(kernel.Activations)+toCome > e.cfg.ActivationBudget:
 		m.forget(c)
 	default:
 		m.kept[stage] = c

@@ -51,7 +51,7 @@ func Need(c *Config) (rest, peak int64) {
 		gathered += width * max(largest, slice)
 	}
 	travelling := max(int64(w.giving+1)*width*transfers, min(c.ahead(), 2*width*all))
-	gradients := 4 * (root + max(2*largest, l.rootStage())) // sums in fixed point, one stage in float32
+	gradients := 4 * (root + max(2*largest, c.rootStage(l))) // sums in fixed point, one stage in float32
 	sending := max(int64(w.sending+1)*4*transfers, min(c.ahead()+4*max(largest, slice), 4*all))
 	if size == 1 {
 		travelling, sending = 0, 4*transfers
@@ -64,17 +64,12 @@ func Need(c *Config) (rest, peak int64) {
 	return rest, rest + gathered + travelling + gradients + sending
 }
 
-// rootStage returns the most elements of the root unit that one stage uses.
-func (l *Layout) rootStage() (most int64) {
-	root := &l.Units[0]
-	for _, tensors := range l.stages {
-		n := 0
-		for _, t := range tensors {
-			if t < len(root.Spans) {
-				n += root.span(t).N
-			}
+// rootStage returns the most elements of gradients that a stage of the root unit computes at once.
+func (c *Config) rootStage(l *Layout) (most int64) {
+	for stage, st := range c.Model.Stages() {
+		if st.Unit == 0 {
+			most = max(most, int64(c.gradientElements(l, stage)))
 		}
-		most = max(most, int64(n))
 	}
 	return most
 }

@@ -59,6 +59,7 @@ func (m *microbatch) forget(c *model.Ctx) {
 // work is a member's part of one global batch.
 type work struct {
 	list   []*microbatch
+	labels int64         // in all of them, with the ignored ones
 	busy   time.Duration // time spent computing
 	report *ready
 }
@@ -84,6 +85,7 @@ func (e *Engine) load(data Dataset, order []int, all [][2]int, dealt *dealing, r
 		}
 		model.EncodeBatch(e.cfg.Model, b)
 		m.reset(model.UploadBatch(e.dev, b), number, b.Count(), len(e.stages))
+		e.loaded.labels += int64(m.Labels.Len)
 	}
 	return &e.loaded, nil
 }

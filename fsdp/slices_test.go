@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"shoal/kernel"
 	"shoal/model"
 	"shoal/model/gpt"
+	"shoal/model/llama"
 )
 
 // inSlices makes root units travel in slices of about n elements. The test must not be parallel.
@@ -102,7 +104,37 @@ func TestSlicesChangeNothing(t *testing.T) {
 	}
 }
 
-// A large root unit is in memory three times: gathered, as a stage's gradient, and as their sum.
+// An embedding's and a head's gradients have the same bits in slices, whatever the format and whoever shares them.
+func TestGradientsInSlices(t *testing.T) {
+	tied, errTied := gpt.New(gpt.Config{Vocab: 97, Context: 4, Dim: 16, Depth: 1, Heads: 2})
+	apart, errApart := llama.New(llama.Config{Vocab: 97, Context: 4, Dim: 16, Depth: 1, Heads: 2, Hidden: 8, Untied: true})
+	if err := cmp.Or(errTied, errApart); err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range []model.Model{tied, apart} {
+		for _, format := range []Format{Fixed32, Fixed16, Float32} {
+			for microbatch, head := range map[int]bool{3: true, 5: false} {
+				t.Run(fmt.Sprintf("%T %s %d", m, format, microbatch), func(t *testing.T) {
+					s := base(t)
+					s.model, s.train, s.eval, s.weights = m, repeating{m.Sample()}, nil, []int64{1, 2}
+					s.hyper.Steps, s.hyper.Warmup, s.hyper.Reduce = 2, 0, format
+					s.hyper.Batch, s.hyper.Microbatch = 20, microbatch
+					want := s.mustRun(t)[0].StateHash
+					inSlices(t, 100)
+					c, l := Config{Model: m, Hyper: s.hyper}, NewLayout(m, nil)
+					if c.sunk(l, 0) < 0 || c.sunk(l, 2) >= 0 != head {
+						t.Errorf("in slices: tensor %d of the embedding, and %d of the head", c.sunk(l, 0), c.sunk(l, 2))
+					}
+					if got := s.mustRun(t)[0].StateHash; got != want {
+						t.Errorf("the hash is %s instead of %s", got, want)
+					}
+				})
+			}
+		}
+	}
+}
+
+// A large root unit is in memory twice: gathered, and as the sum of its gradients.
 func TestRootIsNotTheFloor(t *testing.T) {
 	m, err := gpt.New(gpt.Config{Vocab: 4096, Context: 4, Dim: 16, Depth: 2, Heads: 2})
 	if err != nil {
@@ -130,7 +162,7 @@ func TestRootIsNotTheFloor(t *testing.T) {
 			}
 			for r, d := range devices {
 				if got := d.Meter().Peak(kernel.Gathered) + d.Meter().Peak(kernel.GradientWork); got > estimate ||
-					estimate > root*15/4 {
+					estimate > root*11/4 {
 					t.Errorf("rank %d: a step takes %d bytes, estimated %d, for a root unit of %d", r, got, estimate, root)
 				}
 			}
@@ -138,7 +170,7 @@ func TestRootIsNotTheFloor(t *testing.T) {
 	}
 }
 
-// repeating is a data set whose sample i repeats token i.
+// repeating is a data set whose samples each repeat one token.
 type repeating struct{ spec model.Spec }
 
 func (repeating) Len() int           { return 64 }
@@ -147,7 +179,7 @@ func (c repeating) Spec() model.Spec { return c.spec }
 func (c repeating) Read(indices []int, b *model.Batch) error {
 	*b = model.Batch{N: len(indices)}
 	for _, i := range indices {
-		b.Tokens = append(b.Tokens, slices.Repeat([]int32{int32(i)}, c.spec.Tokens)...)
+		b.Tokens = append(b.Tokens, slices.Repeat([]int32{int32(i * 7 % 97)}, c.spec.Tokens)...)
 	}
 	b.Labels = b.Tokens
 	return nil

@@ -17,10 +17,14 @@ type Table interface {
 	Err() error
 }
 
-// MatMul is the op. b may be a Table.
+// MatMul is the op. b may be a Table, and y a Sink.
 func (c Ctx) MatMul(t kernel.Trans, y, a, b kernel.Buffer, m, n, k int, accumulate bool) {
 	if table, ok := b.Mem.(Table); ok {
 		table.MatMul(c.dev, t, y, a, m, accumulate)
+		return
+	}
+	if sink, ok := y.Mem.(Sink); ok {
+		c.productInto(sink, a, b, m, n, k)
 		return
 	}
 	c.Ops.MatMul(t, y, a, b, m, n, k, accumulate)

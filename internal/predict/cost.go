@@ -33,6 +33,7 @@ type workload struct {
 	lowest    int // the first stage that has a backward pass
 	recompute fsdp.Recompute
 	abreast   int64 // microbatches that may be computed at once
+	sliced    bool  // the head's gradient is computed in slices
 
 	dim, query, vocab int64
 	down              int64 // weights of a block's last product, which is not recomputed
@@ -65,6 +66,10 @@ func newWorkload(t *task.Task, peers, cores int) (*workload, error) {
 	}
 	w.countWeights(t)
 	w.abreast = max(1, min(int64(cores), (8<<20)/w.stages[1].weights))
+	last, train := len(w.stages)-1, t.Run.Train
+	if head, ok := t.Model.Stages()[last].Layer.(model.TableLayer); ok && w.stages[last].trained > w.vocab*dim {
+		w.sliced = head.Table(min(train.Microbatch, train.Batch)*m.Context) >= 0
+	}
 	w.deal(t, peers)
 	return w, w.countLabels(t)
 }
@@ -172,7 +177,7 @@ func (w *workload) cost(s share, budget int64) (work float64, peak int64) {
 			work += float64(st.weights+st.trained)*rows + attentionBackward*pairs
 			live += m.rows * w.dim
 			if with := live + m.rows*w.kept; w.recompute == fsdp.RecomputeNever ||
-				w.recompute == fsdp.RecomputeAuto && 4*with <= budget {
+				w.recompute == fsdp.RecomputeAuto && 4*(with+all*w.dim*int64(last-1-i)) <= budget {
 				live = with
 			} else {
 				work, again = work+forward-float64(w.down)*rows, max(again, m.rows)
@@ -185,6 +190,9 @@ func (w *workload) cost(s share, budget int64) (work float64, peak int64) {
 
 // head returns the values that the head needs for a microbatch. It computes the scores of some rows at a time.
 func (w *workload) head(rows int64) int64 {
+	if w.sliced {
+		return 4*rows*w.dim + rows*w.vocab*33/32 // all scores, and the columns for one slice of the gradient
+	}
 	return 4*rows*w.dim + min(rows*w.vocab, max(384*w.vocab, 4<<20))
 }
 

@@ -27,6 +27,9 @@ func Hash64(seed uint64, name ...string) uint64 {
 // Counter returns the index-th 64-bit value under key.
 func Counter(key, index uint64) uint64 { return mix(key + (index+1)*golden) }
 
+// Skip returns the key whose values are those of key, without the first n.
+func Skip(key, n uint64) uint64 { return key + n*golden }
+
 // FillUniform writes values in [-a, a) with 24 random bits each; dst[i] is the value of index first+i.
 func FillUniform(dst []float32, key uint64, first int, a float32) {
 	for i := range dst {

@@ -19,6 +19,8 @@ func (c Config) embed(ps *nn.Params) model.Layer {
 	return embed{c, ps.Add(wte), ps.Add(nn.Learned("wpe.weight", wte.Init.A, c.positions(), c.Dim))}
 }
 
+func (l embed) Table(int) int { return l.wte }
+
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	rows := c.Tokens.Len
 	y := c.Out(rows * l.Dim)

@@ -18,6 +18,8 @@ func (c Config) embed(ps *nn.Params) model.Layer {
 	return embed{c, ps.Add(nn.Embeddings(embeddings, c.Vocab, c.Dim))}
 }
 
+func (l embed) Table(int) int { return l.table }
+
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	y := c.Out(c.Tokens.Len * l.Dim)
 	c.Embedding(y, p[l.table], c.Tokens, c.Tokens.Len, l.Dim)

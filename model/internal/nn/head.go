@@ -29,7 +29,7 @@ func (l Head) Losses(c *model.Ctx, w, h kernel.Buffer) kernel.Buffer {
 	rows := labeledRows(c)
 	losses, predictions := c.Out(c.Labels.Len), c.NewPredictions(c.Labels.Len)
 	labels, loss, best := rows.gather(c.Labels, 1), rows.room(losses, 1), rows.room(predictions, 1)
-	l.eachSlice(c, w, rows.gather(h, l.Dim), func(logits kernel.Buffer, at, n int) {
+	l.eachSlice(c, w, rows.gather(h, l.Dim), l.mostRows(), func(logits kernel.Buffer, at, n int) {
 		c.Argmax(best.Slice(at, n), logits, n, l.Vocab)
 		c.CrossEntropy(loss.Slice(at, n), kernel.Buffer{}, logits, labels.Slice(at, n), n, l.Vocab)
 	})
@@ -38,16 +38,20 @@ func (l Head) Losses(c *model.Ctx, w, h kernel.Buffer) kernel.Buffer {
 	return losses
 }
 
-// Gradients writes dw. It returns one loss per row and the gradient with respect to h, both from c.Out.
+// Gradients writes dw, which may be a model.Sink. It returns one loss per row and the gradient with respect to h,
+// both from c.Out.
 func (l Head) Gradients(c *model.Ctx, dw, w, h kernel.Buffer) (losses, dh kernel.Buffer) {
 	rows := labeledRows(c)
 	losses, dh = c.Out(c.Labels.Len), c.Out(h.Len)
 	labels, loss := rows.gather(c.Labels, 1), rows.room(losses, 1)
 	x, dx := rows.gather(h, l.Dim), rows.room(dh, l.Dim)
-	if rows.n == 0 {
+	most := l.mostRows()
+	if _, sliced := dw.Mem.(model.Sink); sliced { // each of its slices needs all rows
+		most = rows.n
+	} else if rows.n == 0 {
 		c.Zero(dw)
 	}
-	l.eachSlice(c, w, x, func(logits kernel.Buffer, at, n int) {
+	l.eachSlice(c, w, x, most, func(logits kernel.Buffer, at, n int) {
 		c.CrossEntropy(loss.Slice(at, n), logits, logits, labels.Slice(at, n), n, l.Vocab)
 		c.MatMul(kernel.TN, dw, logits, x.Slice(at*l.Dim, n*l.Dim), l.Vocab, l.Dim, n, at > 0)
 		c.MatMul(kernel.NN, dx.Slice(at*l.Dim, n*l.Dim), logits, w, n, l.Dim, l.Vocab, false)
@@ -57,13 +61,15 @@ func (l Head) Gradients(c *model.Ctx, dw, w, h kernel.Buffer) (losses, dh kernel
 	return losses, dh
 }
 
-// eachSlice cuts h into nearly equal slices, and calls f with each slice's logits: n rows, starting at row `at`.
-func (l Head) eachSlice(c *model.Ctx, w, h kernel.Buffer, f func(logits kernel.Buffer, at, n int)) {
+func (l Head) mostRows() int { return max(sliceRows, sliceLogits/l.Vocab) }
+
+// eachSlice cuts h into nearly equal slices, and calls f with each slice's logits: n <= most rows, starting at `at`.
+func (l Head) eachSlice(c *model.Ctx, w, h kernel.Buffer, most int, f func(logits kernel.Buffer, at, n int)) {
 	rows := h.Len / l.Dim
 	if rows == 0 {
 		return
 	}
-	height := ceilDiv(rows, ceilDiv(rows, max(sliceRows, sliceLogits/l.Vocab)))
+	height := ceilDiv(rows, ceilDiv(rows, most))
 	room := c.Temp(height * l.Vocab)
 	for at := 0; at < rows; at += height {
 		n := min(height, rows-at)

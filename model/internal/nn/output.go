@@ -16,6 +16,15 @@ var _ model.FusedLayer = Output{}
 
 func (l Output) head() Head { return Head{Vocab: l.Vocab, Dim: l.Norm.Dim} }
 
+// Table implements model.TableLayer. Slices need the logits of all tokens at once, and with more than Dim tokens those
+// are larger than the whole gradient.
+func (l Output) Table(tokens int) int {
+	if tokens > l.Norm.Dim {
+		return -1
+	}
+	return l.Weight
+}
+
 func (l Output) normalize(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) (kernel.Buffer, Moments) {
 	h, m := c.Temp(x.Len), l.Norm.Moments(c.Temp, x.Len/l.Norm.Dim)
 	l.Norm.Forward(c, p, h, x, m)
