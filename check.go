@@ -17,7 +17,6 @@ import (
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/kernel/cpu/gemm"
-	"shoal/model"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/swarm/member"
@@ -135,7 +134,7 @@ func CheckData(ctx context.Context, run RunFile) (notes []string, err error) {
 	in := (&Config{Cache: cache.None}).session().Inputs()
 	t, err := task.New(ctx, run, in)
 	cantStart := err
-	if errors.Is(err, pretrained.ErrNoWeights) || errors.Is(err, model.ErrLargeUnit) && run.Model.From != "" {
+	if errors.Is(err, pretrained.ErrNoWeights) {
 		in.DataOnly = true
 		t, err = task.New(ctx, run, in)
 	}

@@ -19,7 +19,6 @@ import (
 	"shoal/internal/sysinfo"
 	"shoal/internal/task"
 	"shoal/kernel"
-	"shoal/model"
 )
 
 // PlanConfig describes the run that MakePlan plans. The zero value of each field selects its default.
@@ -181,9 +180,7 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		}
 	}
 	p.DownloadSeconds = predict.Download(cfg.predict(), p.DownloadBytes)
-	if errors.Is(model.Validate(t.Model), model.ErrLargeUnit) {
-		p.Obstacle = fmt.Sprintf("a unit has %v, so use LoRA", model.ErrLargeUnit)
-	} else if downloads.NoWeights {
+	if downloads.NoWeights {
 		p.Obstacle = pretrained.ErrNoWeights.Error()
 	}
 	p.Run, p.SamplesPerSecond = runHash(&t.Run), samples/p.StepSeconds

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -179,16 +178,11 @@ func Describe(m Model) string {
 	return s.String()
 }
 
-// MaxElements limits the number of elements in a tensor or a unit, and the number of values in a sample. Base tensors
-// belong to no unit.
+// MaxElements limits the number of elements in a tensor, and the number of values in a sample.
 const MaxElements = math.MaxInt32
 
-// ErrLargeUnit is wrapped by Validate's error if the only fault is a unit of more than MaxElements. Such a model can't
-// be trained, but it can be the base of adapters.
-var ErrLargeUnit = fmt.Errorf("more than %d parameters", MaxElements)
-
 // Validate reports the first fault of m's structure: a name used twice, a dimension below 1, a stage whose unit or
-// parameter does not exist, a parameter that no stage uses, a unit of more than MaxElements.
+// parameter does not exist, a parameter that no stage uses, a tensor of more than MaxElements.
 func Validate(m Model) error {
 	units, stages := m.Units(), m.Stages()
 	if len(units) == 0 || len(stages) == 0 {
@@ -197,10 +191,8 @@ func Validate(m Model) error {
 	if err := m.Sample().validate(); err != nil {
 		return err
 	}
-	var large error
 	unitOf := map[string]int{}
 	for i, u := range units {
-		room := MaxElements
 		for _, p := range u.Params {
 			if err := p.validate(); err != nil {
 				return err
@@ -209,9 +201,6 @@ func Validate(m Model) error {
 				return fmt.Errorf("model: parameter name %q is used twice", p.Name)
 			}
 			unitOf[p.Name] = i
-			if room -= p.Len(); room < 0 && large == nil {
-				large = fmt.Errorf("model: unit %q has %w", u.Name, ErrLargeUnit)
-			}
 		}
 	}
 	for _, t := range BaseTensors(m) {
@@ -219,7 +208,7 @@ func Validate(m Model) error {
 			return err
 		}
 	}
-	return cmp.Or(validateStages(units, stages, unitOf), large)
+	return validateStages(units, stages, unitOf)
 }
 
 func (s Spec) validate() error {

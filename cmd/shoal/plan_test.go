@@ -232,8 +232,8 @@ func TestPlanWithoutWeights(t *testing.T) {
 	}{
 		{"--lora", "base: bf16", "the weights are missing: download",
 			[]string{" 135 GiB  read from disk", "this is enough", "one pass over", "start yet: the weights are missing"}},
-		{"--lora=false", "untied: true", "more than 2147483647 parameters: use LoRA",
-			[]string{" 72.7G", "TOO LITTLE", "plan more peers", "start yet: a unit has more than 2147483647"}},
+		{"--lora=false", "untied: true", "the weights are missing: download",
+			[]string{" 72.7G", "TOO LITTLE", "plan more peers", "start yet: the weights are missing"}},
 	} {
 		text := shoalOut(t, "init", "--from", dir, "--data", "chat:../../examples/log.jsonl", c.flag)
 		has(t, text, c.file)

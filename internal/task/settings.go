@@ -1,8 +1,6 @@
 package task
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
@@ -68,13 +66,10 @@ func (t *Task) hyper() fsdp.Hyper {
 	}
 }
 
-// PrepareModel applies mesh.wrap and train.frozen to a model. Its results are valid with model.ErrLargeUnit too.
+// PrepareModel applies mesh.wrap and train.frozen to a model.
 func PrepareModel(m model.Model, run runfile.Run) (wrapped model.Model, frozen func(name string) bool, err error) {
-	large := model.Validate(m)
-	if errors.Is(large, model.ErrLargeUnit) {
-		large = fmt.Errorf("%w: use LoRA, or a smaller model", large)
-	} else if large != nil {
-		return nil, nil, large
+	if err := model.Validate(m); err != nil {
+		return nil, nil, err
 	}
 	if err := fsdp.CheckFrozen(m, run.Train.Frozen); err != nil {
 		return nil, nil, fmt.Errorf("train.%w", err) // err starts with "frozen: "
@@ -83,7 +78,7 @@ func PrepareModel(m model.Model, run runfile.Run) (wrapped model.Model, frozen f
 		return nil, nil, err
 	}
 	wrapped, err = fsdp.Wrap(run.Mesh.Wrap).Apply(m)
-	return wrapped, frozen, cmp.Or(err, large)
+	return wrapped, frozen, err
 }
 
 // EngineConfigFor returns the engine settings of the member that has view v.

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -127,7 +126,7 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	t.Run.Train.CountSteps(t.Data.Len())
 	own := t.Model
 	t.Model, t.Frozen, err = PrepareModel(t.Model, run)
-	if err != nil && !(in.DataOnly && errors.Is(err, model.ErrLargeUnit)) {
+	if err != nil {
 		return nil, err
 	}
 	t.Fingerprint = t.hash(string(t.Run.Canonical()), t.Model)
