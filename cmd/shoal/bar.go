@@ -34,7 +34,6 @@ func (d *display) Work(what string, done, total int64) {
 	defer d.mu.Unlock()
 	if d.early != nil && d.beforeLink() {
 		d.early.Work(what, done, total)
-		d.showNotices()
 		return
 	}
 	now := d.now()
@@ -88,13 +87,6 @@ func (d *display) eraseBar() {
 		d.draw("")
 		fmt.Fprint(d.w, "\r")
 	}
-}
-
-// spoke reports whether any work has been shown.
-func (d *display) spoke() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.lastBar.IsZero()
 }
 
 // line formats b for a terminal, or for a pipe if width is 0.

@@ -66,8 +66,8 @@ func TestWorkInPipe(t *testing.T) {
 	}
 	d.Link("shoal:link")
 	d.Notice("another")
-	want := "tokenizing\na notice\ntokenizing: 37%, 0:25 left\ntokenizing: 75%, 0:10 left\n"
-	if stderr.String() != want || stdout.String() != "shoal:link\nanother\n" {
+	want := "tokenizing\ntokenizing: 37%, 0:25 left\ntokenizing: 75%, 0:10 left\n"
+	if stderr.String() != want || stdout.String() != "shoal:link\na notice\nanother\n" {
 		t.Errorf("stdout %q, stderr %q", stdout, stderr)
 	}
 }

@@ -24,7 +24,7 @@ type display struct {
 	w     io.Writer
 	width func() int // terminal width, or 0 in a pipe
 	now   func() time.Time
-	early *display // takes over while the link is due in a pipe; may be nil
+	early *display // shows the work while the link is due in a pipe; may be nil
 
 	mu       sync.Mutex
 	held     func()    // a call of Wait that is postponed until the link is shown, or nil
@@ -79,7 +79,6 @@ func (d *display) tick() {
 			if d.showBar(); d.waiting != nil && d.width() > 0 && !d.barDrawn {
 				d.waiting()
 			}
-			d.showNotices()
 			d.mu.Unlock()
 		}
 	}
@@ -104,18 +103,14 @@ func (d *display) Notice(text string) {
 // beforeLink reports whether nothing may be printed yet, because a script may read the link from the first line.
 func (d *display) beforeLink() bool { return d.linkDue && d.width() == 0 }
 
-// showNotices prints the notices. In a pipe they follow the link, unless the start is slow: then they go to d.early.
+// showNotices prints the notices. In a pipe they follow the link.
 func (d *display) showNotices() {
-	if len(d.notices) == 0 || d.beforeLink() && (d.early == nil || !d.early.spoke()) {
+	if d.beforeLink() {
 		return
 	}
 	for _, line := range d.notices {
-		if d.beforeLink() {
-			d.early.Line("%s", text.Line(line))
-		} else {
-			d.endLive()
-			fmt.Fprintln(d.w, text.Line(line))
-		}
+		d.endLive()
+		fmt.Fprintln(d.w, text.Line(line))
 	}
 	d.notices = nil
 }

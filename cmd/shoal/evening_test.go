@@ -202,14 +202,8 @@ func powerCut(t *testing.T, run *shoal.RunFile, hash string, flags ...string) {
 	all[0].find(t, "comes after a whole checkpoint", func(string) bool { return wholeStep(mine.dir+"/"+dir) > 0 })
 	cutPower(t, all...)
 	alone := mine.start(t, "up", file, "--checkpoint", dir, "--resume")
-	const resuming = "resuming from the checkpoint of step "
-	first := alone.line(t, resuming, "step ")
+	t.Log(alone.line(t, "resuming from the checkpoint of step "))
 	ends(t, hash, alone)
-	<-alone.exited
-	// With a large model, the notices before the link go to stderr.
-	if !strings.Contains("\n"+first+"\n"+alone.stderr.String(), "\n"+resuming) {
-		t.Errorf("it has started afresh: %s; stderr: %s", first, alone.stderr)
-	}
 }
 
 func cutPower(t *testing.T, all ...*program) {
