@@ -145,6 +145,10 @@ func TestProgressLine(t *testing.T) {
 			{Step: 2, Steps: 10, Elapsed: 100 * time.Second, Samples: 100, Peers: 2},
 			{Step: 3, Steps: 10, Elapsed: 101 * time.Second, Samples: 200, Peers: 2}},
 			"step 3/10  loss 0.0000  100 samples/s  2 peers  0:07 left"},
+		{"long steps count together", []shoal.Progress{{Step: 1, Steps: 10},
+			{Step: 2, Steps: 10, Elapsed: 90 * time.Second, Samples: 100},
+			{Step: 3, Steps: 10, Elapsed: 120 * time.Second, Samples: 240}},
+			"step 3/10  loss 0.0000  2 samples/s  0 peers  7:00 left"},
 		{"no time went by", []shoal.Progress{{Step: 1, Steps: 3}, {Step: 2, Steps: 3}}, "step 2/3  loss 0.0000  0 peers"},
 		{"long", []shoal.Progress{
 			{Step: 100000, Steps: 999999, Loss: 123.4567, Elapsed: time.Second, Peers: 32},

@@ -12,22 +12,29 @@ import (
 // rateWindow is how far back a rate looks: long enough to be steady, short enough to follow a change.
 const rateWindow = 10 * time.Second
 
+// rateSteps is how many long steps a rate covers instead. One batch of chats can take many times as long as the next.
+const rateSteps = 20
+
 // rate measures a run's recent speed.
 type rate struct {
-	seen []shoal.Progress // the steps within rateWindow, oldest first
+	seen []shoal.Progress // the steps that the rate covers, oldest first
 }
 
 func (r *rate) add(p shoal.Progress) {
+	least := 1
 	if n := len(r.seen); n > 0 {
 		gap, before := p.Elapsed-r.seen[n-1].Elapsed, r.seen[n-1].Elapsed-r.seen[0].Elapsed
 		stood := n > 1 && gap > rateWindow && gap > 10*before/time.Duration(n-1)
 		if gap < 0 || stood { // this peer has rejoined, or the run had stalled
 			r.seen = nil
 		}
+		if gap > rateWindow/5 {
+			least = rateSteps
+		}
 	}
 	r.seen = append(r.seen, p)
 	drop := 0
-	for drop < len(r.seen)-2 && p.Elapsed-r.seen[drop].Elapsed > rateWindow {
+	for drop < len(r.seen)-1-least && p.Elapsed-r.seen[drop].Elapsed > rateWindow {
 		drop++
 	}
 	r.seen = r.seen[drop:]

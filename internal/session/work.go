@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,7 +43,9 @@ func (s *session) onWork() work.Listener {
 type stepBar struct {
 	tell   work.Listener
 	stages int64
+	frozen int64 // the first stages, which have no backward pass
 
+	computed    int    // the last step that was begun, from 1
 	what        string // "" between steps
 	done, total int64
 	backward    bool
@@ -55,6 +58,12 @@ func withStepBar(s *session, at func(fsdp.Point)) func(fsdp.Point) {
 		return at
 	}
 	b := &stepBar{tell: s.cfg.OnWork, stages: int64(len(s.task.Model.Stages()))}
+	for _, st := range s.task.Model.Stages() {
+		if slices.ContainsFunc(st.Params, func(name string) bool { return s.task.Frozen == nil || !s.task.Frozen(name) }) {
+			break
+		}
+		b.frozen++
+	}
 	return func(p fsdp.Point) {
 		if b.at(p); at != nil {
 			at(p)
@@ -70,7 +79,12 @@ func (b *stepBar) at(p fsdp.Point) {
 			return
 		}
 		if b.total == 0 || b.backward || b.done >= b.stages { // a new attempt
-			b.begin(fmt.Sprint("computing step ", p.Step+1), (1+backwardCost)*b.stages)
+			what := fmt.Sprint("computing step ", p.Step+1)
+			if b.computed == p.Step+1 {
+				what += " again"
+			}
+			b.computed = p.Step + 1
+			b.begin(what, b.stages+backwardCost*(b.stages-b.frozen))
 		}
 		b.advance(1)
 	case fsdp.PhaseBackward:
