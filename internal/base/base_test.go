@@ -15,6 +15,7 @@ import (
 
 	"shoal/internal/cache"
 	"shoal/internal/data"
+	"shoal/internal/work"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/ref"
@@ -260,8 +261,11 @@ func TestImageCutWhileInUse(t *testing.T) {
 	s, dev := converted(t, BF16, read, o), must(cpu.New(cpu.Config{Threads: 2}))
 	defer dev.Close()
 	w := must(s.On(dev).Open(linears[2]))
-	if err := os.Truncate(image(t, o.Cache), 100); err != nil || s.file.mapped == nil {
-		t.Skipf("the file isn't mapped, or can't be cut: %v", err)
+	if s.file.mapped == nil {
+		t.Skip("files aren't mapped here")
+	}
+	if err := os.Truncate(image(t, o.Cache), 100); err != nil {
+		t.Fatal(err)
 	}
 	dev.MatMul(kernel.NT, dev.Alloc(kernel.Other, kernel.F32, 96), dev.Alloc(kernel.Other, kernel.F32, 128), w,
 		1, 96, 128, false)
@@ -305,7 +309,8 @@ func TestFetch(t *testing.T) {
 
 func TestStoppedConversionLeavesNothing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	o := Options{Cache: cache.At(t.TempDir()), Parent: parent, Progress: func(string, int64, int64) { cancel() }}
+	ctx = work.With(ctx, func(string, int64, int64) { cancel() })
+	o := Options{Cache: cache.At(t.TempDir()), Parent: parent}
 	if err := New(network{}, NF4).Convert(ctx, read, o); !errors.Is(err, context.Canceled) || image(t, o.Cache) != "" {
 		t.Errorf("error %v; the cache has %q", err, image(t, o.Cache))
 	}

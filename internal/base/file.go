@@ -58,7 +58,7 @@ func (s *Store) open(ctx context.Context, e *cache.Entry, want *data.Identity, r
 		copy(leaves[i][:], trailer[i*hashSize:])
 	}
 	if err == nil {
-		err = s.windows(ctx, e.File, "checking the cached base", o, func(p []byte, _ int64) error {
+		err = s.windows(ctx, e.File, "checking the cached base", func(p []byte, _ int64) error {
 			crc = checksum(crc, p)
 			return nil
 		})

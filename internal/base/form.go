@@ -1,11 +1,8 @@
 package base
 
 import (
-	"cmp"
-	"runtime"
-	"sync"
-
 	"shoal/internal/nf4"
+	"shoal/internal/ordered"
 	"shoal/kernel"
 	"shoal/kernel/ref"
 	"shoal/model"
@@ -60,7 +57,7 @@ func (f Form) convert(dst []byte, t model.BaseTensor, first int, read Read) erro
 	if dtype == kernel.I32 {
 		n = t.Len()
 	}
-	err := inParallel((n+piece-1)/piece, func(i int) error {
+	err := ordered.Each((n+piece-1)/piece, func(i int) error {
 		at := i * piece
 		if dtype == kernel.F32 {
 			return read(t.Name, first+at, kernel.Floats(dst)[at:min(n, at+piece)])
@@ -81,21 +78,6 @@ func (f Form) convert(dst []byte, t model.BaseTensor, first int, read Read) erro
 		nf4.RoundScales(w.Scales)
 	}
 	return err
-}
-
-// inParallel calls f for i from 0 to n-1 on all cores, and returns the first error.
-func inParallel(n int, f func(i int) error) error {
-	errs := make([]error, min(n, runtime.GOMAXPROCS(0)))
-	var workers sync.WaitGroup
-	for w := range errs {
-		workers.Go(func() {
-			for i := w; i < n && errs[w] == nil; i += len(errs) {
-				errs[w] = f(i)
-			}
-		})
-	}
-	workers.Wait()
-	return cmp.Or(errs...)
 }
 
 // Values returns a tensor as a layer gets it: rounded to this form, and transposed if t says so.

@@ -8,6 +8,8 @@ import (
 
 	"shoal/internal/cache"
 	"shoal/internal/data"
+	"shoal/internal/ordered"
+	"shoal/internal/work"
 )
 
 // window is the number of bytes of the image that are made, fetched or checked at once.
@@ -18,8 +20,6 @@ type Options struct {
 	Room   int64        // bytes that may be in memory
 	Cache  *cache.Cache // may be nil
 	Parent *data.Parent // the model whose weights these are; nil if it is neither cached nor served
-	// Progress, which may be nil, is told of long work.
-	Progress func(what string, done, total int64)
 }
 
 // key names the image in the cache. What other peers have sent is kept apart, because nobody here has checked that it
@@ -75,8 +75,8 @@ func (s *Store) load(ctx context.Context, image io.ReaderAt, m *data.Manifest, o
 		want = &m.Identity
 	}
 	for try := 0; try < 2 && o.Parent != nil; try++ { // the first may find a damaged entry, and remove it
-		label := fmt.Sprintf("%.100s as %s", o.Parent.Name, s.form)
-		e := o.Cache.Create(ctx, s.key(o, m != nil), label, s.size+trailerSize(s.size), o.Progress)
+		label := fmt.Sprintf("base %.100s as %s", o.Parent.Name, s.form)
+		e := o.Cache.Create(ctx, s.key(o, m != nil), label, s.size+trailerSize(s.size), work.Of(ctx))
 		if e == nil {
 			break
 		}
@@ -121,11 +121,11 @@ func (s *Store) copy(ctx context.Context, image io.ReaderAt, m *data.Manifest, o
 		what = "loading the model"
 	}
 	var leaves []data.Hash
-	err := s.windows(ctx, image, what, o, func(p []byte, at int64) error {
+	err := s.windows(ctx, image, what, func(p []byte, at int64) error {
 		if hashes {
 			first := len(leaves)
 			leaves = append(leaves, make([]data.Hash, chunksIn(int64(len(p))))...)
-			_ = inParallel(len(leaves)-first, func(i int) error {
+			_ = ordered.Each(len(leaves)-first, func(i int) error {
 				leaves[first+i] = data.HashChunk(p[i*data.ChunkSize : min(len(p), (i+1)*data.ChunkSize)])
 				return nil
 			})
@@ -141,17 +141,12 @@ func (s *Store) copy(ctx context.Context, image io.ReaderAt, m *data.Manifest, o
 func chunksIn(size int64) int { return int((size + data.ChunkSize - 1) / data.ChunkSize) }
 
 // windows calls f with each window of an image, and tells the user what that is for.
-func (s *Store) windows(ctx context.Context, image io.ReaderAt, what string, o *Options,
-	f func(p []byte, at int64) error) error {
-	progress := func(done int64) {
-		if o.Progress != nil {
-			o.Progress(what, done, s.size)
-		}
-	}
-	defer progress(s.size)
+func (s *Store) windows(ctx context.Context, image io.ReaderAt, what string, f func(p []byte, at int64) error) error {
+	bar := work.Begin(ctx, what, s.size)
+	defer bar.End()
 	room := make([]byte, min(window, s.size))
 	for at := int64(0); at < s.size; at += window {
-		progress(at)
+		bar.Set(at)
 		p := room[:min(window, s.size-at)]
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -56,7 +56,7 @@ func (m *Model) loadBase(ctx context.Context, store *base.Store, h Host) error {
 		return err
 	}
 	memory := task.SpareMemory(1)
-	o := base.Options{Room: memory - memory/8, Progress: work.Of(ctx)}
+	o := base.Options{Room: memory - memory/8}
 	if m.adapter != nil && m.adapter.own {
 		o.Cache, o.Parent = h.Cache, m.Config.Base
 	}

@@ -64,3 +64,15 @@ func (q *Queue) Wait(later error) error {
 	}
 	return cmp.Or(q.err, later)
 }
+
+// Each calls f for i from 0 to n-1 on all cores, and returns the first error.
+func Each(n int, f func(i int) error) error {
+	var q Queue
+	for i := 0; i < n && q.err == nil; i++ {
+		_ = q.Go(0, func() func() error {
+			err := f(i)
+			return func() error { return err }
+		})
+	}
+	return q.Wait(nil)
+}

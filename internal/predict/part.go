@@ -9,6 +9,7 @@ import (
 	"shoal/internal/base"
 	"shoal/internal/data"
 	"shoal/internal/task"
+	"shoal/internal/work"
 	"shoal/kernel/ref"
 	"shoal/model"
 	"shoal/runfile"
@@ -126,6 +127,7 @@ func (r *Rehearsal) scale(t, part *task.Task, work, partWork float64) {
 
 // loadMadeUp fills a base with random weights.
 func loadMadeUp(ctx context.Context, s *base.Store) error {
+	ctx = work.With(ctx, func(string, int64, int64) {}) // the user's model is not being loaded
 	return s.Convert(ctx, func(name string, first int, dst []float32) error {
 		ref.FillUniform(dst, ref.Hash64(1, name), first, 0.05)
 		return nil

@@ -8,6 +8,7 @@ import (
 	"shoal/internal/base"
 	"shoal/internal/data"
 	"shoal/internal/dataserve"
+	"shoal/internal/work"
 )
 
 // LoadBase loads t.Base if the run trains adapters. It keeps as much of the base as a peer that offers this much memory
@@ -16,7 +17,8 @@ func (t *Task) LoadBase(ctx context.Context, memory int64) error {
 	if !t.Run.LoRA.On() {
 		return nil
 	}
-	o := base.Options{Room: t.baseRoom(memory), Cache: t.cache, Parent: t.Origin, Progress: t.progress}
+	o := base.Options{Room: t.baseRoom(memory), Cache: t.cache, Parent: t.Origin}
+	ctx = work.With(ctx, t.progress)
 	if _, local := t.ParentChunks.(*data.Local); !local {
 		if t.Base.Find(ctx, t.sharedBase, o) {
 			return nil
