@@ -23,12 +23,18 @@ import (
 
 // Check checks before training that the model's files can be written to dir. It also removes temporary files left by
 // killed runs.
-func Check(dir string, t *task.Task) error {
+func Check(dir string, t *task.Task) error { return checkFolder(dir, t, false) }
+
+// checkFolder is Check for weights of two bytes if half is set.
+func checkFolder(dir string, t *task.Task, half bool) error {
 	c, err := newCompanions(t)
 	if err != nil {
 		return setting.Invalid("", err)
 	}
 	need := modelBytes(t.Model)
+	if half {
+		need /= 2
+	}
 	for _, content := range c.files {
 		need += int64(len(content))
 	}

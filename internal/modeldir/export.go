@@ -59,7 +59,7 @@ func writeAll(out string, t *task.Task, half bool, notice func(string), fill fun
 			undo()
 		}
 	}()
-	if err := Check(out, t); err != nil {
+	if err := checkFolder(out, t, half); err != nil {
 		return err
 	}
 	w, err := create(out, t, half)
