@@ -65,11 +65,11 @@ gpu-bundle:
 
 # --- Measuring
 
-.PHONY: reference measure bench-python bench-npm
+.PHONY: reference reference-large measure bench-python bench-npm
 
 # PAGE chooses another page for the tables, and ARGS passes further flags.
 NEEDS_compute    := bench-python
-NEEDS_models     := reference build
+NEEDS_models     := reference-large build
 NEEDS_links      := reference
 NEEDS_islands    := reference
 NEEDS_wire       := bench-python
@@ -107,6 +107,10 @@ bench-python: install-needs
 reference: install-needs
 	$(call step,real models and their Python,scripts/venv.sh build/venv-reference scripts/reference/requirements.txt && \
 		build/venv-reference/bin/python scripts/reference/download.py build/models,python)
+
+# SmolLM2-1.7B-Instruct: 3.4 GB more.
+reference-large: reference
+	build/venv-reference/bin/python scripts/reference/download.py build/models large
 
 bench-npm: install-needs
 	cd scripts/measure/browser && npm ci --ignore-scripts --no-audit --no-fund --silent

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"flag"
@@ -21,6 +22,7 @@ import (
 )
 
 var keepTuned = flag.String("tuned", "", "`folder` in which TestReferenceFineTune keeps its model")
+var speeches = flag.String("speeches", "", "`file` of a play, such as Tiny Shakespeare, for TestSpeechesBesidePeft")
 
 func TestReferenceOneHash(t *testing.T) {
 	speed.Mark(t)
@@ -32,24 +34,73 @@ func TestReferenceFineTune(t *testing.T) {
 	parent, tuned := reftest.Model(t, "SmolLM2-135M-Instruct"), cmp.Or(*keepTuned, t.TempDir())
 	run := initFrom(t, parent, "--data", logChats, "--steps", "20")
 	r := upAlone(t, run, "--out", tuned)
+	besidePyTorch(t, run, r, tuned)
+	before, after := rightAnswers(t, parent, 3), rightAnswers(t, tuned, 12)
+	t.Logf("right answers: %d of 3 before, %d of 12 after", before, after)
+	if before > 0 || after < 8 {
+		t.Error("want none before and at least 8 after")
+	}
+}
+
+// With the values that `shoal train` chooses for uneven chats, the held-out loss falls as it does with peft.
+func TestSpeechesBesidePeft(t *testing.T) {
+	if *speeches == "" {
+		t.Skip("this takes a quarter of an hour; give it -speeches FILE")
+	}
+	parent := reftest.Model(t, "SmolLM2-135M-Instruct")
+	play, err := os.ReadFile(*speeches)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var chats bytes.Buffer
+	said := strings.Split(string(play), "\n\n")
+	for i := 0; i+1 < min(len(said), 1000); i += 2 {
+		messages := []map[string]string{{"role": "user", "content": strings.TrimSpace(said[i])},
+			{"role": "assistant", "content": strings.TrimSpace(said[i+1])}}
+		_ = json.NewEncoder(&chats).Encode(map[string]any{"messages": messages}) // strings always encode
+	}
+	dir := t.TempDir()
+	file, tuned := filepath.Join(dir, "speeches.jsonl"), filepath.Join(dir, "tuned")
+	if err := os.WriteFile(file, chats.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var r shoal.Report
+	var run shoal.RunFile
+	t.Run("train", func(t *testing.T) {
+		t.Chdir(dir)
+		out := shoalOut(t, "train", file, "--from", parent, "--lora", "--out", tuned, "--json", "--page", "none",
+			"--listen", "127.0.0.1:0")
+		files, _ := filepath.Glob("*.yaml") // the pattern is valid
+		text, unread := os.ReadFile(first(files))
+		run, err = shoal.ParseRunFile(text)
+		if err = cmp.Or(unread, err, json.Unmarshal([]byte(out), &r)); err != nil || r.Steps < 100 {
+			t.Fatalf("%d steps, %v: %s", r.Steps, err, out)
+		}
+	})
+	if run.Train.Steps = r.Steps; !t.Failed() {
+		besidePyTorch(t, &run, &r, tuned)
+	}
+}
+
+// besidePyTorch repeats a run in PyTorch, and compares the held-out losses. tuned has the run's result.
+func besidePyTorch(t *testing.T, run *shoal.RunFile, r *shoal.Report, tuned string) {
+	t.Helper()
 	debug.FreeOSMemory() // PyTorch needs as much again
 	var torch struct {
-		Losses            []float64
-		HeldOut, Exported float64
+		Losses                    []float64
+		Before, HeldOut, Exported float64
 	}
 	if err := json.Unmarshal(reftest.Python(t, "finetune.py", torchJob(t, run, tuned)), &torch); err != nil {
 		t.Fatal(err)
 	}
 	loss := float64(r.Eval.Loss)
 	t.Logf("Shoal:   %.4f, held out %.6f; its folder in transformers %.6f", r.Loss, loss, torch.Exported)
-	t.Logf("PyTorch: %.4f, held out %.6f", torch.Losses, torch.HeldOut)
+	t.Logf("PyTorch: %.4f, held out %.6f; before training %.6f", torch.Losses, torch.HeldOut, torch.Before)
 	if !(math.Abs(loss/torch.HeldOut-1) <= 0.02) || !(math.Abs(loss/torch.Exported-1) <= 0.001) {
 		t.Error("the held-out losses differ")
 	}
-	before, after := rightAnswers(t, parent, 3), rightAnswers(t, tuned, 12)
-	t.Logf("right answers: %d of 3 before, %d of 12 after", before, after)
-	if before > 0 || after < 8 {
-		t.Error("want none before and at least 8 after")
+	if !(loss < torch.Before) {
+		t.Error("the held-out loss has not fallen")
 	}
 }
 
@@ -72,7 +123,7 @@ func torchJob(t *testing.T, run *shoal.RunFile, tuned string) string {
 		held = append(held, readSample(t, data.Eval, i))
 	}
 	job, err := json.Marshal(map[string]any{"Parent": run.Model.From, "Tuned": tuned, "Chats": run.Data.Path,
-		"Train": run.Train, "Batches": batches, "HeldOut": held})
+		"Train": run.Train, "LoRA": run.LoRA, "Batches": batches, "HeldOut": held})
 	path := filepath.Join(t.TempDir(), "job.json")
 	if err := cmp.Or(err, os.WriteFile(path, job, 0o600)); err != nil {
 		t.Fatal(err)

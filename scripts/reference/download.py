@@ -1,4 +1,4 @@
-"""Downloads the models that tests and benchmarks use: download.py FOLDER."""
+"""Downloads the models that tests and benchmarks use: download.py FOLDER [large]."""
 
 import sys
 from pathlib import Path
@@ -16,10 +16,11 @@ MODELS = {
     "HuggingFaceTB/SmolLM2-135M-Instruct": WEIGHTS + TEXT + ["special_tokens_map.json"],
     "google/vit-base-patch16-224": WEIGHTS + ["preprocessor_config.json"],
 }
+LARGE = {"HuggingFaceTB/SmolLM2-1.7B-Instruct": WEIGHTS + TEXT + ["special_tokens_map.json"]}
 
 
-def main(root: Path) -> None:
-    for model, files in MODELS.items():
+def main(root: Path, models: dict[str, list[str]]) -> None:
+    for model, files in models.items():
         folder = root / model.split("/")[1]
         for name in files:
             if not (folder / name).exists():
@@ -27,4 +28,4 @@ def main(root: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    main(Path(sys.argv[1]), LARGE if sys.argv[2:] == ["large"] else MODELS)

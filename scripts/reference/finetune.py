@@ -2,7 +2,7 @@
 
     finetune.py JOB.json
 
-TestReferenceFineTune writes the job: the folders, the hyperparameters, and the tokens of each batch.
+The tests that call it write the job: the folders, the hyperparameters, and the tokens of each batch.
 """
 
 import json
@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import peft
 import torch
 from transformers import AutoModelForCausalLM, AutoTokenizer
 
@@ -40,8 +41,10 @@ def loss_of(model: torch.nn.Module, batch: list[Sample]) -> torch.Tensor:
 
 
 def evaluate(model: torch.nn.Module, batch: list[Sample]) -> float:
+    """Takes one sample at a time, because the logits of all may not fit in memory."""
+    counts = [sum(label >= 0 for label in sample["Labels"]) for sample in batch]
     with torch.no_grad():
-        return float(loss_of(model, batch))
+        return sum(n * float(loss_of(model, [sample])) for n, sample in zip(counts, batch, strict=True)) / sum(counts)
 
 
 def learning_rate(settings: dict[str, Any], step: int) -> float:
@@ -54,17 +57,23 @@ def learning_rate(settings: dict[str, Any], step: int) -> float:
 
 def train(model: torch.nn.Module, settings: dict[str, Any], batches: list[list[Sample]]) -> list[float]:
     betas = settings["Beta1"], settings["Beta2"]
-    optimizer = torch.optim.AdamW(model.parameters(), betas=betas, eps=settings["Eps"], weight_decay=0)
+    trained = [p for p in model.parameters() if p.requires_grad]
+    optimizer = torch.optim.AdamW(trained, betas=betas, eps=settings["Eps"], weight_decay=0)
     losses = []
     for step, batch in enumerate(batches):
         optimizer.param_groups[0]["lr"] = learning_rate(settings, step)
         loss = loss_of(model, batch)
         loss.backward()
-        torch.nn.utils.clip_grad_norm_(model.parameters(), settings["Clip"])
+        torch.nn.utils.clip_grad_norm_(trained, settings["Clip"])
         optimizer.step()
         optimizer.zero_grad()
         losses.append(loss.item())
     return losses
+
+
+def load(folder: str) -> torch.nn.Module:
+    model: torch.nn.Module = AutoModelForCausalLM.from_pretrained(folder, dtype=torch.float32)
+    return model
 
 
 def main() -> None:
@@ -74,11 +83,17 @@ def main() -> None:
         for sample in batch:
             if sample not in own:
                 sys.exit(f"transformers encodes no chat as {sample}")
-    model = AutoModelForCausalLM.from_pretrained(job["Parent"], dtype=torch.float32)
+    model = load(job["Parent"])
+    before, lora = evaluate(model, job["HeldOut"]), job["LoRA"]
+    if lora["Rank"]:
+        torch.manual_seed(1)
+        config = peft.LoraConfig(r=lora["Rank"], lora_alpha=lora["Alpha"], target_modules=lora["Targets"])
+        model = peft.get_peft_model(model, config)
     losses = train(model, job["Train"], job["Batches"])
     held_out = evaluate(model, job["HeldOut"])
-    model = AutoModelForCausalLM.from_pretrained(job["Tuned"], dtype=torch.float32)
-    print(json.dumps({"Losses": losses, "HeldOut": held_out, "Exported": evaluate(model, job["HeldOut"])}))
+    model = peft.PeftModel.from_pretrained(load(job["Parent"]), job["Tuned"]) if lora["Rank"] else load(job["Tuned"])
+    exported = evaluate(model, job["HeldOut"])
+    print(json.dumps({"Losses": losses, "Before": before, "HeldOut": held_out, "Exported": exported}))
 
 
 if __name__ == "__main__":

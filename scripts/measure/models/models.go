@@ -15,19 +15,25 @@ import (
 const batch, tokens = 4, 256
 
 // The steps of the LoRA demo differ in length, so all of them are timed.
-const demoSteps = 16
+const demoSteps, largeSteps = 16, 3
+
+// The speedups that a large trial requires of a second core, and of adapters in only a quarter of the blocks.
+const twoCoresTarget, quarterTarget = 1.8, 1.5
 
 // A trial is one row of the table.
 type trial struct {
 	name, model string
 	lora        bool
 	target      float64 // the required speedup over PyTorch, in both wall time and CPU time
+	memory      float64 // the largest allowed share of PyTorch's memory
+	large       bool    // it takes fewer steps, and Shoal takes them on two cores and with lora.layers too
 }
 
 var trials = []trial{
-	{"SmolLM2-135M", "SmolLM2-135M", false, 1.2},
-	{"gpt2", "gpt2", false, 1.2},
-	{"LoRA demo", "SmolLM2-135M-Instruct", true, 1.15},
+	{"SmolLM2-135M", "SmolLM2-135M", false, 1.2, 1, false},
+	{"gpt2", "gpt2", false, 1.2, 1, false},
+	{"LoRA demo", "SmolLM2-135M-Instruct", true, 1.15, 1, false},
+	{"1.7B LoRA", "SmolLM2-1.7B-Instruct", true, 1.35, 0.55, true},
 }
 
 type config struct {
@@ -79,13 +85,23 @@ func Setup(f *job.Flags) job.Run {
 // compare trains the model in a folder with each of the two programs in turn.
 func (c config) compare(ctx context.Context, t trial, folder string) (r row, err error) {
 	r.trial = t
-	run, err := c.runFile(ctx, folder, t.lora)
+	run, err := c.runFile(ctx, folder, t)
 	if err != nil {
 		return r, err
 	}
 	fmt.Fprintf(os.Stderr, "%s in Shoal\n", r.name)
-	if r.ours, err = c.ours(ctx, run); err != nil {
+	if r.ours, err = c.ours(ctx, run, 1); err != nil {
 		return r, err
+	}
+	if t.large {
+		quarter := run
+		quarter.LoRA.Blocks = run.Model.Depth / 4
+		if r.twoCores, err = c.ours(ctx, run, 2); err != nil {
+			return r, err
+		}
+		if r.quarter, err = c.ours(ctx, quarter, 1); err != nil {
+			return r, err
+		}
 	}
 	fmt.Fprintf(os.Stderr, "%s in PyTorch\n", r.name)
 	if r.theirs, err = c.theirs(ctx, run); err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // ours trains on one peer and saves the model, so that the peak memory covers all of a real run.
-func (c config) ours(ctx context.Context, run runfile.Run) (s side, err error) {
+func (c config) ours(ctx context.Context, run runfile.Run, cores int) (s side, err error) {
 	out, err := os.MkdirTemp("", "shoal-measure-")
 	if err != nil {
 		return s, err
@@ -25,7 +25,7 @@ func (c config) ours(ctx context.Context, run runfile.Run) (s side, err error) {
 	var pid int
 	var clockErr error
 	start := time.Now()
-	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: 1, Cores: 1, Program: c.program, Out: out,
+	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: 1, Cores: cores, Program: c.program, Out: out,
 		OnStart: func(_, id int) { pid = id },
 		Progress: func(p shoal.Progress) {
 			if p.Step > len(s.Clocks) {
@@ -42,10 +42,13 @@ func (c config) ours(ctx context.Context, run runfile.Run) (s side, err error) {
 }
 
 // runFile returns what `shoal init` writes for the folder, with the batch and steps of this measurement.
-func (c config) runFile(ctx context.Context, folder string, lora bool) (runfile.Run, error) {
+func (c config) runFile(ctx context.Context, folder string, of trial) (runfile.Run, error) {
 	args := []string{"--data", "text:examples/harbour.txt", "--steps", fmt.Sprint(c.steps)}
-	if lora {
-		args = []string{"--data", "chat:examples/log.jsonl", "--steps", fmt.Sprint(demoSteps), "--lora"}
+	if steps := demoSteps; of.lora {
+		if of.large {
+			steps = largeSteps
+		}
+		args = []string{"--data", "chat:examples/log.jsonl", "--steps", fmt.Sprint(steps), "--lora"}
 	}
 	cmd := exec.CommandContext(ctx, c.program, append([]string{"init", "--from", folder}, args...)...)
 	cmd.Stderr = os.Stderr
@@ -55,8 +58,11 @@ func (c config) runFile(ctx context.Context, folder string, lora bool) (runfile.
 	}
 	run, err := runfile.Parse(text)
 	t := &run.Train
-	if t.EvalEvery, t.Keep = 0, "last"; !lora {
+	if t.EvalEvery, t.Keep = 0, "last"; !of.lora {
 		run.Model.Context, run.Data.Eval, t.Batch, t.Microbatch, t.Warmup = tokens, 1, batch, batch, 0
+	}
+	if of.large {
+		run.Data.Eval = 1
 	}
 	return run, err
 }
