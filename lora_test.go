@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"shoal"
+	"shoal/internal/dataserve"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/runfile"
@@ -84,6 +87,70 @@ func TestBaseComesFromWhoeverHasIt(t *testing.T) {
 	}
 	if n := fetched(runTogether(t, cfgs...)[2]); n[1] != 0 || n[2] < size || !cut.Load() {
 		t.Errorf("the peers fetched %v bytes of a base of %d", n, size)
+	}
+}
+
+// damaging is a transport that damages the base on its way from one peer.
+type damaging struct {
+	swarm.Transport
+	from    *atomic.Value
+	flipped *atomic.Int32
+}
+
+func (f damaging) Open(ctx context.Context, peer string, addrs []string, protocol string) (net.Conn, error) {
+	conn, err := f.Transport.Open(ctx, peer, addrs, protocol)
+	if err == nil && protocol == dataserve.BaseProtocol && peer == f.from.Load() {
+		conn = damagingStream{conn, f.flipped}
+	}
+	return conn, err
+}
+
+type damagingStream struct {
+	net.Conn
+	flipped *atomic.Int32
+}
+
+func (s damagingStream) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	if n > 1000 { // only chunks are that long
+		p[n/2] ^= 1
+		s.flipped.Add(1)
+	}
+	return n, err
+}
+
+func TestWrongChunkOfTheBase(t *testing.T) {
+	skipIfShort(t)
+	run, _ := adapting(t)
+	want := runTogether(t, shoal.Config{RunFile: run, Cores: 1})[0]
+	var first atomic.Value
+	var flipped, requests atomic.Int32
+	second := make(chan struct{})
+	cfgs := peers(3, func(_ int, c *shoal.Config) { c.Cache = t.TempDir() })
+	cfgs[0].RunFile, cfgs[0].OnSelf = run, func(id string) { first.Store(id) }
+	cfgs[0].OnWait = func(have, _ int) {
+		if have == 2 {
+			close(second)
+		}
+	}
+	shoal.HooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport {
+		return beforeControl{damaging{t, &first, &flipped}, func() {
+			if requests.Add(1) == 2 { // so that it learns of a second peer with the base
+				<-second
+			}
+		}}
+	}
+	if sameRun(t, want, runTogether(t, cfgs...)[2]); flipped.Load() == 0 {
+		t.Error("no chunk was damaged")
+	}
+}
+
+func TestBaseThatCannotBeCached(t *testing.T) {
+	run, _ := adapting(t)
+	var said notices
+	runTogether(t, shoal.Config{RunFile: run, Cores: 1, Cache: filepath.Join(os.DevNull, "cache"), OnNotice: said.add})
+	if said.count("the base can't be kept in") != 1 {
+		t.Errorf("notices: %q", said.lines)
 	}
 }
 

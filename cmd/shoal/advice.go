@@ -33,6 +33,7 @@ var flagAdvice = strings.NewReplacer(
 	setting.Merge, "merge it into its base model with shoal merge BASE ADAPTER --out DIR",
 	setting.OpenAdapter, "give its base model as the folder, and this one as --adapter",
 	setting.OfferMore, "raise --memory to keep all of it",
+	setting.OtherCache, "give another folder as --cache DIR",
 	setting.OmitFrom, "leave out --from",
 	setting.JoinWithFrom, "can run shoal join LINK --from ",
 	setting.AllowOtherData, "add --other-data",

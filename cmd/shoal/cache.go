@@ -34,7 +34,7 @@ func (a *app) cacheCommand() *cobra.Command {
 		},
 	}
 	cmd.PersistentFlags().String("cache", "",
-		"`folder` that was given to shoal up or shoal join as --cache (default: the usual one)")
+		"`folder` that other commands were given as --cache (default: the usual one)")
 	cmd.AddCommand(&cobra.Command{
 		Use:        "clear",
 		SuggestFor: []string{"clean", "prune", "purge", "rm", "delete"},
@@ -45,6 +45,12 @@ func (a *app) cacheCommand() *cobra.Command {
 		Args:    takes(0, ""),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.withCache(cmd, clearCache) },
 	})
+	return cmd
+}
+
+// cached adds --cache to a command that finds the cache in its context.
+func cached(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().String("cache", "", cacheUsage)
 	return cmd
 }
 

@@ -77,7 +77,7 @@ func (a *app) promptLoop(ctx context.Context, paths modelPaths) error {
 	defer c.model.Close()
 	if !c.chats { // a small model repeats itself if it always picks the likeliest token
 		var err error
-		if c.sampling, err = advised(c.model, defaultSampling, nil); err != nil {
+		if c.sampling, err = c.advised(c.model, defaultSampling, nil); err != nil {
 			return err
 		}
 	}
@@ -107,7 +107,7 @@ func (c *conversation) open(paths modelPaths, flags *pflag.FlagSet) (err error) 
 		err = errors.New("only a language model with its tokenizer.json can write text")
 	}
 	if err == nil {
-		c.sampling, err = advised(c.model, c.sampling, flags)
+		c.sampling, err = c.advised(c.model, c.sampling, flags)
 	}
 	if err != nil {
 		c.model.Close()

@@ -203,6 +203,23 @@ func TestResumeNamesBaseAndData(t *testing.T) {
 	}
 }
 
+// Every command that reads the cache can be told where it is.
+func TestCacheFlag(t *testing.T) {
+	for _, name := range strings.Fields("train init show plan up join chat sample eval merge") {
+		has(t, shoalOut(t, name, "--help"), "--cache folder")
+	}
+	parent, dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), t.TempDir()
+	run := initFrom(t, parent, "--data", logChats, "--qlora", "--steps", "1", "--cache", dir)
+	out := filepath.Join(t.TempDir(), "out")
+	upAlone(t, run, "--out", out, "--cache", "none")
+	code, _, stderr := command(t, "chat", parent, "--adapter", out, "--prompt", "a", "--tokens", "1", "--cache", dir,
+		"--top-k", "2")
+	if has(t, stderr, "change nothing without --temperature"); code != exitOK {
+		t.Errorf("exit code %d, stderr %s", code, stderr)
+	}
+	has(t, shoalOut(t, "cache", "--cache", dir), " as nf4")
+}
+
 // When it samples, chat follows the model's generation_config.json, unless a flag says otherwise.
 func TestGenerationConfig(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "model")

@@ -157,11 +157,10 @@ func (a *app) root() *cobra.Command {
 		return err
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
-	root.AddCommand(a.trainCommand(), a.initCommand(), a.upCommand(), a.joinCommand(), a.runCommand(),
-		a.relayCommand(), a.doctorCommand(), a.testnetCommand(),
-		a.showCommand(),
+	root.AddCommand(a.trainCommand(), cached(a.initCommand()), a.upCommand(), a.joinCommand(), a.runCommand(),
+		a.relayCommand(), a.doctorCommand(), a.testnetCommand(), cached(a.showCommand()), cached(a.planCommand()),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.tokensCommand(), a.checkpointCommand(),
-		a.checkCommand(), a.planCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
+		a.checkCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(), a.readmitCommand(),
 		a.pauseCommand(), a.cacheCommand(), a.benchCommand(), a.tabCommand(), &cobra.Command{
 			Use:   "version",
 			Short: "Print the version",

@@ -8,6 +8,7 @@ import (
 
 func (a *app) mergeCommand() *cobra.Command {
 	var out, dtype string
+	var paths modelPaths
 	cmd := &cobra.Command{
 		Use:        "merge BASE ADAPTER --out FOLDER",
 		SuggestFor: []string{"fuse", "combine"},
@@ -24,7 +25,8 @@ func (a *app) mergeCommand() *cobra.Command {
 			if args[1] == "" {
 				return wrongInput{errors.New("the name of the adapter's folder is empty")}
 			}
-			t, err := modelPaths{dir: args[0], adapter: args[1]}.open()
+			paths.dir, paths.adapter = args[0], args[1]
+			t, err := paths.open()
 			if err != nil {
 				return err
 			}
@@ -39,5 +41,6 @@ func (a *app) mergeCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&out, "out", "", "`folder` for the merged model")
 	cmd.Flags().StringVar(&dtype, "dtype", "fp32", "number `format` of the weights: fp32, or bf16 for half the size")
+	cmd.Flags().StringVar(&paths.cfg.Cache, "cache", "", cacheUsage)
 	return cmd
 }

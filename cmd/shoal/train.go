@@ -26,6 +26,7 @@ import (
 func (a *app) trainCommand() *cobra.Command {
 	n := nodeFlags{pausesAll: true}
 	var peers int
+	var cache string
 	o := &overrides{}
 	cmd := &cobra.Command{
 		Use:        "train FILE...",
@@ -47,7 +48,7 @@ func (a *app) trainCommand() *cobra.Command {
 			if err := checkPeers(peers); err != nil {
 				return err
 			}
-			cfg.Peers, o.peers, o.data = peers, peers, &args
+			cfg.Peers, cfg.Cache, o.peers, o.data = peers, cache, peers, &args
 			return a.train(o, &n, cfg)
 		},
 	}
@@ -55,6 +56,7 @@ func (a *app) trainCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.Lookup("out").Usage += ", or none (default: a new folder named after the data)"
 	f.IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
+	f.StringVar(&cache, "cache", "", cacheUsage)
 	o.cmd = cmd
 	overrideFrom(o)
 	o.records.add(cmd)
@@ -112,6 +114,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 		return err
 	}
 	fmt.Fprintln(out)
+	n.model.cfg = shoal.Config{Cache: cfg.Cache, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device}
 	return a.promptLoop(ctx, n.model)
 }
 

@@ -70,15 +70,21 @@ func samplingFlags(f *pflag.FlagSet, s *shoal.Sampling) {
 
 // advised returns s with the model's own settings for sampling, except those that flags set. f may be nil. Always
 // picking the likeliest token needs none.
-func advised(t *shoal.Trained, s shoal.Sampling, f *pflag.FlagSet) (shoal.Sampling, error) {
-	if s.Temperature == 0 || s.Check() != nil {
+func (a *app) advised(t *shoal.Trained, s shoal.Sampling, f *pflag.FlagSet) (shoal.Sampling, error) {
+	unset := func(flag string) bool { return f == nil || !f.Changed(flag) }
+	if s.Check() != nil {
+		return s, nil
+	}
+	if s.Temperature == 0 {
+		if unset("temperature") && (!unset("top-k") || !unset("top-p") || !unset("seed")) {
+			fmt.Fprintln(a.stderr, "(--top-k, --top-p and --seed change nothing without --temperature, such as 0.7)")
+		}
 		return s, nil
 	}
 	own, err := t.Advised(s)
 	if err != nil {
 		return s, wrongInput{err}
 	}
-	unset := func(flag string) bool { return f == nil || !f.Changed(flag) }
 	if unset("temperature") {
 		s.Temperature = own.Temperature
 	}
@@ -96,6 +102,7 @@ func computeFlags(f *pflag.FlagSet, cfg *shoal.Config) {
 	f.IntVar(&cfg.Cores, "cores", 0, "number of cores to use (default: all)")
 	f.StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	f.StringVar(&cfg.Device, "device", "", deviceUsage)
+	f.StringVar(&cfg.Cache, "cache", "", cacheUsage)
 }
 
 // printable removes control characters other than newlines and tabs, so that a model can't drive the terminal. It
@@ -131,7 +138,7 @@ func (a *app) sampleCommand() *cobra.Command {
 				return err
 			}
 			defer t.Close()
-			if s, err = advised(t, s, cmd.Flags()); err != nil {
+			if s, err = a.advised(t, s, cmd.Flags()); err != nil {
 				return err
 			}
 			out := a.stdout // a pipe gets the exact bytes

@@ -32,6 +32,10 @@ func (s *session) loadBase(ctx context.Context) error {
 		return err
 	}
 	size, held, form := s.task.Base.Size(), s.task.Base.Held(), s.task.Run.LoRA.Base
+	if c := cache.At(s.cfg.Cache); c != nil && !s.task.Base.Cached() {
+		s.notice("the base can't be kept in %s, so the next start is as slow: make room there, or %s",
+			c.Folder(), setting.OtherCache)
+	}
 	if s.task.Base.Fits() {
 		s.notice("the base takes %s as %s; only the adapters travel in each step", report.Bytes(size), form)
 		return nil

@@ -29,6 +29,7 @@ const (
 	Merge          = "merge it into its base model with Trained.Merge"
 	OpenAdapter    = "open it together with its base model, by OpenWithAdapter"
 	OfferMore      = "raise Config.Memory to keep all of it"
+	OtherCache     = "set Config.Cache to another folder"
 	OmitFrom       = "leave Config.From empty"
 	JoinWithFrom   = "can join with Config.From set to "
 	AllowOtherData = "set Trained.OtherData"
