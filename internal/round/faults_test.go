@@ -18,8 +18,10 @@ import (
 
 var seeds = flag.Uint64("seeds", 5, "random schedules for each simulation")
 
-func eachSeed(t *testing.T, f func(t *testing.T, seed uint64)) {
-	for seed := range *seeds {
+func eachSeed(t *testing.T, f func(t *testing.T, seed uint64)) { firstSeeds(t, *seeds, f) }
+
+func firstSeeds(t *testing.T, n uint64, f func(t *testing.T, seed uint64)) {
+	for seed := range n {
 		if testing.Short() && seed > 1 {
 			return
 		}

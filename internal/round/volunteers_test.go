@@ -75,7 +75,7 @@ func lyingFrom(from int, how string) func(*actor) {
 
 func TestWrongVolunteer(t *testing.T) {
 	ways := slices.Sorted(maps.Keys(lies))
-	eachSeed(t, func(t *testing.T, seed uint64) {
+	firstSeeds(t, max(*seeds, uint64(len(ways))), func(t *testing.T, seed uint64) { // every lie at least once
 		sites := 1 + int(seed/10%3)
 		simulate(t, setup{seed: seed, islands: 12, rounds: 4, volunteers: true, checked: 1, want: sites + 8}, func(m *sim) {
 			hosts := m.addMany(sites, AsSite)
