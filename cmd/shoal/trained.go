@@ -76,7 +76,7 @@ func (a *app) advised(t *shoal.Trained, s shoal.Sampling, f *pflag.FlagSet) (sho
 		return s, nil
 	}
 	if s.Temperature == 0 {
-		if unset("temperature") && (!unset("top-k") || !unset("top-p") || !unset("seed")) {
+		if unset("temperature") && (s.TopK > 0 || s.TopP > 0 || !unset("seed")) {
 			fmt.Fprintln(a.stderr, "(--top-k, --top-p and --seed change nothing without --temperature, such as 0.7)")
 		}
 		return s, nil
