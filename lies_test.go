@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -76,6 +77,7 @@ func TestLies(t *testing.T) {
 type played struct {
 	reports []*shoal.Report
 	errs    []error
+	log     notices
 
 	mu      sync.Mutex
 	ids     []string
@@ -83,6 +85,12 @@ type played struct {
 	told    time.Time
 	commits []time.Time  // as the peer after the liar saw them
 	status  shoal.Status // that peer's last status
+}
+
+// Write collects the peers' logs, which say why a member was lost.
+func (p *played) Write(line []byte) (int, error) {
+	p.log.add(string(line))
+	return len(line), nil
 }
 
 // play runs the trial. The seed chooses the liar and the step of its first lie. The leader never lies about the log,
@@ -93,6 +101,12 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 	rng, dir := rand.New(rand.NewPCG(uint64(seed), uint64(n))), t.TempDir()
 	from, order := 3+rng.IntN(3), rng.Perm(n)
 	p, liars := &played{ids: make([]string, n), liar: -1}, make([]liar, n)
+	log := slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the first lie was told at %s:\n%s", p.told.Format(time.StampMilli), strings.Join(p.log.lines, ""))
+		}
+	})
 	choose := func(s shoal.Status) int {
 		for _, i := range order {
 			for _, m := range s.Members {
@@ -104,7 +118,7 @@ func (c trial) play(t *testing.T, n, seed int) *played {
 		panic("nobody can tell this lie")
 	}
 	p.reports, p.errs = runAll(ctx, func() {}, peers(n, func(i int, cfg *shoal.Config) {
-		if i == 0 {
+		if cfg.Log = log.With("at", i); i == 0 {
 			cfg.RunFile = lyingRun()
 			cfg.RunFile.Mesh.Backups = c.backups
 		}
