@@ -3,7 +3,6 @@
 package sysinfo
 
 import (
-	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,15 +18,4 @@ func used(who int) time.Duration {
 		return 0
 	}
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
-}
-
-func peakRSS() int64 {
-	var r unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_SELF, &r) != nil {
-		return 0
-	}
-	if runtime.GOOS == "darwin" {
-		return int64(r.Maxrss) // bytes
-	}
-	return int64(r.Maxrss) * 1024
 }
