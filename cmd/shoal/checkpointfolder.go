@@ -77,7 +77,11 @@ func (s *spareCheckpoints) remember(run, dir string) {
 func lastSavedIn(private, run string) string {
 	named, _ := os.ReadFile(filepath.Join(private, elsewhere))
 	dir := string(named)
-	if dir == "" || checkpoint.FirstID(dir) != run || lastStep(dir) <= lastStep(private) {
+	if dir == "" || checkpoint.FirstID(dir) != run {
+		return private
+	}
+	// A stop may cut the clock's checkpoint short, and then save that same step in the other folder.
+	if cmp.Or(lastStep(dir)-lastStep(private), wholeStep(dir)-wholeStep(private)) <= 0 {
 		return private
 	}
 	if r, err := shoal.ParseRunFile([]byte(checkpoint.OwnerOf(dir).RunFile)); err != nil || r.Checkpoint.Every > 0 {

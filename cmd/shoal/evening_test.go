@@ -302,6 +302,10 @@ func TestFriendHasTheNewerCheckpoint(t *testing.T) {
 		join.cmd.Process.Signal(os.Interrupt)
 		saved := strings.Fields(join.line(t, "saved       step "))
 		join.end(t, patient)
+		// The stop may have come while the clock was saving that same step in the cache.
+		if err := os.MkdirAll(fmt.Sprintf("%s/step-%09s", friend.private(), saved[2]), 0o777); err != nil {
+			t.Fatal(err)
+		}
 
 		up = mine.paste(t, resume+" "+peers+map[string]string{"--peers=1": " --slow=400"}[peers])
 		up.line(t, "shoal:")
