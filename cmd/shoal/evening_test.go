@@ -325,6 +325,15 @@ func TestFriendHasTheNewerCheckpoint(t *testing.T) {
 	}
 }
 
+// A run on islands was saved after its last step. When it resumes, the friends whom it waits for see it end.
+func TestResumesAtTheEnd(t *testing.T) {
+	parallel(t)
+	run, laptops := islandRun(10), []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
+	run.Checkpoint.Every = 10
+	hash := upAlone(t, run, "--checkpoint", laptops[0].dir+"/kept").StateHash
+	ends(t, hash, withFriends(t, laptops, laptops[0].up(t, run, 3, "--checkpoint=kept", "--resume"))...)
+}
+
 // The only peer with the data and the base is warned when it leaves. Its friend resumes from its cache.
 func TestResumesFromTheCache(t *testing.T) {
 	parallel(t)

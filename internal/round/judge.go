@@ -69,6 +69,7 @@ type ready struct {
 	Eval  *fsdp.Evaluation // its part of the sums, if the attempt is an evaluation and no pause cut it short
 	Row   []byte           // its row of the report, in the last attempt
 
+	Waits   bool // from the board: the run can't end yet, because peers are expected
 	Pause   bool
 	Readmit []string
 	Out     []Device // from the board
@@ -169,6 +170,9 @@ func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 			o.Evaluation = sumOf(o, sites)
 		}
 	default:
+		if sites[0].Waits {
+			break
+		}
 		kind = swarm.EntryDone
 		for _, r := range sites {
 			o.Rows = append(o.Rows, r.Row)

@@ -234,9 +234,24 @@ func (s *Site) prepare(ctx context.Context, now phase, r *ready) (err error) {
 			r.Eval, err = nil, nil
 		}
 	case finishing, pausing:
-		r.Row, err = s.cfg.Finish(s.Start(), now == pausing)
+		if r.Waits = now == finishing && s.awaitDevices(ctx); !r.Waits {
+			r.Row, err = s.cfg.Finish(s.Start(), now == pausing)
+		}
 	}
 	return err
+}
+
+// awaitDevices waits for SiteConfig.Want in a run that has resumed after its last round, and so has no island to wait
+// with. It reports whether the attempt must end first, to let a newcomer in.
+func (s *Site) awaitDevices(ctx context.Context) (waits bool) {
+	over := func() bool {
+		waits = s.board.want > 1 && s.cfg.Pause.Err() == nil && !s.leaving
+		return s.plan.Call == s.fence || !waits
+	}
+	for !s.awaitFor(ctx, tickEvery, over) && ctx.Err() == nil {
+		s.cfg.Node.Untimed()
+	}
+	return waits
 }
 
 // catchUp fetches the run's start from the other sites, if this site has an older one.
