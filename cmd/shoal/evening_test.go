@@ -325,6 +325,24 @@ func TestFriendHasTheNewerCheckpoint(t *testing.T) {
 	}
 }
 
+// The starter has saved its part, and the only peer with the rest was killed before the first checkpoint.
+func TestNobodyHasTheRest(t *testing.T) {
+	parallel(t)
+	const steps = 150
+	run, hash, laptops := smallRun(steps), undisturbed(t, steps), []laptop{newLaptop(t), newLaptop(t)}
+	run.Mesh.Backups, run.Mesh.Standby = 0, "never"
+	all := withFriends(t, laptops, laptops[0].up(t, run, 2, slowly), slowly)
+	all[0].until(t, "it has trained", func(s *shoal.Status) bool { return s.Step > 1 })
+	all[1].cmd.Process.Signal(os.Kill)
+	all[0].cmd.Process.Signal(os.Interrupt)
+	all[0].line(t, "saved       a part of step ")
+	resume := all[0].line(t, "to resume ")
+	all[0].end(t, patient)
+	all = withFriends(t, laptops, laptops[0].paste(t, resume))
+	all[0].says(t, "the run starts from scratch")
+	ends(t, hash, all...)
+}
+
 // A run on islands was saved after its last step. When it resumes, the friends whom it waits for see it end.
 func TestResumesAtTheEnd(t *testing.T) {
 	parallel(t)

@@ -84,6 +84,7 @@ type Source interface {
 type Elsewhere struct {
 	Source
 	Listings []Listing
+	Silent   bool // it hasn't listed what it has
 }
 
 // remoteFile reads a file from the first of several sources that works.

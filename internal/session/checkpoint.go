@@ -141,7 +141,7 @@ func (k *checkpoints) lead(ctx context.Context) error {
 	if s.task.Gathering = s.cfg.Peers > 1 && (len(entries) > 0 || s.task.FirstID != s.runID); s.task.Gathering {
 		return nil
 	}
-	return k.choose(ctx, nil)
+	return k.choose(ctx, nil, false)
 }
 
 // follow is the counterpart of lead for a peer that joins.

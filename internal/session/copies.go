@@ -68,6 +68,7 @@ func (c *copies) spread(ctx context.Context, peers []swarm.Contact, wait time.Du
 		asking.Go(func() {
 			var err error
 			if all.Others[i].Listings, err = c.client(limited, p).List(); err != nil {
+				all.Others[i].Silent = true
 				s.cfg.Log.Debug("a peer hasn't listed its checkpoints", "peer", p.Peer, "err", err)
 			}
 		})

@@ -25,8 +25,9 @@ const sourceWait = 30 * time.Second
 var errStarterGone = errors.New("has gone before the run resumed")
 
 // choose opens the newest complete, undamaged checkpoint that this peer and the given ones have between them. It sets
-// newer ones aside if they are damaged. If none can be used, the error wraps the newest one's.
-func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error {
+// newer ones aside if they are damaged. If none can be used, the error wraps the newest one's. everybody means that
+// no peer of the earlier start is missing.
+func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact, everybody bool) error {
 	s := k.s
 	all := s.copies.spread(k.life, others, sourceWait, k.readProgress())
 	var newest error
@@ -50,10 +51,14 @@ func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact) error 
 		}
 		return s.job.checkSameJob()
 	}
-	// In a cluster nobody is watching, and the rest of a part would never come. But a checkpoint that was complete once
-	// is not given up unasked.
+	// If everybody is here, the rest of a part will never come, and neither will it in a cluster. But a checkpoint that
+	// was complete once is not given up unasked.
 	sealed := slices.ContainsFunc(k.entries(), func(e checkpoint.Entry) bool { return !e.Unsealed() })
-	if steps == nil || s.job != nil && damaged == nil && !sealed {
+	for _, o := range all.Others {
+		everybody = everybody && !o.Silent &&
+			!slices.ContainsFunc(o.Listings, func(l checkpoint.Listing) bool { return l.Manifest != nil })
+	}
+	if steps == nil || (everybody || s.job != nil) && damaged == nil && !sealed {
 		s.notice("there is no checkpoint in %s: the run starts from scratch", k.folder())
 		return nil
 	}
@@ -125,7 +130,7 @@ func (k *checkpoints) setAside(bad func(checkpoint.Entry) bool) error {
 // that never begins describes the run to them. gather returns the description of the run that does begin.
 func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err error) {
 	s := k.s
-	lobby := s.swarmConfig()
+	lobby, earlier := s.swarmConfig(), s.links.now().Daemons
 	lobby.Run, lobby.Peers, lobby.Ranges = start.Run, member.MaxMembers, []place.Range{{Size: 1}}
 	lobby.Judge = func(swarm.Attempt) swarm.Decision { return swarm.Decision{Wait: true} }
 	node, err := swarm.Start(ctx, lobby)
@@ -160,11 +165,14 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 					others = append(others, swarm.Contact{Peer: a.Peer, Addrs: a.Addrs})
 				}
 			}
-			if err = k.choose(ctx, others); !errors.Is(err, checkpoint.ErrParts) || s.job != nil {
+			missing := slices.ContainsFunc(earlier, func(c swarm.Contact) bool { return !hasContact(others, c.Peer) })
+			err = k.choose(ctx, others, len(earlier) > 0 && !missing)
+			if !errors.Is(err, checkpoint.ErrParts) || s.job != nil {
 				s.cfg.Peers = min(max(s.cfg.Peers, 1+len(others)), member.MaxMembers) // any of them may have files
 				break
 			}
-			s.notice("waiting for another peer of the earlier start, which has the missing files ...")
+			s.notice("waiting for another peer of the earlier start, which has the missing files; if none is left, "+
+				"delete %s to start afresh", k.folder())
 		}
 		select {
 		case <-changed:
