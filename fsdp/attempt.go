@@ -28,6 +28,7 @@ type attempt struct {
 	units   []arrival
 	fills   []Fill // without redundant ones
 	ahead   int64  // limit on bytes in flight, see Config.Ahead
+	flow    *flow  // nil unless this is a pipeline
 
 	gate   sync.RWMutex // read-locked during Add and Done
 	closed bool
@@ -36,7 +37,7 @@ type attempt struct {
 	missing  int           // sums and fills that have not fully arrived
 	arrived  []int64       // see ready.Arrived
 	allWhole chan struct{} // closed when missing reaches 0
-	news     chan struct{} // signalled whenever a sum or fill is complete
+	news     chan struct{} // signalled whenever a sum, a fill or a visit's data is complete
 	backups  []lent        // sums on their way to backups
 	inflight []*gathering  // in schedule order
 	planned  int           // index in schedule.gathers of the next slice to gather
@@ -88,6 +89,11 @@ func (e *Engine) begin(ctx context.Context, m int) (*attempt, error) {
 	var err error
 	if a.fills, err = e.place.wanted(e.fills); err != nil {
 		return nil, err
+	}
+	if a.flow, err = e.newFlow(); err != nil {
+		return nil, err
+	} else if a.flow != nil {
+		a.dealing = *a.flow.dealing(e, m)
 	}
 	if e.evaluates() {
 		a.fills = nil // only a Commit makes a fill count
@@ -156,6 +162,7 @@ func (a *attempt) end(err error) {
 		_ = g.wait() // returns promptly, since a.ctx is cancelled
 	}
 	a.close()
+	a.endFlow()
 	for _, list := range []*[]lent{&a.giving, &a.sending, &a.backups, &a.filling} {
 		_ = a.reclaim(list, 0)
 	}
@@ -230,6 +237,8 @@ func (a *attempt) Add(kind Kind, tag, source, offset int, data []byte) error {
 		return a.addSum(tag, source, offset, data)
 	case FillData:
 		return a.addFill(tag, source, offset, data)
+	case Activation:
+		return a.addActivation(tag, source, offset, data)
 	}
 	return fmt.Errorf("fsdp: data of unknown kind %d from rank %d", kind, source)
 }
@@ -251,6 +260,8 @@ func (a *attempt) Done(kind Kind, tag, source, count int) error {
 		return a.sumDone(tag, source, count)
 	case FillData:
 		return a.fillDone(tag, source)
+	case Activation:
+		return a.activationDone(tag, source)
 	}
 	return fmt.Errorf("fsdp: data of unknown kind %d from rank %d", kind, source)
 }
@@ -263,6 +274,10 @@ func (a *attempt) partDone() {
 	if a.missing--; a.missing == 0 {
 		close(a.allWhole)
 	}
+	a.tellNews()
+}
+
+func (a *attempt) tellNews() {
 	select {
 	case a.news <- struct{}{}:
 	default:

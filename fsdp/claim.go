@@ -24,10 +24,11 @@ type claim struct {
 }
 
 // checkClaims checks the previous attempt's claims against this attempt, and returns new claims for the next one.
-// Claims can only be checked in exact formats, where it doesn't matter who computes a sample.
+// Claims can only be checked in exact formats, where it doesn't matter who computes a sample. In a pipeline,
+// nobody else can compute it.
 func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []ready) (list []claim, err error) {
 	step, retries, _, _, exps := d.next(prev)
-	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() {
+	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() || d.Strategy == Pipeline {
 		return nil, nil
 	}
 	var last notes

@@ -68,9 +68,10 @@ type TimedComm interface {
 type Kind uint8
 
 const (
-	Gradient  Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit or its slice
-	BackupSum                 // an owner's sum of all members' gradients, for its backups; see backup.go for the tag
-	FillData                  // the state of a range, for its new holder; the tag is the range
+	Gradient   Kind = iota + 1 // a member's sum of a unit's gradient, for the owner; the tag is the unit or its slice
+	BackupSum                  // an owner's sum of all members' gradients, for its backups; see backup.go for the tag
+	FillData                   // the state of a range, for its new holder; the tag is the range
+	Activation                 // a leg's output or its gradient, for the next leg of a pipeline; see route.go for the tag
 )
 
 // Sink receives what other members send with Give. It may be called from several goroutines at once. Add is called once
@@ -127,6 +128,10 @@ type Point struct {
 	Step  int
 	Phase string
 	Unit  int // -1 if no unit is involved
+
+	// Before a pass in a pipeline: how many passes of a stage over a microbatch this member has computed, and how many it
+	// has in all. Otherwise both are 0.
+	Done, Passes int
 }
 
 // Phases of a Point.
@@ -142,7 +147,9 @@ const (
 	PhaseCheckpoint = "checkpoint" // before this member saves its part of a checkpoint
 	PhaseEvaluate   = "evaluate"   // before an evaluation
 
-	phaseData = "data" // while reading samples; passed to SetPhase but not to Config.At
+	// These are passed to SetPhase, but not to Config.At.
+	phaseData        = "data"        // while reading samples
+	phaseActivations = "activations" // while waiting for other legs of a pipeline
 )
 
 // Forward is the former name of BackupSum. It has nothing to do with the forward pass.

@@ -26,6 +26,10 @@ const (
 	Zero2 Strategy = "zero2" // gradients and optimizer state; parameters stay whole, as Config.ParamType
 	Zero1 Strategy = "zero1" // optimizer state
 	DDP   Strategy = "ddp"   // nothing: every member is owner or backup of everything
+
+	// These two need a View with the right owners.
+	Pipeline Strategy = "pipeline" // whole units, which their owners compute; activations travel, see route.go
+	Central  Strategy = "central"  // nothing: one member owns everything, as in PyTorch's DataParallel
 )
 
 // whole lists what a strategy keeps unsharded on every member, in addition to the member's own ranges.
@@ -36,6 +40,9 @@ var strategies = map[Strategy]whole{
 	Zero2: {params: true},
 	Zero1: {params: true, gradients: true},
 	DDP:   {}, // everybody holds everything, see View
+
+	Pipeline: {},
+	Central:  {},
 }
 
 // Recompute selects which activations a stage keeps for its backward pass. It does not affect the result.
@@ -47,8 +54,8 @@ const (
 	RecomputeNever  Recompute = "never"  // keep everything, see model.Ctx.KeepAll
 )
 
-// Config is what one member needs to train. Model, Hyper, Strategy, KeepGathered, ParamType, Order, Sizes,
-// SaveEvery, AuditEvery and the data sets must be the same on every member.
+// Config is what one member needs to train. Model, Hyper, Strategy, InFlight, KeepGathered, ParamType, Order,
+// Sizes, SaveEvery, AuditEvery and the data sets must be the same on every member.
 type Config struct {
 	Model  model.Model
 	Device kernel.Device
@@ -59,6 +66,7 @@ type Config struct {
 	Base   Base                   // needed if a stage of Model has base tensors
 
 	Strategy         Strategy
+	InFlight         int  // under Pipeline: the most microbatches on their way; 0 means twice the legs
 	KeepGathered     bool // keep units gathered from forward to backward (mesh.reshard: false)
 	Recompute        Recompute
 	ActivationBudget int64        // bytes of activations that RecomputeAuto may keep; 0 means 1 GiB
@@ -170,7 +178,15 @@ func (c *Config) validate() error {
 		return err
 	}
 	if _, ok := strategies[c.Strategy]; !ok {
-		return fmt.Errorf("fsdp: strategy %q: want fsdp, zero2, zero1 or ddp", c.Strategy)
+		return fmt.Errorf("fsdp: strategy %q: want fsdp, zero2, zero1, ddp, pipeline or central", c.Strategy)
+	}
+	if c.InFlight < 0 {
+		return fmt.Errorf("fsdp: %d microbatches in flight: want 0 or more", c.InFlight)
+	}
+	if c.Strategy == Pipeline {
+		if err := CheckPipeline(c); err != nil {
+			return fmt.Errorf("fsdp: %w", err)
+		}
 	}
 	if c.Recompute != RecomputeAuto && c.Recompute != RecomputeAlways && c.Recompute != RecomputeNever {
 		return fmt.Errorf("fsdp: recompute %q: want auto, always or never", c.Recompute)

@@ -9,6 +9,9 @@ import (
 
 // nextWork returns the costs for the attempt that follows o, and which members are slow. It completes o's notes.
 func (d *Decider) nextWork(a *Attempt, prev, o *Outcome, members []ready) (work []int64, slow []bool) {
+	if d.Strategy == Pipeline { // there is nothing to deal
+		return make([]int64, len(members)), nil
+	}
 	if o.Evaluated() { // its times say nothing about a training step
 		if prev != nil {
 			o.Notes.Streaks = prev.Notes.Streaks

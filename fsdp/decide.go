@@ -20,8 +20,9 @@ type Decider struct {
 	Hyper  Hyper
 	// BatchSize returns the number of samples in a step's global batch.
 	BatchSize func(step int) int
-	// Sizes must equal the members' Config.Sizes.
-	Sizes Sizes
+	// Sizes and Strategy must equal those of the members' Config.
+	Sizes    Sizes
+	Strategy Strategy
 	// Start is the position that the run resumes from; nil for a new run.
 	Start *Position
 	// Manifest returns the hash of a checkpoint's manifest once all parts are written. An error abandons the

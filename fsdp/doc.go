@@ -37,6 +37,12 @@
 //	apply.go           follows the log from one attempt to the next
 //	evaluate.go        the held-out loss and the best step; export.go hands over the final model
 //
+// A split by layers, in which activations travel instead of parameters:
+//
+//	route.go      which member computes which stages
+//	pipeline.go   a member's legs, forward and backward
+//	inbox.go      activations that arrive and leave
+//
 // Setup and state:
 //
 //	engine.go       Engine and Result; config.go has the settings, start.go the initial state

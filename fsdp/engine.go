@@ -132,14 +132,11 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	e := &Engine{cfg: cfg, peers: peers, dev: newTracker(cfg.Device), layout: NewLayout(cfg.Model, cfg.Frozen),
 		stages: cfg.Model.Stages(), clock: time.Now(), res: &Result{}}
 	order := cfg.Order
-	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, Sizes: cfg.Sizes,
+	e.decider = &Decider{Layout: e.layout, Hyper: cfg.Hyper, Sizes: cfg.Sizes, Strategy: cfg.Strategy,
 		BatchSize: func(s int) int { return len(order(s)) }}
 	e.adding = make([]sync.Mutex, len(e.layout.Tensors))
 	e.format = newFormat(&e.cfg.Hyper, e.layout, e.dev.Meter())
-	var units []int
-	for _, s := range e.stages {
-		units = append(units, s.Unit)
-	}
+	units := e.layout.unitOf
 	e.train = newSchedule(units, true, cfg.KeepGathered).sliced(e.layout)
 	e.eval, e.window = newSchedule(units, false, false).sliced(e.layout), e.layout.window()
 	for i := range e.layout.Units {
@@ -148,9 +145,7 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 	for stage := range e.stages {
 		e.sunk = append(e.sunk, e.cfg.sunk(e.layout, stage))
 	}
-	for e.lowest < len(e.stages)-1 && e.elements(e.lowest, true) == 0 {
-		e.lowest++
-	}
+	e.lowest = e.layout.lowest()
 	if err := e.start(); err != nil {
 		return nil, err
 	}
@@ -158,9 +153,11 @@ func newEngine(cfg Config, peers Collectives) (*Engine, error) {
 }
 
 // at announces that this member has reached a Point.
-func (e *Engine) at(phase string, unit int) {
-	e.peers.SetPhase(phase, unit)
+func (e *Engine) at(phase string, unit int) { e.reach(Point{Step: e.step, Phase: phase, Unit: unit}) }
+
+func (e *Engine) reach(p Point) {
+	e.peers.SetPhase(p.Phase, p.Unit)
 	if e.cfg.At != nil {
-		e.cfg.At(Point{Step: e.step, Phase: phase, Unit: unit})
+		e.cfg.At(p)
 	}
 }

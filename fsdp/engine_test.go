@@ -147,7 +147,7 @@ func (s setup) run(t testing.TB) ([]*Result, []kernel.Device, error) {
 // mesh returns a LocalMesh for the run.
 func (s setup) mesh(order func(int) []int) *LocalMesh {
 	d := &Decider{Layout: NewLayout(s.model, s.frozen), Hyper: s.hyper, Sizes: s.sizes,
-		BatchSize: func(i int) int { return len(order(i)) }, Start: s.start}
+		BatchSize: func(i int) int { return len(order(i)) }, Start: s.start, Strategy: s.strategy}
 	backups := s.backups
 	if s.strategy == DDP {
 		backups = -1
@@ -172,6 +172,7 @@ func (s setup) mesh(order func(int) []int) *LocalMesh {
 	}
 	mesh = NewLocalMesh(d.Layout, s.weights, backups, decide)
 	mesh.NoFiles = s.noFiles
+	mesh.Use(s.strategy)
 	return mesh
 }
 

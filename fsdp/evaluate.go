@@ -64,6 +64,12 @@ func (a *attempt) evaluate(report *ready) error {
 	rounds := e.decider.evalRounds()
 	for round := 0; round*per < len(list); round++ {
 		part := list[round*per : min(len(list), (round+1)*per)]
+		if a.flow != nil {
+			if err := a.computeLegs(e.cfg.Eval, order, part, report); err != nil {
+				return err
+			}
+			continue
+		}
 		var sizes []int64
 		if round < len(rounds) {
 			sizes = rounds[round]

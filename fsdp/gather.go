@@ -76,7 +76,9 @@ func (a *attempt) gatherSlice(sched schedule, unit int) error {
 		return err
 	}
 	a.inflight = a.inflight[1:]
-	a.unpack(g)
+	s := e.startSpan(TraceUnpack, g.unit)
+	a.assemble(g)
+	e.endSpan(s)
 	a.prefetch(sched)
 	return nil
 }
@@ -184,11 +186,10 @@ func (e *Engine) stage(s slice, takes bool, width int) (staging, mine []byte, pa
 	return staging, parts[e.rank], parts
 }
 
-// unpack converts a gathered slice to the float32 that the stages use. If nothing had to be received, it rounds the
+// assemble converts a gathered slice to the float32 that the stages use. If nothing had to be received, it rounds the
 // local parameters in the same way.
-func (a *attempt) unpack(g *gathering) {
+func (a *attempt) assemble(g *gathering) {
 	e := a.e
-	defer e.endSpan(e.startSpan(TraceUnpack, g.unit))
 	u, p, width := e.units[g.unit], &e.place.units[g.unit], e.cfg.ParamType.Size()
 	if e.inPlace(u) {
 		u.full = u.own.p

@@ -22,6 +22,7 @@ type Layout struct {
 	labels  int      // labels per sample
 	uses    int      // most stages that share one tensor
 	stages  [][]int  // per stage: tensor ids
+	unitOf  []int    // per stage
 	like    [][2]int // a tensor, and the one that its model.Param.GradientLike names
 }
 
@@ -90,7 +91,7 @@ func NewLayout(m model.Model, frozen func(name string) bool) *Layout {
 			uses[ids[name]]++
 			l.uses = max(l.uses, uses[ids[name]])
 		}
-		l.stages = append(l.stages, t)
+		l.stages, l.unitOf = append(l.stages, t), append(l.unitOf, s.Unit)
 	}
 	return l
 }

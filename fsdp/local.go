@@ -79,13 +79,29 @@ func NewLocalMesh(l *Layout, weights []int64, backups int,
 		m.ranges = append(m.ranges, place.Range{Group: r.Unit, Size: int64(r.N)})
 	}
 	for i, w := range weights {
-		m.members[i] = &localMember{peer: place.Peer{Weight: w, Keep: true}, fence: -1}
+		m.members[i] = &localMember{peer: place.Peer{Weight: w, Speed: w, Keep: true}, fence: -1}
 		m.view = append(m.view, i)
 	}
-	m.have = place.Start(m.ranges, m.peers(m.view), m.backups)
-	m.want = m.have
-	m.append(Entry{Kind: EntryView}, true)
+	m.begin()
 	return m
+}
+
+// Use gives the ranges the owners that a strategy needs. Under Pipeline, the members' weights are their speeds. Call it
+// before the first Enter.
+func (m *LocalMesh) Use(s Strategy) {
+	for i := range m.ranges {
+		m.ranges[i].Tie, m.ranges[i].Work = ties[s], m.ranges[i].Size
+	}
+	m.begin()
+}
+
+var ties = map[Strategy]place.Tie{Pipeline: place.ByGroup, Central: place.ByModel}
+
+// begin makes the first view.
+func (m *LocalMesh) begin() {
+	m.have = place.Start(m.ranges, m.peers(m.view), m.backups)
+	m.want, m.log = m.have, nil
+	m.append(Entry{Kind: EntryView}, true)
 }
 
 // Comm returns a member's Comm.

@@ -193,7 +193,7 @@ func (m *LocalMesh) expel(member int) {
 func (m *LocalMesh) Join(member int, weight int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.members[member] = &localMember{peer: place.Peer{Weight: weight, Keep: true}, fence: -1}
+	m.members[member] = &localMember{peer: place.Peer{Weight: weight, Speed: weight, Keep: true}, fence: -1}
 	m.joining = append(m.joining, member)
 }
 

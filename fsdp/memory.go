@@ -38,6 +38,9 @@ func Need(c *Config) (rest, peak int64) {
 			rest += 4 * (trained - h.ownTrained)
 		}
 	}
+	if c.Strategy == Pipeline && size > 1 {
+		return rest, rest + c.legsNeed(l, held)
+	}
 	// Buffers for slices and for blocks are pooled apart, so both kinds count.
 	w, slice := l.window(), root/int64(l.slices(0))+int64(size)
 	transfers := largest + slice
@@ -62,6 +65,34 @@ func Need(c *Config) (rest, peak int64) {
 		}
 	}
 	return rest, rest + gathered + travelling + gradients + sending
+}
+
+// legsNeed returns what a member of a pipeline needs in a step, beyond its state. No parameters travel, and it adds
+// gradients straight to the sums that it owns.
+func (c *Config) legsNeed(l *Layout, held []share) int64 {
+	var root, block, owned, gradient, largest int64
+	for i, u := range l.Units {
+		if largest = max(largest, int64(u.Len)); held[i].own == 0 {
+			continue
+		}
+		if owned += int64(u.Len); i == 0 {
+			root, gradient = int64(u.Len), c.rootStage(l)
+		} else {
+			block = max(block, int64(u.Len))
+		}
+	}
+	gathered := 4 * (root + block)
+	if c.KeepGathered {
+		gathered = 4 * owned
+	}
+	if c.Offload { // the sums are elsewhere
+		gathered += 4 * owned
+	}
+	step := gathered + 2*max(block, root/int64(l.slices(0))) + openBaseBytes(c) + 4*max(block, gradient)
+	if c.Export != nil { // the final model is put together unit by unit
+		return max(step, 4*(largest+block))
+	}
+	return step
 }
 
 // rootStage returns the most elements of gradients that a stage of the root unit computes at once.

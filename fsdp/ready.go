@@ -166,6 +166,8 @@ func (d *Decider) contradiction(a *Attempt, rank int, m *ready, dealt *dealing, 
 		return "continues although the run is paused"
 	case m.idle() || !d.trains(prev):
 		return ""
+	case d.Strategy == Pipeline:
+		return d.offRoute(a, rank, m)
 	}
 	n, size, share, want := d.BatchSize(m.Step), d.Hyper.Microbatch, dealt.shares[rank], 0
 	for i := share.First; i < share.Last; i++ {

@@ -130,6 +130,10 @@ func Loads(step int, sizes, work []int64) []int64 {
 
 // deal deals m microbatches. In inexact formats the sums depend on who computes what, so sizes must not change that.
 func (d *Decider) deal(turn, m int, sizes, work []int64) dealing {
+	if d.Strategy == Pipeline { // everybody gets all
+		all := newDealing(turn, m, sizes, []int64{0}, true)
+		return dealing{shares: slices.Repeat(all.shares, len(work)), loads: slices.Repeat(all.loads, len(work))}
+	}
 	return newDealing(turn, m, sizes, work, !d.Hyper.Reduce.Exact())
 }
 

@@ -95,6 +95,9 @@ func (a *attempt) compute() (*ready, error) {
 		return nil, err
 	}
 	part := a.train
+	if a.flow != nil {
+		part = a.trainLegs // pipeline.go
+	}
 	if e.evaluates() {
 		part = a.evaluate // evaluate.go
 	} else if e.step == e.cfg.Hyper.Steps {
@@ -107,7 +110,9 @@ func (a *attempt) compute() (*ready, error) {
 	if err := e.dev.Sync(); err != nil { // results from a failed device must not be committed
 		return nil, err
 	}
-	e.computed = report.Samples
+	if e.computed = report.Samples; a.flow != nil && e.trains() && a.flow.has(e.rank) {
+		e.computed = int64(e.decider.BatchSize(e.step)) // the report has them only from the last leg
+	}
 	return report, nil
 }
 

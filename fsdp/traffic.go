@@ -1,6 +1,11 @@
 package fsdp
 
-import "slices"
+import (
+	"slices"
+
+	"shoal/kernel"
+	"shoal/model"
+)
 
 // Received returns the bytes of tensors that this member receives in the run described by c, before packing and
 // framing. retried lists the retried steps, once per retry. It assumes that c.Start.View lasts to the end and that all
@@ -10,6 +15,7 @@ import "slices"
 //	zero2, zero1  per step and unit u:   w * (P_u - own_u)
 //	all           per step and unit u:   g * own_u (trained elements only) from each other member that computed
 //	all           per step and unit u:   s * backup_u (trained elements only)
+//	pipeline      only that last line, and per microbatch 4 for each element of a leg's input and of its output
 //
 // Unit u has P_u elements, of which this member owns own_u and backs up backup_u. w is 2 for bf16 and 4 for fp32. g is
 // 4 for fixed32 and fp32, and 2 for bf16 and fixed16 (if the sums fit, as nearly all do). s is 2 for fixed16 and 4
@@ -22,6 +28,9 @@ func Received(c *Config, retried []int) int64 {
 	p := c.placement()
 	if p == nil {
 		return 0
+	}
+	if c.Strategy == Pipeline {
+		return p.piped(c, retried)
 	}
 	once := p.gathered(c, newSchedule(c.stageUnits(), false, false).gathers) // every unit
 	perStep, kept := p.gathered(c, c.gathers()), strategies[c.Strategy].params
@@ -56,6 +65,67 @@ func Received(c *Config, retried []int) int64 {
 		}
 	}
 	return total
+}
+
+// piped is Received for a pipeline.
+func (p *placement) piped(c *Config, retried []int) (total int64) {
+	var evaluation int64
+	if c.Eval != nil {
+		all := make([]int, c.Eval.Len())
+		for i := range all {
+			all[i] = i
+		}
+		evaluation = p.activations(c, c.Eval, all, false)
+	}
+	_, summed := c.Hyper.Reduce.wire()
+	for step := range c.Hyper.Steps {
+		activations := p.activations(c, c.Train, c.Order(step), true)
+		total += activations + p.reduced(nil, 0, summed)
+		for i, again := range retried {
+			if again == step && i == 0 && step == 0 {
+				total += activations + p.reduced(nil, 0, 2)
+			} else if again == step {
+				total += activations + p.reduced(nil, 0, summed)
+			}
+		}
+		if c.Hyper.EvaluatesAfter(step) {
+			total += evaluation
+		}
+	}
+	return total + evaluation
+}
+
+// activations returns the bytes that this member of a pipeline receives for a list of samples.
+func (p *placement) activations(c *Config, data Dataset, samples []int, training bool) (n int64) {
+	way, err := newCourse(p.layout, p.Owner, training)
+	if err != nil {
+		return 0
+	}
+	stages, arrivals := c.Model.Stages(), way.arrivals(p.Rank)
+	for part := range slices.Chunk(samples, c.Hyper.Microbatch) {
+		inputs := way.inputLens(stages, outline(data, part))
+		for _, v := range arrivals {
+			if way.legs[way.from(v)].Rank != p.Rank {
+				n += 4 * int64(way.elements(v, inputs))
+			}
+		}
+	}
+	return n
+}
+
+// outline returns a microbatch that has only the lengths of these samples.
+func outline(data Dataset, samples []int) model.DeviceBatch {
+	n, spec := len(samples), data.Spec()
+	b := model.DeviceBatch{N: n, Input: kernel.Buffer{Len: n * spec.Floats}, Tokens: kernel.Buffer{Len: n * spec.Tokens},
+		Labels: kernel.Buffer{Len: n * spec.Labels}}
+	if uneven, ok := data.(interface{ Length(i int) int }); ok {
+		b.Tokens.Len = 0
+		for _, i := range samples {
+			b.Tokens.Len += uneven.Length(i)
+		}
+		b.Labels.Len = b.Tokens.Len
+	}
+	return b
 }
 
 // evaluated returns the bytes of parameters received in an evaluation. Its last two arguments are the bytes needed to
@@ -133,6 +203,9 @@ func Reduced(c *Config) int64 {
 		return 0
 	}
 	given, summed := c.Hyper.Reduce.wire()
+	if c.Strategy == Pipeline {
+		return p.reduced(nil, 0, summed)
+	}
 	return p.reduced(Deal(0, len(microbatches(len(c.Order(0)), c.Hyper.Microbatch)), make([]int64, p.Size)), given, summed)
 }
 

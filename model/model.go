@@ -121,6 +121,15 @@ type FusedLayer interface {
 	ForwardBackward(c *Ctx, p, dp []kernel.Buffer, x kernel.Buffer) (losses, dx kernel.Buffer)
 }
 
+// SizedLayer is a Layer that knows the length of its output beforehand. A pipeline needs that of every stage but the
+// last, to check what other members send.
+type SizedLayer interface {
+	Layer
+	// OutputLen returns the number of elements that Forward gives for b, and for an input of n elements. It may use b.N
+	// and the lengths of b's buffers, but not their contents.
+	OutputLen(b DeviceBatch, n int) int
+}
+
 // Spec says how many values of each kind one sample has. A model reads floats (images) or tokens (text).
 type Spec struct {
 	Floats int // float32 inputs

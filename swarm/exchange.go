@@ -22,6 +22,8 @@ const (
 	BackupSum = Kind(wire.KindBackupSum) // reduced gradients, for backups; the tag is the unit
 	State     = Kind(wire.KindState)     // an owner's state, for a new holder; the tag is the range
 
+	Activation = Kind(wire.KindActivation) // for a pipeline's next leg; the tag is the microbatch, leg and direction
+
 	// Deprecated: Use BackupSum.
 	Forward = BackupSum
 )
@@ -34,6 +36,8 @@ func (k Kind) String() string {
 		return "reduced gradient"
 	case State:
 		return "state"
+	case Activation:
+		return "activations"
 	}
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }

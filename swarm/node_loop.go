@@ -76,8 +76,11 @@ func (n *Node) tick(since time.Duration) {
 
 // reducing returns the unit whose gradients the caller is waiting for, or -1.
 func (p *phase) reducing() int {
-	if p.name == "reduce" {
+	switch p.name {
+	case "reduce":
 		return p.unit
+	case "activations": // any member of a pipeline may be holding them up, and none has given a gradient of this unit
+		return maxTag
 	}
 	return -1
 }

@@ -8,13 +8,13 @@ import (
 
 // Traffic counts the bytes of one class and codec on this peer's streams since Start.
 type Traffic struct {
-	Class          string // parameters, gradients, forwards, state or control
+	Class          string // parameters, gradients, forwards, state, activations or control
 	Codec          string // how a frame's payload was narrowed and packed; empty for control
 	Sent, Received int64
 }
 
 const (
-	lastKind  = wire.KindState
+	lastKind  = wire.KindActivation
 	lastCodec = wire.CodecHighPlanes
 )
 
@@ -26,6 +26,7 @@ type frameCounts struct {
 // classes holds the display names of the frame kinds that carry tensors.
 var classes = map[wire.Kind]string{
 	wire.KindParams: "parameters", wire.KindGradient: "gradients", wire.KindBackupSum: "forwards", wire.KindState: "state",
+	wire.KindActivation: "activations",
 }
 
 // codecs holds the display names of the codecs. Both ways of narrowing share a name.

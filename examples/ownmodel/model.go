@@ -38,6 +38,9 @@ func linear(name string, in, out int) []model.Param {
 // dense: y = gelu(z), z = x * weight^T + bias.
 type dense struct{ in int }
 
+// OutputLen lets the model be split by layers (mesh.strategy: pipeline).
+func (l dense) OutputLen(b model.DeviceBatch, _ int) int { return b.N * width }
+
 func (l dense) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
 	z, y := c.Keep(c.N*width), c.Out(c.N*width)
 	if x.None() { // the first stage reads the batch

@@ -23,6 +23,10 @@ func (m Map) Survive(rank []int, peers []Peer, ranges []Range) (after Map, lost 
 			load[o] += ranges[i].size()
 		}
 	}
+	if TieOf(ranges) == ByGroup {
+		lost = after.inheritGroups(ranges, peers, load)
+		return after, lost
+	}
 	for i, owner := range after.Owner {
 		if owner >= 0 {
 			continue

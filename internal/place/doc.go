@@ -21,6 +21,7 @@
 //	change.go    Survive, Missing, Settle
 //	want.go      Start and Want: owners
 //	backups.go   Want: backups
+//	whole.go     Start, Want and Survive for ranges that must stay together
 //	standby.go   which slow peers need not hold any ranges
 //	even.go      how loads are evened out with few moves
 package place

@@ -21,6 +21,9 @@ const (
 type Range struct {
 	Group int   // the unit
 	Size  int64 // elements
+
+	Tie         Tie
+	Work, Bytes int64 // unless it is Loose: its part in the time of a step, in any unit, and its memory on a holder
 }
 
 func (r Range) size() int64 { return min(max(r.Size, 0), maxSize) }
@@ -31,6 +34,7 @@ type Peer struct {
 	Browser bool  // may vanish at any moment: no range is left to browsers alone
 	Keep    bool  // false if it is leaving and should end up holding nothing
 	Standby bool  // it stays, but should hold nothing
+	Speed   int64 // ByGroup follows this, in any unit, and takes Weight as mebibytes; 0 means as fast as any
 }
 
 func (p Peer) weight() int64 { return min(max(p.Weight, 0), maxWeight) }

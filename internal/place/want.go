@@ -22,6 +22,9 @@ type dealer struct {
 // weight.
 func Start(ranges []Range, peers []Peer, backups int) Map {
 	d := newDealer(ranges, peers, backups)
+	if len(peers) > 0 && TieOf(ranges) != Loose {
+		return d.tied()
+	}
 	if len(peers) > 0 {
 		d.cut()
 		d.improve(Map{})
@@ -35,6 +38,9 @@ func Start(ranges []Range, peers []Peer, backups int) Map {
 // Start, it returns the same map.
 func Want(ranges []Range, peers []Peer, backups int, have Map) Map {
 	d := newDealer(ranges, peers, backups)
+	if len(peers) > 0 && TieOf(ranges) != Loose {
+		return d.tied()
+	}
 	d.m = have.Clone()
 	for i, owner := range have.Owner {
 		if owner < 0 { // a lost range can't be placed

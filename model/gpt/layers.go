@@ -21,6 +21,8 @@ func (c Config) embed(ps *nn.Params) model.Layer {
 
 func (l embed) Table(int) int { return l.wte }
 
+func (l embed) OutputLen(b model.DeviceBatch, _ int) int { return b.Tokens.Len * l.Dim }
+
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	rows := c.Tokens.Len
 	y := c.Out(rows * l.Dim)

@@ -20,6 +20,8 @@ func (c Config) embed(ps *nn.Params) model.Layer {
 
 func (l embed) Table(int) int { return l.table }
 
+func (l embed) OutputLen(b model.DeviceBatch, _ int) int { return b.Tokens.Len * l.Dim }
+
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	y := c.Out(c.Tokens.Len * l.Dim)
 	c.Embedding(y, p[l.table], c.Tokens, c.Tokens.Len, l.Dim)

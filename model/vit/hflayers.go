@@ -31,6 +31,8 @@ func (c HFConfig) embed(ps *nn.Params) model.Layer {
 		ps.Add(nn.Learned("position_embeddings", posStd, 1, 1+c.tokens(), c.Dim))}
 }
 
+func (l hfEmbed) OutputLen(b model.DeviceBatch, _ int) int { return b.N * (1 + l.tokens()) * l.Dim }
+
 func (l hfEmbed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	t, n := 1+l.tokens(), l.tokens()*l.Dim
 	y, projected := c.Out(c.N*t*l.Dim), c.Temp(c.N*n)

@@ -27,6 +27,8 @@ func (c Config) embed(ps *nn.Params) model.Layer {
 	return embed{c, patches, ps.Add(nn.Learned("pos_embed", posStd, c.tokens(), c.Dim))}
 }
 
+func (l embed) OutputLen(b model.DeviceBatch, _ int) int { return b.N * l.tokens() * l.Dim }
+
 func (l embed) Forward(c *model.Ctx, p []kernel.Buffer, _ kernel.Buffer) kernel.Buffer {
 	rows := c.N * l.tokens()
 	y := c.Out(rows * l.Dim)

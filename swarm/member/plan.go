@@ -68,10 +68,13 @@ func (c *Core) placePeers(ids []uint64) []place.Peer {
 	var peers []place.Peer
 	for _, id := range ids {
 		m, _ := c.st.find(id)
-		peers = append(peers,
-			place.Peer{Weight: m.Offer.Weight, Browser: m.Offer.Kind != "daemon", Keep: c.leaveReason(id) == ""})
+		peers = append(peers, placePeer(m, c.leaveReason(id) == ""))
 	}
 	return peers
+}
+
+func placePeer(m Member, keep bool) place.Peer {
+	return place.Peer{Weight: m.Offer.Weight, Speed: m.Offer.Speed, Browser: m.Offer.Kind != "daemon", Keep: keep}
 }
 
 // holders returns the peers that may hold ranges, and the number of backups per range. After two holders have disagreed

@@ -135,7 +135,7 @@ func (s *state) survivorsRestore(lives func(id uint64) bool, reads map[uint64]st
 func (s *state) survivingPeers(ids []uint64) (peers []place.Peer) {
 	for _, id := range ids {
 		m, _ := s.find(id)
-		peers = append(peers, place.Peer{Weight: m.Offer.Weight, Browser: m.Offer.Kind != "daemon", Keep: true})
+		peers = append(peers, placePeer(m, true))
 	}
 	return peers
 }

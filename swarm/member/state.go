@@ -59,7 +59,9 @@ type state struct {
 	// Dispute is set when the run goes back because two holders differ. The next checkpoint clears it.
 	Dispute bool `cbor:"30,keyasint,omitempty"`
 
-	// The working forms of Ranges, Have, Want and Fills. encode and decodeState convert them.
+	Ties []int64 `cbor:"31,keyasint,omitempty"` // what keeps ranges together, see flatTies
+
+	// The working forms of Ranges, Ties, Have, Want and Fills. encode and decodeState convert them.
 	ranges     []place.Range
 	have, want place.Map
 	fills      []place.Fill
@@ -256,7 +258,7 @@ func (s *state) next(r *record) (err error) {
 func (s *state) encode() []byte {
 	e := *s
 	e.Have, e.Want = encodeMap(s.have, len(s.ViewIDs)), encodeMap(s.want, len(s.ViewIDs))
-	e.Ranges, e.Fills = flatRanges(s.ranges), flatFills(s.fills)
+	e.Ranges, e.Ties, e.Fills = flatRanges(s.ranges), flatTies(s.ranges), flatFills(s.fills)
 	b, err := wire.Marshal(&e)
 	if err != nil {
 		panic(err) // plain fields only: can't happen
@@ -325,7 +327,10 @@ func (s *state) unpack() (err error) {
 	if s.ranges, err = rangeList(s.Ranges); err != nil {
 		return err
 	}
-	if n == 0 {
+	if err = addTies(s.ranges, s.Ties); err != nil {
+		return err
+	}
+	if s.Ties = nil; n == 0 {
 		s.Have, s.Want, s.Work, s.Fills, s.Ranges = nil, nil, nil, nil, nil
 		return nil
 	}

@@ -3,6 +3,8 @@ package member
 import (
 	"cmp"
 	"slices"
+
+	"shoal/internal/place"
 )
 
 const (
@@ -138,7 +140,9 @@ func (c *Core) overdue() bool {
 		return p.held >= c.pace.deadline(least, p.most)
 	}
 	late := slices.DeleteFunc(c.late(), func(rank int) bool {
-		return !hangs(rank) && (!missed(c.pace.load) || c.st.Work[rank] < 0) // the latter has no work to lose
+		// In a split by layers, nobody else can do its work (docs/protocol.md, rule 60).
+		hasWorkToLose := c.st.Work[rank] >= 0 && place.TieOf(c.st.ranges) != place.ByGroup
+		return !hangs(rank) && (!missed(c.pace.load) || !hasWorkToLose)
 	})
 	if i := slices.IndexFunc(late, hangs); i >= 0 && c.st.Lates > 0 && !c.lacksData(late[i]) && c.expel(late[i]) {
 		return true

@@ -51,24 +51,15 @@ func (c *Core) watch() {
 }
 
 // unheld counts the ranges that only the given lost members hold.
-func (c *Core) unheld(lost []Member) (n int) {
+func (c *Core) unheld(lost []Member) int {
 	if len(lost) == 0 {
 		return 0
 	}
-	dead := make([]bool, len(c.st.ViewIDs))
-	for _, m := range lost {
-		dead[c.st.rank(m.ID)] = true
-	}
-	for i := range c.st.have.Owner {
-		gone := true
-		for r := range c.st.have.Holders(i) {
-			gone = gone && dead[r]
-		}
-		if gone {
-			n++
-		}
-	}
-	return n
+	stay := slices.DeleteFunc(slices.Clone(c.st.ViewIDs), func(id uint64) bool {
+		return slices.ContainsFunc(lost, func(m Member) bool { return m.ID == id })
+	})
+	_, gone := c.st.have.Survive(moves(c.st.ViewIDs, stay), c.placePeers(stay), c.st.ranges)
+	return len(gone)
 }
 
 // lostMembers returns all lost members, in order of admission.

@@ -68,6 +68,32 @@ func flatRanges(list []place.Range) []int64 {
 	return flat
 }
 
+// flatTies encodes the ranges' Tie, followed by the Work and Bytes of each. It returns nil if they are Loose.
+func flatTies(list []place.Range) []int64 {
+	if place.TieOf(list) == place.Loose {
+		return nil
+	}
+	flat := []int64{int64(place.TieOf(list))}
+	for _, r := range list {
+		flat = append(flat, r.Work, r.Bytes)
+	}
+	return flat
+}
+
+// addTies reverses flatTies.
+func addTies(list []place.Range, flat []int64) error {
+	if flat == nil {
+		return nil
+	}
+	if len(flat) != 1+2*len(list) || flat[0] != int64(place.ByGroup) && flat[0] != int64(place.ByModel) {
+		return fmt.Errorf("%d numbers for how %d ranges stay together, or an unknown way", len(flat), len(list))
+	}
+	for i := range list {
+		list[i].Tie, list[i].Work, list[i].Bytes = place.Tie(flat[0]), flat[1+2*i], flat[2+2*i]
+	}
+	return nil
+}
+
 func fillList(flat []int64, ranges, n int) ([]place.Fill, error) {
 	if len(flat)%2 != 0 {
 		return nil, fmt.Errorf("a fill list of odd length %d", len(flat))

@@ -124,6 +124,7 @@ type Offer struct {
 	Data        bool   `cbor:"10,keyasint,omitempty"` // has all of the run's data files
 	Heir        Heir   `cbor:"11,keyasint,omitempty"` // see Heir
 	Rate        int64  `cbor:"12,keyasint,omitempty"` // encryption speed in bytes per second; 0: not measured
+	Speed       int64  `cbor:"13,keyasint,omitempty"` // millions of operations per second; 0: not measured
 }
 
 // Heir says whether a member will keep the final parameters if no member with Offer.Out is left.

@@ -38,17 +38,21 @@ const (
 	KindBackupSum Kind = 4 // a piece of a reduced gradient, from an owner to a backup
 	KindState     Kind = 5 // a piece of an owner's state, which makes its receiver a holder
 
+	KindActivation Kind = 6 // a piece of a microbatch's activations, or of their gradient, for a pipeline's next leg
+
 	// Deprecated: Use KindBackupSum.
 	KindForward = KindBackupSum
 )
 
 // Counted reports whether frames of this kind carry a microbatch count. Such frames are consumed on arrival.
-func (k Kind) Counted() bool { return k == KindGradient || k == KindBackupSum || k == KindState }
+func (k Kind) Counted() bool {
+	return k == KindGradient || k == KindBackupSum || k == KindState || k == KindActivation
+}
 
 // Class returns the stream on which parts of this kind travel, or 0.
 func (k Kind) Class() Class {
 	switch k {
-	case KindParams:
+	case KindParams, KindActivation:
 		return Params
 	case KindGradient, KindBackupSum:
 		return Gradients
@@ -171,7 +175,7 @@ func (h *Header) check() error {
 		return fmt.Errorf("%w: %s", ErrFrame, fmt.Sprintf(format, args...))
 	}
 	switch {
-	case h.Kind < KindParams || h.Kind > KindState:
+	case h.Kind < KindParams || h.Kind > KindActivation:
 		return bad("unknown kind %d", h.Kind)
 	case h.Codec > CodecHighPlanes:
 		return bad("unknown codec %d", h.Codec)

@@ -52,6 +52,9 @@ func (l Block) state(c *model.Ctx, alloc Alloc, x kernel.Buffer) blockState {
 	return s
 }
 
+// OutputLen implements model.SizedLayer.
+func (l Block) OutputLen(_ model.DeviceBatch, n int) int { return n }
+
 // Forward implements model.Layer.
 func (l Block) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
 	s := l.state(c, c.Keep, x)
