@@ -149,12 +149,15 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 	}
 	defer t.Close()
 	plain := t.WithoutIslands(t.Run.Train.Batch)
-	views := plain.EqualViews(cfg.Peers)
+	views := plain.ViewsOffering(cfg.Peers, cfg.Memory)
 	downloads, err := predict.Downloaded(plain, views)
 	if err != nil {
 		return nil, setting.Wrap(ctx, err)
 	}
-	p, alone, err := planSharded(ctx, plain, &cfg, views, offered)
+	if err := t.CheckPipeline(); err != nil {
+		return nil, setting.Wrap(ctx, err)
+	}
+	p, alone, err := planSteps(ctx, plain, &cfg, views, offered)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +171,11 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		p.AloneSamplesPerSecond = samples / alone.Step
 	}
 	if cfg.Link > 0 && cfg.Peers+cfg.Workers > 1 {
-		p.Options = predict.Compare(t, cfg.predict(), downloads, p.StepSeconds, alone)
+		ways, err := planTogether(ctx, plain, cfg, p, offered)
+		if err != nil {
+			return nil, err
+		}
+		p.Options = predict.Compare(t, cfg.predict(), downloads, ways, alone)
 	}
 	p.Parent, p.DownloadBytes = downloads.Parent, downloads.Sharded
 	if t.Run.Train.InRounds() {
@@ -216,9 +223,39 @@ func (p *Plan) setMemory(rest, need int64, m predict.Memory) {
 	p.BaseHeldBytes, p.BaseOfferBytes, p.Fits = m.Base, m.BaseOffer, max(need, m.Peak) <= p.LimitBytes
 }
 
-// planSharded plans a task without islands. offered says whether the user chose cfg.Memory.
-func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsdp.View,
+// planTogether plans the ways in which all peers take each step of a task without islands. own is the task's own plan.
+func planTogether(ctx context.Context, t *task.Task, cfg PlanConfig, own *Plan, offered bool) ([]predict.Way, error) {
+	if cfg.Peers == 1 {
+		return nil, nil
+	}
+	cfg.measureFor /= 2
+	ways := predict.Together(t.Run, cfg.Peers)
+	for i := range ways {
+		with, p := *t, own
+		if with.Run = ways[i].Apply(t.Run); with.Run.Validate() != nil || with.CheckPipeline() != nil {
+			continue
+		}
+		views := with.ViewsOffering(cfg.Peers, cfg.Memory)
+		downloads, err := predict.Downloaded(&with, views)
+		if err == nil && with.Pipelined() != t.Pipelined() {
+			p, _, err = planSteps(ctx, &with, &cfg, views, offered)
+		}
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if err == nil && p.Fits { // the task's own plan was made, so an error means that this way is too large
+			ways[i].Step, ways[i].Download = p.StepSeconds, downloads.Sharded
+		}
+	}
+	return ways, nil
+}
+
+// planSteps plans a task without islands. offered says whether the user chose cfg.Memory.
+func planSteps(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsdp.View,
 	offered bool) (*Plan, predict.Rehearsal, error) {
+	if t.Pipelined() && cfg.Peers > 1 {
+		return planPipeline(ctx, t, cfg, views, offered)
+	}
 	r, err := predict.Rehearse(ctx, t, cfg.predict(), views)
 	if errors.Is(err, kernel.ErrMemory) {
 		return nil, r, setting.Invalid("peers", task.ExplainMemory(err))
@@ -226,9 +263,7 @@ func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsd
 	if err != nil {
 		return nil, r, err
 	}
-	if card := r.Card / int64(cfg.Here); r.Card > 0 && !r.Offload && (!offered || cfg.Memory > card) {
-		cfg.Memory = card
-	}
+	cfg.limitToCard(&r, offered)
 	f := t.Forecast(views)
 	p := newPlan(t, cfg, f)
 	p.Backend, p.Share, p.Packed, p.Scaled = r.Backend, r.Share, r.Packed, r.Scaled()
@@ -241,6 +276,31 @@ func planSharded(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsd
 		p.NetworkSeconds, p.StepSeconds = &transfer, step
 	}
 	return p, r, nil
+}
+
+// planPipeline is planSteps for a split by layers.
+func planPipeline(ctx context.Context, t *task.Task, cfg *PlanConfig, views []fsdp.View,
+	offered bool) (*Plan, predict.Rehearsal, error) {
+	line, err := predict.OnPipeline(ctx, t, cfg.predict(), views)
+	if err != nil {
+		return nil, line.Rehearsal, task.ExplainMemory(err)
+	}
+	cfg.limitToCard(&line.Rehearsal, offered)
+	f := t.Forecast(views)
+	p := newPlan(t, cfg, f)
+	p.Backend, p.Share, p.Packed, p.Scaled = line.Backend, p.Microbatches, line.Packed, line.Scaled()
+	p.setMemory(f.Rest, f.Need, line.Memory)
+	if p.ComputeSeconds, p.StepSeconds = line.Compute, line.Step; cfg.Link > 0 {
+		p.NetworkSeconds = &line.Transfer
+	}
+	return p, line.Rehearsal, nil
+}
+
+// limitToCard makes a GPU's free memory the offer, unless the user has chosen a smaller one.
+func (c *PlanConfig) limitToCard(r *predict.Rehearsal, offered bool) {
+	if card := r.Card / int64(c.Here); r.Card > 0 && !r.Offload && (!offered || c.Memory > card) {
+		c.Memory = card
+	}
 }
 
 // fill validates c and fills in the defaults.

@@ -104,6 +104,8 @@ type Peer struct {
 	Backend    string `json:"backend"`
 	StandingBy bool   `json:"standing_by"` // it was too slow to hold a shard at the end
 
+	Legs string `json:"legs,omitempty"` // in a pipeline: what it computed at the end, in words
+
 	// Memory between steps, summed over live buffers.
 	ParametersOwned int64 `json:"parameters_owned"`
 	ParameterBytes  int64 `json:"parameter_bytes"`

@@ -51,6 +51,9 @@ func (r *Report) Table(w io.Writer, width int) error {
 		if p.StandingBy {
 			lines = append(lines, fmt.Sprintf("rank %d was standing by: too slow to hold a shard", p.Rank))
 		}
+		if p.Legs != "" {
+			lines = append(lines, fmt.Sprintf("rank %d computed: %.200s", p.Rank, text.Line(p.Legs)))
+		}
 	}
 	_, err := fmt.Fprintln(w, strings.Join(append(lines, r.carrying()...), "\n"))
 	return err

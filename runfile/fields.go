@@ -137,13 +137,16 @@ func otherFields(r *Run) []field {
 	h, islands := &r.Mesh, r.Train.InRounds()
 	return []field{
 		choice("mesh.strategy", &h.Strategy,
-			"ddp shards nothing, zero1 shards optimizer state, zero2 also gradients, fsdp also parameters",
-			"fsdp", "zero2", "zero1", "ddp"),
+			"ddp shards nothing, zero1 shards optimizer state, zero2 also gradients, fsdp also parameters; "+
+				"pipeline splits the model by layers; with central, one peer owns everything",
+			"fsdp", "zero2", "zero1", "ddp", "pipeline", "central"),
+		addedLater("0", integer("mesh.in_flight", &h.InFlight, 0, 1024,
+			"pipeline only: the most microbatches on their way at once; 0 for enough to keep the peers busy")),
 		integer("mesh.backups", &h.Backups, 0, 8,
 			"extra peers that keep a copy of each shard, ready to take over; with ddp, every peer has a copy"),
 		wrap("mesh.wrap", &h.Wrap, "how much is gathered and freed as one unit: a block, K blocks, or blocks up to N bytes"),
-		boolOrAuto("mesh.reshard", &h.Reshard, "fsdp only: whether to free a gathered unit between forward and backward; "+
-			"`auto` frees it if the model exceeds 64 MiB as float32"),
+		boolOrAuto("mesh.reshard", &h.Reshard, "fsdp and pipeline: whether to free a gathered unit "+
+			"between forward and backward; `auto` frees it if the model exceeds 64 MiB as float32"),
 		choice("mesh.recompute", &h.Recompute, "whether to recompute activations in the backward pass",
 			"auto", "always", "never"),
 		integer("mesh.audit_every", &h.AuditEvery, 0, 1_000_000_000,

@@ -93,6 +93,7 @@ func (r *Run) islandConflicts() []conflict {
 		{!p.Exact, "precision.exact", "must be true with train.islands: " + equalBytes},
 		{p.Reduce == "fp32" || p.Reduce == "bf16", "precision.reduce",
 			"must be fixed32 or fixed16 with train.islands: " + equalBytes},
+		{r.Mesh.Strategy == "pipeline", "mesh.strategy", "an island needs the whole model: leave out pipeline or islands"},
 		{t.Keep == "best", "train.keep", "best is not available with train.islands, use last"},
 	}
 }

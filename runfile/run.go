@@ -152,7 +152,7 @@ func (t *Train) CountSteps(samples int) {
 
 // Mesh controls how work and state are divided among the peers.
 type Mesh struct {
-	Strategy   string `yaml:"strategy"`    // "fsdp", "zero2", "zero1" or "ddp"
+	Strategy   string `yaml:"strategy"`    // "fsdp", "zero2", "zero1", "ddp", "pipeline" or "central"
 	Backups    int    `yaml:"backups"`     // extra copies of each shard; with ddp, every peer has a copy
 	Wrap       string `yaml:"wrap"`        // size of a unit: "block", "layers:K" or "bytes:N"
 	Reshard    string `yaml:"reshard"`     // "auto", "true" or "false": free a unit between forward and backward
@@ -162,6 +162,7 @@ type Mesh struct {
 	LostAfter  int    `yaml:"lost_after"`  // seconds to wait when all holders of a shard are gone
 	Offload    string `yaml:"offload"`     // "none", or "cpu" to keep a GPU peer's shards in main memory
 	Standby    string `yaml:"standby"`     // "auto" (or empty) or "never": whether slow peers stand by without state
+	InFlight   int    `yaml:"in_flight"`   // in a pipeline, the most microbatches on their way; 0 means enough
 }
 
 // Precision selects the number formats.

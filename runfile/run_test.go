@@ -259,7 +259,7 @@ func TestParseErrors(t *testing.T) {
 		{"name with a line break", `name: "a\nb"`, `name: "a\nb" is not allowed here`},
 		{"long name", "name: " + strings.Repeat("a", 65), `name: "aaaa`},
 		{"unknown strategy", "mesh: {strategy: hsdp}",
-			"mesh.strategy: \"hsdp\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
+			"mesh.strategy: \"hsdp\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`, `pipeline`, `central`"},
 		{"checkpoints of a fraction", "checkpoint: {every: 0.5}",
 			`checkpoint.every: "0.5" is not allowed here, use a whole number from 0 to 1000000000`},
 		{"no checkpoints to keep", "checkpoint: {every: 5, keep: 0}",
@@ -507,7 +507,7 @@ func TestValidate(t *testing.T) {
 		{func(r *Run) { r.Train.LR = math.NaN() }, `train.lr: "NaN" is not allowed here, use a number from 1e-12 to 100`},
 		{func(r *Run) { r.Train.Clip = math.Inf(1) }, `train.clip: "+Inf" is not allowed here, use a number from 0 to 1e+09`},
 		{func(r *Run) { r.Mesh.Strategy = "x" },
-			"mesh.strategy: \"x\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`"},
+			"mesh.strategy: \"x\" is not allowed here, use `fsdp`, `zero2`, `zero1`, `ddp`, `pipeline`, `central`"},
 		{func(r *Run) { r.Model.Patch = 0 }, `model.patch: "0" is not allowed here, use a whole number from 1 to 1024`},
 		{func(r *Run) { r.Train.Batch = 4 }, "train.microbatch: 8 is more than train.batch, 4"},
 	} {

@@ -209,6 +209,8 @@ func (r *Run) conflicts() (faults Faults) {
 		{t.Warmup > t.Steps, "train.warmup", fmt.Sprintf("%d is more than train.steps, %d", t.Warmup, t.Steps)},
 		{t.EvalEvery > 0 && !custom && d.Eval == 0, "train.eval_every", "needs held-out samples, but data.eval is 0"},
 		{t.Keep == "best" && t.EvalEvery == 0, "train.keep", "best needs evaluations to compare: set train.eval_every"},
+		{r.Mesh.Strategy == "pipeline" && (r.Precision.Reduce == "fp32" || r.Precision.Reduce == "bf16"), "precision.reduce",
+			"must be fixed32 or fixed16 with mesh.strategy pipeline, which adds gradients in any order"},
 	}, r.islandConflicts()...) {
 		if c.wrong {
 			faults = append(faults, Fault{Key: c.key, Problem: c.problem})

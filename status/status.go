@@ -95,6 +95,8 @@ type Member struct {
 	ToFill   int    `json:"to_fill"`      // ranges that it has yet to receive
 	Micros   int64  `json:"microseconds"` // time per microbatch; 0 if unknown, -1 if it has no work right now
 	Carrier  string `json:"carried_by"`   // id of the peer that carries the connection to it; empty if none does
+
+	Legs string `json:"legs,omitempty"` // in a pipeline: what it computes, in words
 }
 
 // Fault records the removal of a peer from the run.

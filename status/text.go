@@ -234,6 +234,11 @@ func (s *Status) table(b *bytes.Buffer) {
 	for line := range strings.Lines(rows.String()) {
 		b.WriteString(line[gap:]) // tabwriter pads the first column too
 	}
+	for _, m := range s.Members {
+		if m.Legs != "" {
+			fmt.Fprintf(b, "rank %d computes: %s\n", m.Rank, plain.Line(m.Legs))
+		}
+	}
 }
 
 func rank(r int) string {

@@ -26,8 +26,9 @@ func TestEvenings(t *testing.T) {
 	needLong(t)
 	const steps = 80
 	runs := []*shoal.RunFile{smallRun(steps), smallRun(steps), islandRun(steps),
-		adapterRun(t, downloaded(t, "llama"), "fp32", steps)}
+		adapterRun(t, downloaded(t, "llama"), "fp32", steps), smallRun(steps), smallRun(steps)}
 	runs[1].Mesh.Backups, runs[3].Mesh.Standby = 0, "never"
+	runs[4].Mesh.Strategy, runs[5].Mesh.Strategy, runs[5].Mesh.Backups = "pipeline", "pipeline", 0
 	var hashes []string
 	for _, run := range runs {
 		run.Train.EvalEvery = 20

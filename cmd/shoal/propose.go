@@ -45,7 +45,8 @@ func optionsTable(options shoal.PlanOptions) string {
 	var b strings.Builder
 	b.WriteString("To reach the same loss, fastest first:\n")
 	for _, o := range options.Sorted() {
-		name := map[string]string{"alone": "one peer alone", "sharded": "all peers, sharded"}[o.Mode]
+		name := map[string]string{"alone": "one peer alone", "sharded": "all peers, sharded",
+			"pipeline": "all peers, split by layers"}[o.Mode]
 		if o.Islands > 0 {
 			name = islandsInWords(o.Islands, o.Inner)
 		}
@@ -66,6 +67,8 @@ func optionsTable(options shoal.PlanOptions) string {
 type proposal struct {
 	cfg  shoal.PlanConfig
 	link bitRate
+
+	memory byteSize
 }
 
 // apply changes r to the way that reaches its loss first, if the flags describe a network. Otherwise it says
@@ -73,7 +76,7 @@ type proposal struct {
 func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 	cmd := o.cmd
 	given := cmd.Flags().Changed("peers") && r.Model.From == "" // with a parent, it has chosen the batch
-	for _, name := range []string{"link", "latency", "workers", "worker-speed"} {
+	for _, name := range []string{"link", "latency", "memory", "workers", "worker-speed"} {
 		given = given || cmd.Flags().Changed(name)
 	}
 	switch {
@@ -94,10 +97,15 @@ func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 			"as in --link 100Mbit --peers 4")}
 	}
 	fmt.Fprintln(a.stderr, "measuring this machine for a few seconds ...")
-	p.cfg.RunFile, p.cfg.Link = r, float64(p.link)
+	p.cfg.RunFile, p.cfg.Link, p.cfg.Memory = r, float64(p.link), int64(p.memory)
 	plan, err := shoal.MakePlan(cmd.Context(), p.cfg)
-	if err != nil || plan.Options == (shoal.PlanOptions{}) {
+	if err != nil {
 		return err
+	}
+	if plan.Options == (shoal.PlanOptions{}) {
+		fmt.Fprintf(a.stderr, "No way to train fits in %s on each peer. To need less memory, %s.\n",
+			report.Bytes(plan.LimitBytes), lessMemory(plan))
+		return nil
 	}
 	fmt.Fprint(a.stderr, optionsTable(plan.Options))
 	best := plan.Options.Sorted()[0]
@@ -105,6 +113,9 @@ func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 		fmt.Fprintln(a.stderr, "On this line, other peers would only slow the run down. Start it without --peers.")
 	} else {
 		fmt.Fprintln(a.stderr, "The run file is set up for the first of these.")
+	}
+	if best.Mode == "pipeline" && best.Backups == 0 {
+		fmt.Fprintln(a.stderr, "It has no backups: if a peer dies, the run goes back to its last checkpoint.")
 	}
 	if best.Mode == "islands" { // homes are further apart than the machines of a LAN
 		r.Mesh.Timing = "wan"

@@ -73,6 +73,8 @@ func (a *app) initCommand() *cobra.Command {
 	}
 	o = addOverrides(cmd)
 	addNetworkFlags(cmd, &network.cfg, &network.link)
+	cmd.Flags().Var(&network.memory, "memory",
+		"with --link: memory that each peer offers, as in 4GiB (default: this machine's default offer)")
 	return cmd
 }
 
@@ -253,7 +255,8 @@ func addOverrides(cmd *cobra.Command) *overrides {
 	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)
 	override(o, "islands", "train.islands", "override train.islands: `slices` of each batch that train separately", f.Int)
 	override(o, "seed", "train.seed", "override train.seed", f.Uint64)
-	override(o, "strategy", "mesh.strategy", "override mesh.`strategy`: fsdp, zero2, zero1 or ddp", f.String)
+	override(o, "strategy", "mesh.strategy", "override mesh.`strategy`: fsdp, zero2, zero1, ddp, pipeline or central",
+		f.String)
 	override(o, "reshard", "mesh.reshard", "override mesh.`reshard`: auto, true or false", f.String)
 	override(o, "recompute", "mesh.recompute", "override mesh.`recompute`: auto, always or never", f.String)
 	override(o, "packing", "wire.packing", "override wire.`packing`: auto, on or off", f.String)

@@ -29,7 +29,7 @@ type workload struct {
 	length  int       // tokens of the average sample
 	labeled float64   // the fraction of tokens that go through the head
 
-	stages    []stage
+	stages    []task.Stage
 	lowest    int // the first stage that has a backward pass
 	recompute fsdp.Recompute
 	abreast   int64 // microbatches that may be computed at once
@@ -40,22 +40,19 @@ type workload struct {
 	kept, scratch     int64 // values for each token that a block keeps, and that its backward pass needs besides
 }
 
-// stage counts a stage's weights, and those of them that are trained.
-type stage struct{ weights, trained int64 }
-
 const (
 	dealtSteps = 200    // the most steps that are dealt to see the spread of the chats
 	dealtWork  = 20_000 // the most microbatches in those
 )
 
-func newWorkload(t *task.Task, peers, cores int) (*workload, error) {
+func newWorkload(t *task.Task, peers, cores int) (w *workload, err error) {
 	m := t.Run.Model.Resolved()
 	dim, hidden := int64(m.Dim), int64(cmp.Or(m.Hidden, 4*m.Dim))
 	query, keys, up := dim, dim, hidden
 	if m.Llama() {
 		query, keys, up = int64(m.Heads*m.HeadDim), int64(m.KVHeads*m.HeadDim), 2*hidden
 	}
-	w := &workload{dim: dim, query: query, vocab: int64(m.Vocab), down: dim * hidden,
+	w = &workload{dim: dim, query: query, vocab: int64(m.Vocab), down: dim * hidden,
 		recompute: fsdp.Recompute(t.Run.Mesh.Recompute),
 		kept:      2*query + 2*keys + 2*int64(m.Heads) + dim + up, scratch: max(up, query+2*keys+max(query, dim)) + 2*dim}
 	if m.Type == "qwen3" { // its queries and keys have norms
@@ -64,36 +61,20 @@ func newWorkload(t *task.Task, peers, cores int) (*workload, error) {
 	if w.recompute == fsdp.RecomputeNever {
 		w.kept += 2*dim + hidden
 	}
-	w.countWeights(t)
-	w.abreast = max(1, min(int64(cores), (8<<20)/w.stages[1].weights))
+	w.stages = t.Stages()
+	w.lowest = slices.IndexFunc(w.stages, func(s task.Stage) bool { return s.Trained > 0 })
+	w.abreast = max(1, min(int64(cores), (8<<20)/w.stages[1].Weights))
 	last, train := len(w.stages)-1, t.Run.Train
-	if head, ok := t.Model.Stages()[last].Layer.(model.TableLayer); ok && w.stages[last].trained > w.vocab*dim {
+	if head, ok := t.Model.Stages()[last].Layer.(model.TableLayer); ok && w.stages[last].Trained > w.vocab*dim {
 		w.sliced = head.Table(min(train.Microbatch, train.Batch)*m.Context) >= 0
 	}
 	w.deal(t, peers)
-	return w, w.countLabels(t)
-}
-
-func (w *workload) countWeights(t *task.Task) {
-	spans := map[string]fsdp.Span{}
-	for _, u := range t.Layout().Units {
-		for _, s := range u.Spans {
-			spans[s.Param.Name] = s
-		}
+	if _, chats := t.Data.(data.Uneven); chats {
+		w.labeled, err = t.Labeled()
+	} else { // an image has one label
+		w.labeled = float64(t.Data.Spec().Labels) / float64(w.length)
 	}
-	for _, st := range t.Model.Stages() {
-		var s stage
-		for _, b := range st.Base {
-			s.weights += int64(b.Len())
-		}
-		for _, name := range st.Params {
-			if s.weights += int64(spans[name].N); !spans[name].Frozen {
-				s.trained += int64(spans[name].N)
-			}
-		}
-		w.stages = append(w.stages, s)
-	}
-	w.lowest = slices.IndexFunc(w.stages, func(s stage) bool { return s.trained > 0 })
+	return w, err
 }
 
 // deal deals steps as a run of equal peers does. If all samples are alike, one step stands for all.
@@ -133,25 +114,6 @@ func (w *workload) deal(t *task.Task, peers int) {
 	w.heldOut = int64(task.LongestSample(t.Eval))
 }
 
-// countLabels reads some samples. Only the answers in a chat have labels, and an image has one.
-func (w *workload) countLabels(t *task.Task) error {
-	chats, ok := t.Data.(data.Uneven)
-	if !ok {
-		w.labeled = float64(t.Data.Spec().Labels) / float64(w.length)
-		return nil
-	}
-	var b model.Batch
-	labels, tokens := 0, 0
-	for i := 0; i < chats.Len(); i += 1 + chats.Len()/dealtSteps {
-		if err := t.Data.Read([]int{i}, &b); err != nil {
-			return err
-		}
-		labels, tokens = labels+b.Count(), tokens+chats.Length(i)
-	}
-	w.labeled = float64(labels) / float64(tokens)
-	return nil
-}
-
 // Attention's time for each pair of tokens and each element of the query, in multiply-adds of a matrix product.
 const attentionForward, attentionBackward = 4.0 / 3, 10.0 / 3
 
@@ -163,18 +125,18 @@ func (w *workload) cost(s share, budget int64) (work float64, peak int64) {
 	for _, m := range s {
 		all, most = all+m.rows, max(most, m.rows)
 		head := w.stages[last]
-		work += float64(2*head.weights+head.trained)*(w.labeled*float64(m.rows)+task.PassTokens) +
-			float64(w.stages[0].trained)*task.PassTokens
+		work += float64(2*head.Weights+head.Trained)*(w.labeled*float64(m.rows)+task.PassTokens) +
+			float64(w.stages[0].Trained)*task.PassTokens
 	}
 	live := all * w.dim
 	for i := 1; i < last; i++ {
 		for _, m := range s {
 			st, rows, pairs := w.stages[i], float64(m.rows+task.PassTokens), float64(w.query*m.squares)
-			forward := float64(st.weights)*rows + attentionForward*pairs
+			forward := float64(st.Weights)*rows + attentionForward*pairs
 			if work += forward; i < w.lowest {
 				continue
 			}
-			work += float64(st.weights+st.trained)*rows + attentionBackward*pairs
+			work += float64(st.Weights+st.Trained)*rows + attentionBackward*pairs
 			live += m.rows * w.dim
 			if with := live + m.rows*w.kept; w.recompute == fsdp.RecomputeNever ||
 				w.recompute == fsdp.RecomputeAuto && 4*(with+all*w.dim*int64(last-1-i)) <= budget {

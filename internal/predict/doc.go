@@ -8,5 +8,6 @@
 //	download.go  what a joining peer fetches of the parent
 //	loopback.go  real streams within this process, to include the CPU cost of networking
 //	packing.go   how well the step's data compresses
+//	pipeline.go  the steps of a split by layers, simulated
 //	network.go   the step time on a link of a given speed and latency
 package predict

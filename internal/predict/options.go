@@ -13,13 +13,17 @@ import (
 // Option is one way to reach the loss that the run file's steps reach without islands. Its JSON is part of
 // shoal.Plan's.
 type Option struct {
-	Mode    string  `json:"mode"` // "alone", "sharded" or "islands"
+	Mode    string  `json:"mode"` // "alone", "sharded", "pipeline" or "islands"
 	Islands int     `json:"islands,omitempty"`
 	Inner   int     `json:"inner,omitempty"`
 	Steps   int     `json:"steps"`
 	Seconds float64 `json:"seconds"`
 
 	DownloadSeconds float64 `json:"download_seconds,omitempty"` // the part of Seconds before the first step
+
+	// A pipeline's train.microbatch and mesh.backups.
+	Microbatch int `json:"microbatch,omitempty"`
+	Backups    int `json:"backups,omitempty"`
 }
 
 // minRounds is the fewest rounds that are proposed. Shorter runs lose far more than worth says.
@@ -30,25 +34,52 @@ type Options struct {
 	Alone   Option `json:"alone,omitzero"`
 	Sharded Option `json:"sharded,omitzero"`
 	Islands Option `json:"islands,omitzero"`
+
+	Pipeline Option `json:"pipeline,omitzero"`
 }
 
 // Sorted returns the possible options, the fastest first.
 func (o Options) Sorted() []Option {
-	list := slices.DeleteFunc([]Option{o.Alone, o.Sharded, o.Islands}, func(o Option) bool { return o.Steps == 0 })
+	list := []Option{o.Alone, o.Sharded, o.Pipeline, o.Islands}
+	list = slices.DeleteFunc(list, func(o Option) bool { return o.Steps == 0 })
 	slices.SortStableFunc(list, func(a, b Option) int { return cmp.Compare(a.Seconds, b.Seconds) })
 	return list
 }
 
-// Compare returns the options for a task. shardedStep is the seconds of a sharded step, and alone comes from Alone.
-func Compare(t *task.Task, cfg *Config, d Downloads, shardedStep float64, alone Rehearsal) (o Options) {
+// A Way is what has been planned for an Option that takes the run's own steps. Its Step is 0 if it doesn't fit.
+type Way struct {
+	Option
+	Step     float64 // seconds
+	Download int64   // bytes
+}
+
+// Together returns the ways in which all peers can take each step of a run without islands, without their figures.
+func Together(r runfile.Run, peers int) []Way {
+	const each = 4 // microbatches for each peer: with fewer, a pipeline is mostly starting or ending
+	train := r.Train
+	piped := Option{Mode: "pipeline", Steps: train.Steps, Microbatch: train.Microbatch, Backups: r.Mesh.Backups}
+	if r.Mesh.Strategy != "pipeline" {
+		if piped.Microbatch = max(1, min(train.Microbatch, train.Batch/(each*peers))); !r.LoRA.On() {
+			piped.Backups = 0 // their sums would be as much traffic as sharded steps
+		}
+	}
+	return []Way{{Option: Option{Mode: "sharded", Steps: train.Steps}}, {Option: piped}}
+}
+
+// Compare returns the options for a task. alone comes from Alone.
+func Compare(t *task.Task, cfg *Config, d Downloads, together []Way, alone Rehearsal) (o Options) {
 	train := t.Run.Train
 	steps := float64(train.Steps)
 	if train.InRounds() {
 		steps *= worth(train.Islands, min(train.Inner, train.Steps))
 	}
 	plain := max(1, int(math.Round(steps)))
-	if cfg.Peers > 1 {
-		o.Sharded = Option{Mode: "sharded", Steps: plain, Seconds: steps * shardedStep}.after(Download(cfg, d.Sharded))
+	for _, w := range together {
+		if w.Steps, w.Seconds = plain, steps*w.Step; w.Step > 0 && w.Mode == "pipeline" {
+			o.Pipeline = w.after(Download(cfg, w.Download))
+		} else if w.Step > 0 {
+			o.Sharded = w.after(Download(cfg, w.Download))
+		}
 	}
 	if alone.Step > 0 {
 		o.Alone = Option{Mode: "alone", Steps: plain, Seconds: steps * alone.Step}
@@ -91,6 +122,11 @@ func bestIslands(t *task.Task, cfg *Config, steps float64, alone Rehearsal) (bes
 func (o Option) Apply(r runfile.Run) runfile.Run {
 	r.SetIslands(max(1, o.Islands))
 	t := &r.Train
+	if o.Mode == "pipeline" {
+		r.Mesh.Strategy, r.Mesh.Backups, t.Microbatch = o.Mode, o.Backups, o.Microbatch
+	} else if r.Mesh.Strategy == "pipeline" {
+		r.Mesh.Strategy = "fsdp"
+	}
 	if t.Steps, t.Warmup = o.Steps, min(t.Warmup, o.Steps); t.InRounds() {
 		t.Inner, t.Microbatch, t.Keep = o.Inner, max(1, min(t.Microbatch, t.Batch/o.Islands)), "last"
 	}

@@ -27,11 +27,21 @@ func (m *sharded) check() error {
 	if s.cfg.ComputeOnly {
 		return setting.Invalid("compute-only", errors.New("this run has no islands, so every peer holds a part of it"))
 	}
+	if err := s.task.CheckPipeline(); err != nil {
+		return err
+	}
 	if s.cfg.Joins() || s.cfg.Peers > 1 { // this peer's part isn't known before its first view
 		return nil
 	}
 	alone := s.task.EngineConfig()
-	return s.checkMemory(&alone)
+	err := s.checkMemory(&alone)
+	if err == nil {
+		return nil
+	}
+	if n := s.task.PipelinePeers(s.memory); n > 0 && s.opened.Card == 0 {
+		return fmt.Errorf("%w; %d like this one would do, with mesh.strategy: pipeline and mesh.backups: 0", err, n)
+	}
+	return err
 }
 
 func (m *sharded) splitsCheckpoints() bool { return true }
@@ -182,4 +192,13 @@ func (m *sharded) explain(v *swarm.View) string {
 
 func (m *sharded) readmit(context.Context, string) error { return nil }
 func (m *sharded) traffic() []status.Traffic             { return nil }
-func (m *sharded) describe(*status.Status)               {}
+
+// describe adds the legs of a pipeline. Owners change only with the view.
+func (m *sharded) describe(s *status.Status) {
+	if v := m.s.view.Load(); v != nil && v.Number == s.View {
+		legs := m.s.task.Legs(v.Place.Owner)
+		for i := range s.Members {
+			s.Members[i].Legs = legs[s.Members[i].Rank]
+		}
+	}
+}

@@ -80,10 +80,12 @@ func (c *comm) outlast(ctx context.Context, by time.Duration) (end func() bool) 
 
 var giveKinds = map[fsdp.Kind]swarm.Kind{
 	fsdp.Gradient: swarm.Gradient, fsdp.BackupSum: swarm.BackupSum, fsdp.FillData: swarm.State,
+	fsdp.Activation: swarm.Activation,
 }
 
 var sinkKinds = map[swarm.Kind]fsdp.Kind{
 	swarm.Gradient: fsdp.Gradient, swarm.BackupSum: fsdp.BackupSum, swarm.State: fsdp.FillData,
+	swarm.Activation: fsdp.Activation,
 }
 
 // engineSink passes the data that a Node receives to the engine.

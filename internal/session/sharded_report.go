@@ -13,8 +13,9 @@ import (
 
 // reportRow returns this peer's row of the report, encoded for the other members.
 func (m *sharded) reportRow(res *fsdp.Result) []byte {
+	v := m.s.view.Load()
 	return m.s.encodeRow(report.Peer{
-		StandingBy:      m.s.view.Load().Standby && res.BackupBytes == 0,
+		StandingBy: v.Standby && res.BackupBytes == 0, Legs: m.s.task.Legs(v.Place.Owner)[v.Rank],
 		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
 		OptimizerBytes: res.OptimizerBytes, Samples: res.Samples, StepsComputed: res.Computed, Retries: res.Retries,
 		FirstMS: report.InMillis(res.First), Steps: res.Steps,

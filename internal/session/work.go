@@ -72,19 +72,21 @@ func withStepBar(s *session, at func(fsdp.Point)) func(fsdp.Point) {
 }
 
 func (b *stepBar) at(p fsdp.Point) {
-	const backwardCost = 2 // in forward passes
+	const backwardCost = 2             // in forward passes
+	if p.Passes > 0 && !b.evaluating { // in a pipeline, the engine counts
+		if p.Done == 0 {
+			b.beginStep(p.Step, int64(p.Passes))
+		}
+		b.advance(1)
+		return
+	}
 	switch p.Phase {
 	case fsdp.PhaseForward:
 		if b.evaluating {
 			return
 		}
 		if b.total == 0 || b.backward || b.done >= b.stages { // a new attempt
-			what := fmt.Sprint("computing step ", p.Step+1)
-			if b.computed == p.Step+1 {
-				what += " again"
-			}
-			b.computed = p.Step + 1
-			b.begin(what, b.stages+backwardCost*(b.stages-b.frozen))
+			b.beginStep(p.Step, b.stages+backwardCost*(b.stages-b.frozen))
 		}
 		b.advance(1)
 	case fsdp.PhaseBackward:
@@ -99,6 +101,15 @@ func (b *stepBar) at(p fsdp.Point) {
 		b.begin("", 0)
 		b.evaluating = p.Phase == fsdp.PhaseEvaluate
 	}
+}
+
+func (b *stepBar) beginStep(step int, total int64) {
+	what := fmt.Sprint("computing step ", step+1)
+	if b.computed == step+1 {
+		what += " again"
+	}
+	b.computed = step + 1
+	b.begin(what, total)
 }
 
 // begin ends the current work, and prepares for the next.

@@ -20,8 +20,12 @@ type Forecast struct {
 }
 
 // EqualViews returns each member's view of a run that starts with n identical peers.
-func (t *Task) EqualViews(n int) []fsdp.View {
-	at := place.Start(t.Ranges(), slices.Repeat([]place.Peer{{Weight: 1, Keep: true}}, n), t.Backups())
+func (t *Task) EqualViews(n int) []fsdp.View { return t.ViewsOffering(n, 1<<50) }
+
+// ViewsOffering is EqualViews for peers that offer this many bytes each, which may move the cuts of a pipeline.
+func (t *Task) ViewsOffering(n int, memory int64) []fsdp.View {
+	peer := place.Peer{Weight: max(1, memory>>20), Keep: true}
+	at := place.Start(t.Ranges(), slices.Repeat([]place.Peer{peer}, n), t.Backups())
 	return ViewsOf(n, at)
 }
 

@@ -24,6 +24,7 @@ func (t *Task) Ranges() []place.Range {
 	for _, r := range t.Layout().Ranges {
 		list = append(list, place.Range{Group: r.Unit, Size: int64(r.N)})
 	}
+	t.tie(list)
 	return list
 }
 

@@ -22,7 +22,7 @@ func (t *Task) EngineConfig() fsdp.Config {
 	return fsdp.Config{
 		Model: t.Model, Base: t.unplacedBase(), Hyper: t.hyper(), Frozen: t.Frozen, AuditEvery: mesh.AuditEvery,
 		Strategy: fsdp.Strategy(mesh.Strategy), KeepGathered: t.keepsGathered(), Recompute: fsdp.Recompute(mesh.Recompute),
-		ParamType: t.ParamType(), Train: t.Data, Eval: t.Eval, Order: t.Order,
+		ParamType: t.ParamType(), Train: t.Data, Eval: t.Eval, Order: t.Order, InFlight: mesh.InFlight,
 	}
 }
 
@@ -34,7 +34,10 @@ const maxKept = 64 << 20
 // backward pass, which is the opposite of resharding it. fsdp/schedule.go acts on the result.
 func (t *Task) keepsGathered() bool {
 	mesh := t.Run.Mesh
-	if mesh.Strategy != string(fsdp.FSDP) || mesh.Reshard != "auto" {
+	switch s := fsdp.Strategy(mesh.Strategy); {
+	case s == fsdp.Central:
+		return true
+	case s != fsdp.FSDP && s != fsdp.Pipeline || mesh.Reshard != "auto":
 		return mesh.Reshard == "false"
 	}
 	return 4*t.Layout().Parameters() <= maxKept
@@ -141,7 +144,7 @@ func (t *Task) Copies(members int) int {
 }
 
 // standby reports whether slow peers may be put on standby. That is not allowed if the result depends on who computes
-// what, because timing would then change the result.
+// what, because timing would then change the result. In a pipeline, a slow peer just gets fewer blocks.
 func (t *Task) standby() bool {
-	return t.Run.Mesh.Standby != "never" && fsdp.Format(t.Run.Precision.Reduce).Exact()
+	return t.Run.Mesh.Standby != "never" && fsdp.Format(t.Run.Precision.Reduce).Exact() && !t.Pipelined()
 }

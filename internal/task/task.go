@@ -231,5 +231,6 @@ func (t *Task) Close() {
 // NewDecider returns the Decider that judges the attempts at this task's steps.
 func (t *Task) NewDecider() *fsdp.Decider {
 	return &fsdp.Decider{Layout: t.Layout(), Hyper: t.hyper(), Sizes: t.Sizes(),
+		Strategy:  fsdp.Strategy(t.Run.Mesh.Strategy),
 		BatchSize: func(step int) int { return len(t.Order(step)) }}
 }

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"shoal"
+	"shoal/kernel/cuda/testdriver"
+	"shoal/report"
+	"shoal/status"
+	"shoal/testnet"
+)
+
+// A run is paused and resumed with another strategy and another number of peers, there and back.
+func TestResumesAsAPipeline(t *testing.T) {
+	parallel(t)
+	const steps = 150
+	run, hash, mine := smallRun(steps), undisturbed(t, steps), newLaptop(t)
+	for i, strategy := range []string{"fsdp", "pipeline"} {
+		run.Mesh.Strategy = strategy
+		flags := []string{"--checkpoint=kept", slowly, "--resume"}[:2+i]
+		laptops := []laptop{mine, newLaptop(t), newLaptop(t)}[:2+i]
+		all := withFriends(t, laptops, mine.up(t, run, len(laptops), flags...), slowly)
+		from := 0
+		if i > 0 {
+			from = stepIn(all[0].line(t, "resuming from the checkpoint of step "))
+		}
+		now := all[0].until(t, "it has trained", func(s *shoal.Status) bool { return s.Step > from+1 })
+		if named := strings.HasPrefix(now.Members[0].Legs+now.Members[1].Legs, "embedding"); named != (i == 1) {
+			t.Errorf("%s: the status has the members %+v", strategy, now.Members)
+		}
+		mine.pause(t)
+		for _, p := range all {
+			p.end(t, patient)
+		}
+	}
+	run.Mesh.Strategy = "fsdp"
+	last := mine.up(t, run, 1, "--checkpoint=kept", "--resume")
+	last.line(t, "resuming from the checkpoint of step ")
+	ends(t, hash, last)
+}
+
+// Adapters on a quantized base survive a death in each phase, and a join.
+func TestPipelineWithAdapters(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run := adapterRun(t, downloaded(t, "llama"), "nf4", 12)
+	run.Train.Microbatch = 1
+	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
+	run.Mesh.Strategy = "pipeline"
+	for i, phase := range testnet.Phases {
+		if slices.Contains([]string{"fill", "checkpoint", "evaluate"}, phase) {
+			continue
+		}
+		r := runTestnet(t, testnet.Config{RunFile: run, Peers: 3, Faults: []testnet.Fault{
+			{Kind: testnet.Kill, Peer: 1 + i%3, Step: 3, Phase: phase}, {Kind: testnet.Join, Count: 1, Step: 5}}})
+		if r.StateHash != want {
+			t.Errorf("a death in %s: state hash %s, want %s", phase, r.StateHash, want)
+		}
+	}
+}
+
+// Three peers have folders of their own and no backups. When one dies, the others go back to the last checkpoint.
+func TestPipelineWithoutBackups(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	const steps = 150
+	run, hash, laptops := smallRun(steps), undisturbed(t, steps), []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
+	run.Mesh.Strategy, run.Mesh.Backups, run.Mesh.LostAfter = "pipeline", 0, 1
+	all := withFriends(t, laptops, laptops[0].up(t, run, 3, "--checkpoint=kept", "--save-every=1s", slowly), slowly)
+	now := all[0].until(t, "it has saved", func(*shoal.Status) bool { return wholeStep(laptops[0].dir+"/kept") > 0 })
+	victim := 1 + slices.IndexFunc(all[1:], func(p *program) bool {
+		peer := p.until(t, "it answers", func(*shoal.Status) bool { return true }).Peer
+		return slices.ContainsFunc(now.Members, func(m status.Member) bool { return m.Peer == peer && m.Legs != "" })
+	})
+	if victim == 0 {
+		t.Fatalf("only the first peer has legs: %+v", now.Members)
+	}
+	all[victim].cmd.Process.Signal(os.Kill)
+	all[0].says(t, "going back to the checkpoint")
+	ends(t, hash, slices.Delete(all, victim, victim+1)...)
+}
+
+// hasLeg reports whether a peer that is accepted has computed a leg.
+func hasLeg(r *shoal.Report, accept func(p report.Peer) bool) bool {
+	return slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return accept(p) && p.Legs != "" })
+}
+
+func TestGPUOwnsALeg(t *testing.T) {
+	needLong(t)
+	run := smallRun(3)
+	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 8, 10
+	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
+	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
+	for _, offload := range []string{"none", "cpu"} {
+		run.Mesh.Strategy, run.Mesh.Offload = "pipeline", offload
+		r := runTestnet(t, testnet.Config{RunFile: run, Peers: 2, Device: "cuda"})
+		if r.StateHash != want || !hasLeg(r, func(p report.Peer) bool { return p.Rank == 1 }) ||
+			!strings.HasPrefix(r.Peers[1].Backend, "cuda") {
+			t.Errorf("offload %s: state hash %s, want %s; %+v", offload, r.StateHash, want, r.Peers)
+		}
+	}
+}
+
+func TestTabOwnsALeg(t *testing.T) {
+	needLong(t)
+	needBrowser(t)
+	run := smallRun(20)
+	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
+	run.Mesh.Strategy = "pipeline"
+	cfg := testnet.Config{RunFile: run, Peers: 1, Browsers: 1, Dist: dist(t), Slow: map[int]float64{1: 8}}
+	if r := runTestnet(t, cfg); r.StateHash != want || !hasLeg(r, func(p report.Peer) bool { return p.Kind != "daemon" }) {
+		t.Errorf("state hash %s, want %s; %+v", r.StateHash, want, r.Peers)
+	}
+	cfg.Faults = []testnet.Fault{{Kind: testnet.Kill, Peer: 2, Step: 5, Phase: "backward"}}
+	if r := runTestnet(t, cfg); r.StateHash != want {
+		t.Errorf("after the tab has closed: state hash %s, want %s", r.StateHash, want)
+	}
+}

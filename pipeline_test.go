@@ -1,0 +1,119 @@
+package shoal_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"shoal"
+	"shoal/fsdp"
+	"shoal/runfile"
+)
+
+// piped returns the settings of n peers that split the small run by layers.
+func piped(n int, change func(i int, c *shoal.Config)) []shoal.Config {
+	return peers(n, func(i int, c *shoal.Config) {
+		if i == 0 {
+			c.RunFile.Mesh.Strategy = "pipeline"
+		}
+		change(i, c)
+	})
+}
+
+// The peers' legs cover the model, and the formulas give their bytes.
+func TestPipeline(t *testing.T) {
+	skipIfShort(t)
+	for backups := range 2 {
+		t.Run(fmt.Sprint(backups, " backups"), func(t *testing.T) {
+			run := runfile.Default()
+			run.Model.Depth, run.Train.Steps, run.Train.Microbatch, run.Train.Warmup, run.Data.Eval = 6, 4, 4, 1, 64
+			run.Mesh.Backups, run.Wire.Packing = backups, "off"
+			want := runTogether(t, shoal.Config{RunFile: &run, Cores: 1})[0]
+			run.Mesh.Strategy = "pipeline"
+			r := runTogether(t, peers(2, func(i int, c *shoal.Config) {
+				if i == 0 {
+					c.RunFile = &run
+				}
+			})...)[0]
+			sameRun(t, want, r)
+			if p := r.Plan; !near(p.Rest.Measured, p.Rest.Planned, 0.05) ||
+				!near(p.Received.Measured, p.Received.Planned, 0.05) {
+				t.Errorf("the formulas are off: %+v", p)
+			}
+			if legs := r.Peers[0].Legs + r.Peers[1].Legs; !strings.HasPrefix(legs, "embedding") ||
+				strings.Count(legs, "head") != 1 {
+				t.Errorf("the peers computed %q and %q", r.Peers[0].Legs, r.Peers[1].Legs)
+			}
+		})
+	}
+}
+
+// A leg that hangs while its peer sends heartbeats goes to its backup.
+func TestPipelineHangs(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	var hung atomic.Int64
+	var ended atomic.Bool
+	over := make(chan struct{})
+	reports, errs := runAll(ctx, func() {}, piped(3, func(i int, c *shoal.Config) {
+		if i == 0 {
+			c.Slow = 32 // so that the others get legs
+		}
+		c.At = func(p fsdp.Point) {
+			if i > 0 && p.Step == 3 && p.Passes > 0 && hung.CompareAndSwap(0, int64(i)) {
+				select {
+				case <-over:
+				case <-ctx.Done():
+				}
+			}
+			if p.Step == 10 && ended.CompareAndSwap(false, true) {
+				close(over)
+			}
+		}
+	}))
+	if errs[0] != nil {
+		t.Fatal(errs[0])
+	}
+	r := reports[0]
+	if r.StateHash != golden(t) || len(r.Views) < 2 || !strings.Contains(r.Views[1].Reason, "held the others up") {
+		t.Errorf("state %s, views %+v, want %s after peer %d was removed", r.StateHash, r.Views, golden(t), hung.Load())
+	}
+}
+
+// A model that fits no peer is planned as a pipeline without backups, and with less traffic than sharded steps.
+func TestPlanOfPipeline(t *testing.T) {
+	skipIfShort(t)
+	run := runfile.Default()
+	run.Model.Dim, run.Model.Heads, run.Model.Depth, run.Train.Batch, run.Train.Microbatch = 256, 4, 12, 8, 8
+	plan := func(run runfile.Run) *shoal.Plan {
+		p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
+			c.RunFile, c.Memory, c.Link = &run, 128<<20, 20e6
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	sharded := plan(run)
+	options := sharded.Options.Sorted()
+	if sharded.Fits || len(options) != 1 || options[0].Mode != "pipeline" {
+		t.Fatalf("the options are %+v", options)
+	}
+	_, err := shoal.Run(t.Context(), shoal.Config{RunFile: &run, Memory: 128 << 20, Listen: loopback})
+	if err == nil || !strings.Contains(err.Error(), "2 like this one would do, with mesh.strategy: pipeline") {
+		t.Errorf("one peer alone: %v", err)
+	}
+	run = options[0].Apply(run)
+	p := plan(run)
+	if !p.Fits || p.Strategy != "pipeline" || p.Backups != 0 || p.Microbatches != 8 ||
+		50*p.StepTraffic > sharded.StepTraffic || p.StepSeconds <= p.ComputeSeconds ||
+		!slices.ContainsFunc(p.Options.Sorted(), func(o shoal.PlanOption) bool { return o.Mode == "pipeline" }) {
+		t.Errorf("the plan is %+v", p)
+	}
+}
