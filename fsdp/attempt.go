@@ -127,7 +127,7 @@ func (a *attempt) runPass(kind EventKind, unit int, w *work, f func() error) err
 	if len(w.list) == 0 {
 		return a.check()
 	}
-	s := e.startSpan(kind, unit)
+	s := a.startPass(kind, unit, w)
 	err := cmp.Or(f(), e.dev.Sync())
 	w.busy += e.endSpan(s)
 	if e.checking { // extend the deadline: a slow member may be redoing all of a fast one's work

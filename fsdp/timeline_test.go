@@ -21,6 +21,7 @@ func TestTimesAddUp(t *testing.T) {
 		"alone":               func(s *setup) { s.weights = []int64{1} },
 		"3 peers":             func(s *setup) { s.backups = 1 },
 		"one gets no work":    func(s *setup) { s.work = []int64{5, NoWork, 9} },
+		"pipeline":            func(s *setup) { s.strategy, s.named, s.backups = Pipeline, true, 1 },
 		"ddp":                 func(s *setup) { s.strategy = DDP },
 		"zero1 and recompute": func(s *setup) { s.strategy, s.recompute = Zero1, RecomputeAlways },
 		"a hash of each state": func(s *setup) {
@@ -98,7 +99,7 @@ func TestTimeline(t *testing.T) {
 		seen, done := map[EventKind]int{}, time.Duration(0)
 		for _, e := range res.Timeline {
 			seen[e.Kind]++
-			if e.Start < 0 || e.End < e.Start ||
+			if e.Microbatch != 0 || e.Start < 0 || e.End < e.Start ||
 				e.Step != step && (e.Step != step-1 || e.Kind != TraceUpdate && e.Kind != TraceHash) {
 				t.Errorf("rank %d, step %d: %+v", r, step, e)
 			}
@@ -118,6 +119,33 @@ func TestTimeline(t *testing.T) {
 		if last := res.Timeline[len(res.Timeline)-1]; last.Kind != TraceCommit || last.End != done {
 			t.Errorf("rank %d: the last event is %+v", r, last)
 		}
+	}
+}
+
+// In a pipeline, each pass names its microbatch, and the wait for the next one is idle time.
+func TestPipelineTimeline(t *testing.T) {
+	s := base(t)
+	s.strategy, s.named, s.weights = Pipeline, true, []int64{1, 1}
+	s.change = func(_ int, c *Config) { c.InFlight = 1 } // so one member waits while the other computes
+	results := s.mustRun(t)
+	n := len(microbatches(s.hyper.Batch, s.hyper.Microbatch))
+	for r, res := range results {
+		var got, want []Event
+		for _, e := range res.Timeline {
+			if e.Microbatch != 0 || e.Kind == TraceForward || e.Kind == TraceBackward {
+				got = append(got, Event{Kind: e.Kind, Microbatch: e.Microbatch})
+			}
+		}
+		for m := 1; m <= n; m++ {
+			want = append(want, Event{Kind: TraceForward, Microbatch: m}, Event{Kind: TraceBackward, Microbatch: m})
+		}
+		if !slices.Equal(slices.Compact(got), want) { // the member with the head has two legs
+			t.Errorf("rank %d has the passes %v, want %v", r, got, want)
+		}
+	}
+	// The member with the embedding starts and ends each microbatch, so it waits through all the other one's passes.
+	if first, other := results[0].Times, results[1].Times; first.Idle < other.Compute || other.Compute <= 0 {
+		t.Errorf("rank 0 was idle for %v, while rank 1 computed for %v", first.Idle, other.Compute)
 	}
 }
 

@@ -8,6 +8,10 @@ type Event struct {
 	Step       int
 	Unit       int // -1 if no unit is involved
 	Start, End time.Duration
+
+	// Microbatch is set, from 1, if the event is a pass of one microbatch over a leg of a pipeline. Unit is then the
+	// one with which the pass begins.
+	Microbatch int
 }
 
 // EventKind says what was done.
@@ -19,8 +23,8 @@ const (
 	TracePack     EventKind = "pack"     // preparing this member's shard of a unit for sending
 	TraceWait     EventKind = "wait"     // the part of a gather in which nothing was computed
 	TraceUnpack   EventKind = "unpack"   // assembling a unit from the gathered shards
-	TraceForward  EventKind = "forward"  // a stage's forward pass over all microbatches
-	TraceBackward EventKind = "backward" // a stage's backward pass over all microbatches
+	TraceForward  EventKind = "forward"  // a stage's forward pass over all microbatches, or a leg's over one
+	TraceBackward EventKind = "backward" // the same for the backward pass
 	TraceGive     EventKind = "give"     // until a unit's gradient is on its way
 	TraceSum      EventKind = "sum"      // from the last gradient until all sums are complete here
 	TraceCommit   EventKind = "commit"   // from being ready to the entry that ends the attempt
@@ -45,19 +49,30 @@ type span struct {
 	unit   int
 	start  time.Duration
 	before *time.Duration // the stopwatch field to return to afterwards
+
+	microbatch int // see Event
 }
 
 // startSpan begins an event, which lasts until endSpan.
 func (e *Engine) startSpan(kind EventKind, unit int) span {
 	now := e.now()
-	return span{kind, unit, now, e.watch.turn(e.watch.times.of(kind), now)}
+	return span{kind: kind, unit: unit, start: now, before: e.watch.turn(e.watch.times.of(kind), now)}
+}
+
+// startPass begins the event of a pass over w, which in a pipeline is a single microbatch.
+func (a *attempt) startPass(kind EventKind, unit int, w *work) span {
+	s := a.e.startSpan(kind, unit)
+	if a.flow != nil {
+		s.microbatch = w.list[0].number + 1
+	}
+	return s
 }
 
 // endSpan ends an event and returns its duration.
 func (e *Engine) endSpan(s span) time.Duration {
 	now := e.now()
 	e.watch.turn(s.before, now)
-	e.emit(Event{s.kind, e.step, s.unit, s.start, now})
+	e.emit(Event{s.kind, e.step, s.unit, s.start, now, s.microbatch})
 	return now - s.start
 }
 
@@ -78,7 +93,7 @@ func (e *Engine) traced(kind EventKind, unit int, start time.Duration, wait func
 	go func() {
 		defer close(done)
 		err = wait()
-		e.emit(Event{kind, step, unit, start, e.now()})
+		e.emit(Event{Kind: kind, Step: step, Unit: unit, Start: start, End: e.now()})
 	}()
 	return func() error { <-done; return err }
 }

@@ -65,6 +65,7 @@ func (r *Report) HTML() ([]byte, error) {
 		"off":    func(c Compared) string { return signed(c.Off()) },
 		"period": func(seconds float64) string { return millis(Number(1000 * seconds)) },
 		"slope":  func(v Number) string { return percent(float64(v)) },
+		"legs":   (*Peer).legs,
 	}).Parse(pageText)
 	if err != nil {
 		return nil, fmt.Errorf("report page: %w", err)
@@ -92,6 +93,12 @@ func toFloat(v any) float64 {
 func (p *page) Language() bool    { return p.LossUnit == PerToken }
 func (p *page) LastLoss() float64 { return p.lastLoss() }
 func (p *page) Steps64() int64    { return int64(p.Steps) }
+
+// Pipeline is for the template. LegsInTimeline reports whether the peers' last legs are also those of TimelineStep.
+func (p *page) Pipeline() bool { return p.pipeline() }
+func (p *page) LegsInTimeline() bool {
+	return p.pipeline() && len(p.Views) > 0 && p.Views[len(p.Views)-1].Step < p.TimelineStep
+}
 
 // maxShown limits the number of faults and devices that the page lists.
 const maxShown = 100

@@ -45,8 +45,8 @@ func sample(n int) Report {
 			StepsComputed: 450, FirstMS: 812.5, Steps: 449,
 			TimeMS: Times{Compute: 40_000 - 2000*float64(i), Parameters: 9000, Reduce: 20_000 + 2000*float64(i),
 				Commit: 4500, Update: 6750, Idle: 900},
-			Timeline: []Span{{"update", 0, 0.4, 9.25}, {"gather", 1, 9.5, 14},
-				{"forward", 0, 9.75, 60}, {"commit", -1, 170, 180.5}},
+			Timeline: []Span{{"update", 0, 0.4, 9.25, 0}, {"gather", 1, 9.5, 14, 0},
+				{"forward", 0, 9.75, 60, 0}, {"commit", -1, 170, 180.5, 0}},
 		})
 	}
 	r.Views = []View{{Number: 1, Step: 0, Members: members, Reason: "start with " + fmt.Sprint(n) + " peers"}}

@@ -1,12 +1,15 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"shoal/fsdp"
 	"shoal/internal/text"
 )
 
@@ -40,19 +43,28 @@ func (p *Peer) rest() int64 {
 	return p.ParameterBytes + p.GradientBytes + p.OptimizerBytes + p.BackupBytes + p.BaseBytes
 }
 
+func (r *Report) pipeline() bool { return r.Strategy == string(fsdp.Pipeline) }
+
+// legs returns what a peer of a pipeline computed. Another peer wrote the words, so they are cleaned and bounded.
+func (p *Peer) legs() string { return fmt.Sprintf("%.200s", cmp.Or(text.Line(p.Legs), "no blocks")) }
+
 // Table writes one row per peer for a terminal, or per device for a run on islands. It drops the less important columns
 // until the rows fit in width.
 func (r *Report) Table(w io.Writer, width int) error {
 	if r.Islands != nil {
 		return r.deviceTable(w, width)
 	}
-	lines := fit(r, columns, r.Peers, width)
+	shown := slices.DeleteFunc(slices.Clone(columns), func(c column[Peer]) bool {
+		// In a pipeline, every leg computes every sample, from parameters of its own.
+		return r.pipeline() && (c.title == "share" || c.title == "borrowed")
+	})
+	lines := fit(r, shown, r.Peers, width)
 	for _, p := range r.Peers {
 		if p.StandingBy {
 			lines = append(lines, fmt.Sprintf("rank %d was standing by: too slow to hold a shard", p.Rank))
 		}
 		if p.Legs != "" {
-			lines = append(lines, fmt.Sprintf("rank %d computed: %.200s", p.Rank, text.Line(p.Legs)))
+			lines = append(lines, fmt.Sprintf("rank %d computed: %s", p.Rank, p.legs()))
 		}
 	}
 	_, err := fmt.Fprintln(w, strings.Join(append(lines, r.carrying()...), "\n"))

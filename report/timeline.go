@@ -17,12 +17,16 @@ type timing struct {
 	BarTicks  []tick
 	Lanes     []timeLane
 	LaneTicks []tick
+
+	Microbatches []int // those that the lanes show, in order
+	Shortened    bool  // a lane may lack its shortest spans
 }
 
 // A timeBar is a peer's average step.
 type timeBar struct {
 	*Peer
 	Step   float64 // milliseconds
+	Idle   float64 // fraction of Step
 	Pieces []timePiece
 }
 
@@ -36,7 +40,15 @@ type timePiece struct {
 // A timeLane is what a peer did in one step, as SVG paths in a picture of 1000 by 16.
 type timeLane struct {
 	*Peer
-	Paths []lanePath
+	Paths  []lanePath
+	Passes []lanePass
+	Idle   string // its share of this step; empty if unknown
+}
+
+// A lanePass is a microbatch's pass over a leg of a pipeline. At and Width are in percent.
+type lanePass struct {
+	Span
+	MS, At, Width float64
 }
 
 // A lanePath draws all spans of a lane that share a colour and a row.
@@ -66,9 +78,17 @@ func drawn(ms float64) bool { return ms > 1/drawable && ms < drawable }
 // drawn reports whether the span can be drawn.
 func (s *Span) drawn() bool { return s.StartMS >= 0 && s.EndMS >= s.StartMS && drawn(s.EndMS) }
 
+// pass reports whether the span is a microbatch's pass over a leg of a pipeline.
+func (s *Span) pass() bool {
+	return s.Microbatch > 0 && (s.Kind == string(fsdp.TraceForward) || s.Kind == string(fsdp.TraceBackward))
+}
+
 func (p *Peer) timeBar(longest float64) timeBar {
 	step := p.StepMS()
 	b := timeBar{Peer: p, Step: step.Sum()}
+	if b.Step > 0 {
+		b.Idle = step.Idle / b.Step
+	}
 	at := 0.0
 	for _, part := range step.Parts() {
 		piece := timePiece{TimePart: part, At: at, Width: 1000 * max(0, part.MS) / longest}
@@ -96,23 +116,42 @@ func (t *timing) lanes(peers []Peer) {
 	}
 	t.LaneTicks = timeTicks(end)
 	for i := range peers {
-		t.Lanes = append(t.Lanes, peers[i].timeLane(end))
+		l := peers[i].timeLane(end)
+		for _, pass := range l.Passes {
+			t.Microbatches = append(t.Microbatches, pass.Microbatch)
+		}
+		t.Lanes, t.Shortened = append(t.Lanes, l), t.Shortened || len(l.Timeline) >= fsdp.MaxEvents
 	}
+	slices.Sort(t.Microbatches)
+	t.Microbatches = slices.Compact(t.Microbatches)
 }
 
 func (p *Peer) timeLane(end float64) timeLane {
 	l := timeLane{Peer: p}
+	busy, last := 0.0, 0.0
 	for _, row := range laneRows {
 		var d strings.Builder
 		for _, s := range p.Timeline {
-			if row.has(s.Kind) && s.drawn() {
-				width := 1000 * (s.EndMS - s.StartMS) / end
+			if !row.has(s.Kind) || !s.drawn() {
+				continue
+			}
+			ms := s.EndMS - s.StartMS
+			if row.top == 0 {
+				busy, last = busy+ms, max(last, s.EndMS)
+			}
+			if s.pass() {
+				l.Passes = append(l.Passes, lanePass{s, ms, 100 * s.StartMS / end, 100 * ms / end})
+			} else {
+				width := 1000 * ms / end
 				fmt.Fprintf(&d, "M%.1f %dh%.1fv%dh-%.1fz", 1000*s.StartMS/end, row.top, width, row.height, width)
 			}
 		}
 		if d.Len() > 0 {
 			l.Paths = append(l.Paths, lanePath{row.class, d.String()})
 		}
+	}
+	if last > 0 && len(p.Timeline) < fsdp.MaxEvents { // a span that was dropped would count as idle
+		l.Idle = percent(max(0, 1-busy/last))
 	}
 	return l
 }

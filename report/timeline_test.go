@@ -5,6 +5,7 @@ package report
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,8 +39,8 @@ func TestTimes(t *testing.T) {
 		t.Errorf("without a second step one takes %v s", step)
 	}
 	spans := NewTimeline([]fsdp.Event{{Kind: fsdp.TraceForward, Step: 3, Unit: 2,
-		Start: 1500 * time.Microsecond, End: 2 * ms}})
-	if len(spans) != 1 || spans[0] != (Span{"forward", 2, 1.5, 2}) {
+		Start: 1500 * time.Microsecond, End: 2 * ms, Microbatch: 7}})
+	if len(spans) != 1 || spans[0] != (Span{"forward", 2, 1.5, 2, 7}) {
 		t.Errorf("spans are %+v", spans)
 	}
 }
@@ -78,8 +79,8 @@ func TestTimeBars(t *testing.T) {
 func TestTimeLanes(t *testing.T) {
 	r := sample(2)
 	r.TimelineStep = 445
-	r.Peers[0].Timeline = []Span{{"update", 0, 0, 10}, {"gather", 1, 5, 30}, {"forward", 0, 10, 50},
-		{"backward", 0, 50, 100}, {"reduce", 0, 100, 110}, {"commit", -1, 150, 200}}
+	r.Peers[0].Timeline = []Span{{"update", 0, 0, 10, 0}, {"gather", 1, 5, 30, 0}, {"forward", 0, 10, 50, 0},
+		{"backward", 0, 50, 100, 0}, {"reduce", 0, 100, 110, 0}, {"commit", -1, 150, 200, 0}}
 	r.Peers[1].Timeline = nil
 	text := html(t, r)
 	for _, want := range []string{
@@ -99,6 +100,70 @@ func TestTimeLanes(t *testing.T) {
 	}
 }
 
+// pipelined returns the report of a pipeline whose third peer has no leg.
+func pipelined() Report {
+	r := sample(3)
+	r.Strategy, r.Peers[0].Legs, r.Peers[1].Legs = "pipeline", "embedding, blocks 1-4, head", "blocks 5-12"
+	r.Peers[0].TimeMS = Times{Compute: 700, Commit: 50, Idle: 250}
+	r.Peers[0].Timeline = []Span{{"forward", 0, 0, 20, 1}, {"backward", 4, 100, 140, 1}, {"backup", 4, 140, 180, 0},
+		{"commit", -1, 180, 200, 0}}
+	r.Peers[1].Timeline = []Span{{"load", -1, 0, 10, 0}, {"forward", 5, 20, 50, 1}, {"backward", 12, 50, 100, 12}}
+	r.Peers[2].Timeline = nil
+	return r
+}
+
+func TestPipelinePage(t *testing.T) {
+	text, sharded := html(t, pipelined()), html(t, sample(3))
+	for _, want := range []string{
+		`data-name="Computed">embedding, blocks 1-4, head<`, `data-name="Computed">no blocks<`,
+		"rank 1<small>blocks 5-12</small>", `<b class="forward m1" style="left: 10.00%; width: 15.00%"`,
+		`title="microbatch 12, backward: 50 ms"><span class="long">12</span>`, ".lanes:has(.m12:hover) .m12 {",
+		">25.0% idle<",                 // in an average step
+		">60.0% idle<", ">20.0% idle<", // in this one, each up to its own end
+	} {
+		if !strings.Contains(text, want) || strings.Contains(sharded, want) {
+			t.Errorf("a pipeline's page, and no other, should have %q", want)
+		}
+	}
+	for _, untrue := range []string{"Borrowed", "Share of samples", "units it was receiving"} {
+		if strings.Contains(text, untrue) || !strings.Contains(sharded, untrue) {
+			t.Errorf("every page except a pipeline's should have %q", untrue)
+		}
+	}
+}
+
+// The lanes leave out what the report can't know about their step.
+func TestPipelineLanesOmit(t *testing.T) {
+	r := pipelined()
+	r.Views = append(r.Views, View{Number: 2, Step: r.TimelineStep})
+	r.Peers[0].Timeline = slices.Repeat([]Span{{"forward", 0, 10, 10.1, 1}}, fsdp.MaxEvents)
+	text := html(t, r)
+	if strings.Contains(text, "<small>") {
+		t.Error("the lanes name the blocks of a later view")
+	}
+	if !strings.Contains(text, "some gaps are not idle") || strings.Count(text, `<span class="share"></span>`) != 2 {
+		t.Error("a lane that is empty or has lost spans should have no idle share, and the page should say why")
+	}
+}
+
+func TestPipelineTable(t *testing.T) {
+	r := pipelined()
+	r.Peers[1].Legs = "\x1b[2J\u202e" + strings.Repeat("x", 300)
+	var b strings.Builder
+	if err := r.Table(&b, 200); err != nil {
+		t.Fatal(err)
+	}
+	if text := b.String(); !strings.Contains(text, "rank 0 computed: embedding, blocks 1-4, head\n") ||
+		strings.Contains(text, "share") || strings.Contains(text, "borrowed") {
+		t.Errorf("the table is\n%s", text)
+	}
+	for _, text := range []string{b.String(), html(t, r)} {
+		if strings.ContainsAny(text, "\x1b\u202e") || strings.Contains(text, strings.Repeat("x", 201)) {
+			t.Error("another peer's legs are shown as they came")
+		}
+	}
+}
+
 // Times reported by another peer can neither break the page nor inject markup.
 func TestStrangeTimes(t *testing.T) {
 	const evil = `"><script>alert(1)</script>`
@@ -107,7 +172,11 @@ func TestStrangeTimes(t *testing.T) {
 		r := sample(2)
 		r.Peers[0].PeerID = evil
 		r.Peers[0].TimeMS = Times{Compute: ms, Reduce: 1}
-		r.Peers[0].Timeline = []Span{{evil, 1, 0, 1}, {"forward", -7, ms, 5}, {"forward", 0, 0, ms}, {"forward", 0, 2, 1}}
+		r.Peers[0].Timeline = []Span{{evil, 1, 0, 1, 0}, {"forward", -7, ms, 5, 0}, {"forward", 0, 0, ms, 0},
+			{"forward", 0, 2, 1, 0}}
+		r.Strategy, r.Peers[1].Legs = "pipeline", evil
+		r.Peers[1].Timeline = []Span{{evil, 1, 0, 1, 1}, {"forward", 0, ms, 5, 2}, {"forward", 0, 0, ms, 3},
+			{"backward", 0, 1, 2, -4}}
 		text := html(t, r)
 		if strings.Contains(text, "<script") || strings.Contains(text, "NaN") ||
 			strings.Contains(text, "Inf") || strings.Contains(text, "ZgotmplZ") {

@@ -29,6 +29,8 @@ type Span struct {
 	Unit    int     `json:"unit"`
 	StartMS float64 `json:"start_ms"` // since the previous step's commit
 	EndMS   float64 `json:"end_ms"`
+
+	Microbatch int `json:"microbatch,omitempty"` // from 1, for a pass in a pipeline
 }
 
 // NewTimes converts the engine's times to milliseconds.
@@ -41,7 +43,7 @@ func NewTimes(t fsdp.Times) Times {
 func NewTimeline(events []fsdp.Event) []Span {
 	spans := make([]Span, len(events))
 	for i, e := range events {
-		spans[i] = Span{string(e.Kind), e.Unit, InMillis(e.Start), InMillis(e.End)}
+		spans[i] = Span{string(e.Kind), e.Unit, InMillis(e.Start), InMillis(e.End), e.Microbatch}
 	}
 	return spans
 }
