@@ -54,6 +54,19 @@ func TestWrite(t *testing.T) {
 	}
 }
 
+func TestLegs(t *testing.T) {
+	s := example()
+	s.Members[0].Legs, s.Members[1].Legs = "embedding, blocks 1-11, head", "blocks 12-30"
+	var b bytes.Buffer
+	if err := s.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	const want = "\nrank 0 computes: embedding, blocks 1-11, head\nrank 1 computes: blocks 12-30\n\n"
+	if !strings.Contains(b.String(), want) {
+		t.Errorf("the status lacks %q:\n%s", want, b.String())
+	}
+}
+
 // No line is wider than the terminal, and no control character from another peer gets through.
 func TestWriteIsBounded(t *testing.T) {
 	s := example()
@@ -65,6 +78,7 @@ func TestWriteIsBounded(t *testing.T) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		m.Peer, m.Kind, m.Owned, m.BackedUp, m.ToFill, m.Micros = long, long, 1<<53, 1<<53, 999, 1e9
+		m.Legs = long
 	}
 	s.Waiting = []string{long, long, long, long, long, long, long, long}
 	s.Faults = []Fault{{Peer: long, Reason: long, Seconds: 1e8}, {}}

@@ -236,7 +236,7 @@ func (s *Status) table(b *bytes.Buffer) {
 	}
 	for _, m := range s.Members {
 		if m.Legs != "" {
-			fmt.Fprintf(b, "rank %d computes: %s\n", m.Rank, plain.Line(m.Legs))
+			fmt.Fprintln(b, cut(fmt.Sprintf("rank %d computes: %s", m.Rank, m.Legs), width))
 		}
 	}
 }
