@@ -7,6 +7,8 @@ import {
   inRun,
   takesOffers,
   sentence,
+  inPipeline,
+  legs,
   plain,
   mayBeOver,
   whatIsTrained,
@@ -242,7 +244,7 @@ function hear(m) {
       break;
     case 'pieces':
       for (const [kind] of m.list) if (kind in pieces) pieces[kind]++;
-      if (!status?.islands) ring.pieces(m.list); // on islands they don't leave this device
+      if (!status?.islands && !isPipeline()) ring.pieces(m.list); // there, no piece is borrowed from another device
       break;
     case 'usage':
       if (m.samples > usage.samples) worked = performance.now(); // a short island may fall between two statuses
@@ -334,18 +336,24 @@ function text(id, t) {
   if (e.textContent !== t) e.textContent = t;
 }
 
+const isPipeline = () => status?.strategy === 'pipeline';
+
+/** Whether a member of a pipeline has no blocks. While the view changes, a status may name nobody's. */
+const lacksBlocks = (m) => isPipeline() && m?.rank >= 0 && !legs(m) && status.members.some(legs);
+
 function show() {
   const islands = status?.islands;
+  const me = status?.members.find((m) => m.peer === self?.peer);
   const spared = islands
     ? performance.now() - Math.max(worked, since) > idleAfter
-    : status?.members.some((m) => m.peer === self?.peer && m.standing_by);
+    : me?.standing_by || lacksBlocks(me);
   const shown = state === 'computing' && spared ? 'standby' : state;
   const { word, tone } = states[shown];
   text('word', word);
   text('pill-word', word);
   $('state').dataset.tone = $('pill').dataset.tone = tone;
   const why = state === 'waiting' ? status?.stuck : shown === 'standby' && islands ? whyIdle(islands, counted) : reason;
-  const says = sentence(shown, why, Boolean(islands));
+  const says = (isPipeline() && inPipeline(shown, me)) || sentence(shown, why, Boolean(islands));
   text('sentence', says);
   const more = state === 'done' ? outcome() : lost && state !== 'maybeover' ? mayBeOver : notice;
   text(
@@ -449,6 +457,7 @@ function memberRows(members, own) {
       ]
         .filter(Boolean)
         .join(', '),
+      legs: lacksBlocks(m) ? 'no blocks' : isPipeline() ? legs(m) : '',
       look: [m.kind === 'browser' && 'tab', m.peer === own && 'own', !m.owned && 'none'].filter(Boolean).join(' '),
     }))
     .sort((a, b) => b.look.includes('own') - a.look.includes('own'));
@@ -474,6 +483,7 @@ function showPeers() {
   const own = inRun(state) && state !== 'paused' ? (self?.peer ?? '') : '';
   const { members, islands } = status;
   $('peers').classList.toggle('moving', own !== '');
+  $('peers').classList.toggle('pipeline', isPipeline());
   ring.show(islands ? arcs(islands) : members, own);
   if (islands) showRound();
   const rows = islands ? deviceRows(status, own) : memberRows(members, own);
@@ -486,14 +496,16 @@ function showPeers() {
       document.createElement('code'),
       document.createElement('span'),
       document.createElement('b'),
+      document.createElement('span'),
     );
     li.children[2].className = 'kind';
+    li.children[4].className = 'legs';
     list.append(li);
   }
   rows.forEach((r, i) => {
     const li = list.children[i];
     if (li.className !== r.look) li.className = r.look;
-    [r.name, r.kind, r.share].forEach((t, k) => {
+    [r.name, r.kind, r.share, r.legs ?? ''].forEach((t, k) => {
       if (li.children[k + 1].textContent !== t) li.children[k + 1].textContent = t;
     });
   });
@@ -508,9 +520,11 @@ function showPeers() {
           `${fault.reason}. The others went on.`
       : islands
         ? 'The numbers are islands computed.'
-        : own && pieces.gather
-          ? `${plural(pieces.gather, 'piece')} borrowed, ${count(pieces.reduce)} given back`
-          : '\u00a0',
+        : isPipeline()
+          ? 'Every sample passes through all blocks.'
+          : own && pieces.gather
+            ? `${plural(pieces.gather, 'piece')} borrowed, ${count(pieces.reduce)} given back`
+            : '\u00a0',
   );
 }
 

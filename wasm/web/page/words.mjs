@@ -171,6 +171,22 @@ const onIslands = {
     why.startsWith('this device got ') ? `${whole(why)} The run continues without it.` : states.refused.text(why),
 };
 
+const longestLegs = 80; // characters; the words come from another peer
+
+/** What a member of a pipeline computes, as in "embedding, blocks 1-11, head", or "". */
+export function legs(member) {
+  const words = typeof member?.legs === 'string' ? member.legs.replace(/[\p{Cc}\p{Cf}]/gu, '') : '';
+  return words.length > longestLegs ? `${words.slice(0, longestLegs)}…` : words;
+}
+
+/** The sentence of a state in a pipeline, or "" if it is the usual one. member is this device, if the status has it. */
+export function inPipeline(state, member) {
+  if (state !== 'computing' && state !== 'standby') return '';
+  if (legs(member)) return `This device computes its part of the model for every sample: ${legs(member)}.`;
+  if (state === 'computing') return 'Each device computes some blocks of the model, and passes the results on.';
+  return 'This device has no blocks to compute for now. It may get some when a peer joins or leaves.';
+}
+
 /** Whether a device in this state is in the run, paused, or on its way in or out. */
 export const inRun = (state) =>
   [
