@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -96,26 +98,31 @@ func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 		return wrongInput{errors.New("to choose how to train, give both the line and the devices, " +
 			"as in --link 100Mbit --peers 4")}
 	}
-	fmt.Fprintln(a.stderr, "measuring this machine for a few seconds ...")
+	return p.choose(cmd.Context(), a.stderr, r)
+}
+
+// choose changes r to the way that fits and reaches its loss first, and tells w about all ways.
+func (p *proposal) choose(ctx context.Context, w io.Writer, r *shoal.RunFile) error {
+	fmt.Fprintln(w, "measuring this machine for a few seconds ...")
 	p.cfg.RunFile, p.cfg.Link, p.cfg.Memory = r, float64(p.link), int64(p.memory)
-	plan, err := shoal.MakePlan(cmd.Context(), p.cfg)
+	plan, err := shoal.MakePlan(ctx, p.cfg)
 	if err != nil {
 		return err
 	}
 	if plan.Options == (shoal.PlanOptions{}) {
-		fmt.Fprintf(a.stderr, "No way to train fits in %s on each peer. To need less memory, %s.\n",
+		fmt.Fprintf(w, "No way to train fits in %s on each peer. To need less memory, %s.\n",
 			report.Bytes(plan.LimitBytes), lessMemory(plan))
 		return nil
 	}
-	fmt.Fprint(a.stderr, optionsTable(plan.Options))
+	fmt.Fprint(w, optionsTable(plan.Options))
 	best := plan.Options.Sorted()[0]
 	if *r = best.Apply(*r); best.Mode == "alone" {
-		fmt.Fprintln(a.stderr, "On this line, other peers would only slow the run down. Start it without --peers.")
+		fmt.Fprintln(w, "On this line, other peers would only slow the run down. Start it without --peers.")
 	} else {
-		fmt.Fprintln(a.stderr, "The run file is set up for the first of these.")
+		fmt.Fprintln(w, "The run file is set up for the first of these.")
 	}
 	if best.Mode == "pipeline" && best.Backups == 0 {
-		fmt.Fprintln(a.stderr, "It has no backups: if a peer dies, the run goes back to its last checkpoint.")
+		fmt.Fprintln(w, "It has no backups: if a peer dies, the run goes back to its last checkpoint.")
 	}
 	if best.Mode == "islands" { // homes are further apart than the machines of a LAN
 		r.Mesh.Timing = "wan"

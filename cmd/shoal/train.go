@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/recipe"
+	"shoal/fsdp"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
 	"shoal/internal/text"
@@ -27,6 +29,7 @@ func (a *app) trainCommand() *cobra.Command {
 	n := nodeFlags{pausesAll: true}
 	var peers int
 	var cache string
+	var link bitRate
 	o := &overrides{}
 	cmd := &cobra.Command{
 		Use:        "train FILE...",
@@ -48,14 +51,18 @@ func (a *app) trainCommand() *cobra.Command {
 			if err := checkPeers(peers); err != nil {
 				return err
 			}
+			if link > 0 && peers < 2 {
+				return wrongInput{errors.New("--link chooses how peers share the work: say how many, as in --peers 2")}
+			}
 			cfg.Peers, cfg.Cache, o.peers, o.data = peers, cache, peers, &args
-			return a.train(o, &n, cfg)
+			return a.train(o, &n, cfg, link)
 		},
 	}
 	n.add(cmd)
 	f := cmd.Flags()
 	f.Lookup("out").Usage += ", or none (default: a new folder named after the data)"
 	f.IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
+	f.Var(&link, "link", "with --peers: their network's speed, as in 50Mbit; the fastest way to train there is chosen")
 	f.StringVar(&cache, "cache", "", cacheUsage)
 	o.cmd = cmd
 	overrideFrom(o)
@@ -84,7 +91,7 @@ func isRunFile(args []string) bool {
 	return kind == "" && len(args) == 1 && (ext == ".yaml" || ext == ".yml")
 }
 
-func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
+func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) error {
 	ctx, out := o.cmd.Context(), a.progressTo(n.json)
 	header := trainHeader(o)
 	path, run, dir, step := goOnFrom(header, n.checkpoint)
@@ -94,7 +101,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config) error {
 			step, run.Train.Steps, text.Line(dir))
 	} else {
 		var err error
-		if path, err = chooseRun(o, out, header, &cfg); err != nil {
+		if path, err = chooseRun(o, out, header, &cfg, link); err != nil {
 			return err
 		}
 	}
@@ -155,7 +162,7 @@ func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string
 }
 
 // chooseRun sets cfg.RunFile for a new run, says how long it will take, and returns the file in which it is stored.
-func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (path string, err error) {
+func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config, link bitRate) (path string, err error) {
 	ctx := o.cmd.Context()
 	r, err := chooseRecipe(ctx, o)
 	if err != nil {
@@ -168,7 +175,7 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config) (p
 	if err := showFirstSample(ctx, out, r.Run); err != nil {
 		return "", err
 	}
-	if err := printForecast(ctx, out, r, cfg); err != nil {
+	if err := printForecast(ctx, out, r, cfg, link); err != nil {
 		return "", err
 	}
 	if path, err = saveRunFile(header, &r.Run); err != nil {
@@ -192,16 +199,30 @@ func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
 	return r, makePathsAbsolute(&r.Run)
 }
 
-// printForecast measures a few steps, and prints what will be trained and for how long.
-func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoal.Config) error {
+// homeLink is the network that is assumed when a way to train must be chosen for lack of memory.
+const homeLink = 50e6
+
+// printForecast measures a few steps, and prints what will be trained and for how long. For several peers it chooses
+// how they share the work, if it knows their link or if sharded steps don't fit.
+func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoal.Config, link bitRate) error {
 	fmt.Fprintln(w, "measuring this machine's speed")
-	p, err := shoal.MakePlan(ctx, shoal.PlanConfig{RunFile: cfg.RunFile, Peers: cfg.Peers,
-		Memory: cfg.Memory, Cores: cfg.Cores, Kernel: cfg.Kernel, Device: cfg.Device})
+	planning := shoal.PlanConfig{RunFile: cfg.RunFile, Peers: cfg.Peers, Memory: cfg.Memory, Cores: cfg.Cores,
+		Kernel: cfg.Kernel, Device: cfg.Device}
+	p, err := shoal.MakePlan(ctx, planning)
+	if err == nil && cfg.Peers > 1 && (link > 0 || !p.Fits) {
+		way := proposal{cfg: planning, link: cmp.Or(link, homeLink), memory: byteSize(cfg.Memory)}
+		if err = way.choose(ctx, w, cfg.RunFile); err == nil {
+			p, err = shoal.MakePlan(ctx, planning)
+		}
+	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
 	fmt.Fprintf(w, "time        %s\n", timeInWords(r, p.StepSeconds, cfg.Peers))
+	if cfg.Peers > 1 && link == 0 && p.Strategy != string(fsdp.Pipeline) {
+		fmt.Fprintln(w, "network     on Wi-Fi or over the internet, --link 50Mbit chooses a way that sends less")
+	}
 	if all := r.StepsPerEpoch(); r.Run.Train.Steps < all {
 		fmt.Fprintf(w, "data        these steps see %d%% of it; --steps %d sees it all\n", 100*r.Run.Train.Steps/all, all)
 	}
