@@ -11,6 +11,9 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 )
 
@@ -49,6 +52,50 @@ func TestPipeline(t *testing.T) {
 				t.Errorf("the peers computed %q and %q", r.Peers[0].Legs, r.Peers[1].Legs)
 			}
 		})
+	}
+}
+
+// With LoRA, a peer fetches only its blocks of the base.
+func TestPipelineFetchesItsPart(t *testing.T) {
+	skipIfShort(t)
+	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 16, Dim: 192, Depth: 16, Heads: 2}
+	run := tuning(t, tasktest.Parent(t, shape, task.BuildModel))
+	run.LoRA, run.Train.Steps = runfile.LoRA{Rank: 2, Alpha: 4, Targets: runfile.AllLinear, Base: "fp32"}, 6
+	want := runTogether(t, shoal.Config{RunFile: run, Cores: 1})[0]
+	size := want.Peers[0].BaseBytes
+
+	run.Mesh.Strategy = "pipeline"
+	cfgs := peers(2, func(_ int, c *shoal.Config) { c.Cache = t.TempDir() })
+	cfgs[0].RunFile = run
+	got := runTogether(t, cfgs...)[0]
+	sameRun(t, want, got)
+	const ends = 3 << 20 // chunks that hold other blocks too, and the embedding
+	a, b := got.Peers[0], got.Peers[1]
+	if a.BaseBytes+b.BaseBytes > size+ends || b.ParentBytes < b.BaseBytes || b.ParentBytes > b.BaseBytes+ends {
+		t.Errorf("of %d bytes, the peers keep %d and %d; the second fetched %d", size, a.BaseBytes, b.BaseBytes,
+			b.ParentBytes)
+	}
+}
+
+// The centre sends the parameters to two others, and each of those sends a gradient of the same size back.
+func TestCentral(t *testing.T) {
+	skipIfShort(t)
+	speed.Mark(t)
+	run := runfile.Default()
+	run.Train.Steps, run.Train.Warmup, run.Train.Batch, run.Train.Microbatch, run.Data.Eval = 20, 1, 12, 1, 1
+	run.Precision.Params, run.Mesh.Backups, run.Mesh.Standby, run.Wire.Packing = "fp32", 0, "never", "off"
+	want := runTogether(t, shoal.Config{RunFile: &run, Cores: 1})[0]
+	run.Mesh.Strategy = "central"
+	cfgs := peers(3, nil)
+	cfgs[0].RunFile = &run
+	r := runTogether(t, cfgs...)[0]
+	if sameRun(t, want, r); r.Peers[0].ParametersOwned != r.ModelParameters {
+		t.Errorf("rank 0 owns %d of %d parameters", r.Peers[0].ParametersOwned, r.ModelParameters)
+	}
+	for _, p := range r.Peers[1:] {
+		times := float64(r.Peers[0].BytesSent) / float64(p.BytesSent)
+		t.Logf("rank 0 sent %.2f times as much as rank %d", times, p.Rank)
+		speed.Limit(t, near(times, 2, 0.1), "want twice")
 	}
 }
 

@@ -1,6 +1,7 @@
 package fsdp
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -112,7 +113,7 @@ func (e *Engine) prepareNext(entry Entry, stepped bool) error {
 			u.fresh = false // some members may not have gathered it before the attempt ended
 		}
 	}
-	if err := e.takeAssignment(entry); err != nil {
+	if err := cmp.Or(e.followClaims(), e.takeAssignment(entry)); err != nil {
 		return err
 	}
 	if e.unreported && (stepped || entry.View != nil) {
@@ -141,6 +142,14 @@ func (e *Engine) changeView(v *View) error {
 	if v.Rank < 0 {
 		return ErrLeft
 	}
+	if err := e.usePlacement(v); err != nil {
+		return err
+	}
+	return e.recordView(v)
+}
+
+// usePlacement gives this member the roles that it has in v.
+func (e *Engine) usePlacement(v *View) error {
 	p, err := newPlacement(e.layout, v)
 	if err != nil {
 		return err
@@ -155,12 +164,12 @@ func (e *Engine) changeView(v *View) error {
 	}
 	e.spare.clear()
 	e.dev.Trim()
-	return e.recordView(v)
+	return nil
 }
 
 // recordView adds a new view to the Result.
 func (e *Engine) recordView(v *View) error {
-	e.res.Rank = v.Rank
+	e.res.Rank, e.owners = v.Rank, slices.Clone(v.Owner)
 	e.res.Views = append(e.res.Views, ViewStart{Fence: v.Fence, Step: e.step, Size: v.Size})
 	e.measureAtRest()
 	return e.dev.Sync()

@@ -24,12 +24,14 @@ type claim struct {
 }
 
 // checkClaims checks the previous attempt's claims against this attempt, and returns new claims for the next one.
-// Claims can only be checked in exact formats, where it doesn't matter who computes a sample. In a pipeline,
-// nobody else can compute it.
+// Claims can only be checked in exact formats, where it doesn't matter who computes a sample.
 func (d *Decider) checkClaims(a *Attempt, prev *Outcome, sum *ready, members []ready) (list []claim, err error) {
 	step, retries, _, _, exps := d.next(prev)
-	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() || d.Strategy == Pipeline {
+	if len(a.Members) < 2 || !d.Hyper.Reduce.Exact() {
 		return nil, nil
+	}
+	if d.Strategy == Pipeline {
+		return d.checkLegs(a, prev, sum, members)
 	}
 	var last notes
 	if prev != nil {
@@ -92,15 +94,20 @@ func claimOf(m *ready, exps []int16, raised bool) (c claim, ok bool) {
 		return claim{Exp: expNotFinite}, true
 	}
 	for t, e := range m.Max {
-		most := exps[t] + maxGrowth
-		if raised {
-			most = exps[t] + headroom
-		} else if exps[t] == expZero {
-			most = maxFirst
-		}
-		if e > most {
+		if e > unchecked(exps[t], raised) {
 			return claim{Tensor: t, Exp: e}, true
 		}
 	}
 	return c, false
+}
+
+// unchecked returns the largest exponent of a gradient that is no claim, if exp was expected.
+func unchecked(exp int16, raised bool) int16 {
+	switch {
+	case raised:
+		return exp + headroom
+	case exp == expZero:
+		return maxFirst
+	}
+	return exp + maxGrowth
 }

@@ -99,6 +99,10 @@ func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 			return v, err
 		}
 	}
+	if d.Strategy == Pipeline && a.Members != nil {
+		owner := d.Layout.ownersAfter(prev, a.Owner, a.Backups)
+		a.Owner, a.Backups = owner, handOver(a.Owner, a.Backups, owner)
+	}
 	members, err := d.read(&a, prev)
 	if err != nil {
 		return v, err
@@ -182,7 +186,9 @@ func (d *Decider) decide(a *Attempt, prev *Outcome, members []ready) (*Outcome, 
 			return nil, fmt.Errorf("fsdp: the gradients of step %d still outgrow their range after %d attempts",
 				o.Step, o.Attempt+1)
 		}
-		o.Kind, o.Notes.Base = EntryRetry, base
+		if o.Kind, o.Notes.Base = EntryRetry, base; d.Strategy == Pipeline && prev != nil {
+			o.Notes.Claims = prev.Notes.Claims // the stand-ins finish the step
+		}
 		return o, nil
 	}
 	o.Total += o.Samples

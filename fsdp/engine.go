@@ -95,9 +95,10 @@ type Engine struct {
 	maxima       []float32       // the largest magnitude in each of their gradients
 	adding       []sync.Mutex    // by tensor: held while a microbatch's gradient is added to the sum
 
-	place *placement // who holds what in the current view
-	rank  int
-	units []*unit
+	place  *placement // who holds what in the current view
+	owners []int      // that view's, which place has too unless backups stand in (standin.go)
+	rank   int
+	units  []*unit
 
 	fence   uint64
 	work    []int64  // what a microbatch costs each member, for Deal

@@ -20,6 +20,13 @@ func (a *attempt) inspect(g *gathering) {
 	}
 }
 
+// inspectVisit notes a visit whose data is not finite, by the tag that it has for the first microbatch.
+func (a *attempt) inspectVisit(v visit, data []byte) {
+	if tag := a.flow.tag(visit{0, v.leg, v.back}); !slices.Contains(a.nanFrom, tag) && !allFinite(data, 4) {
+		a.nanFrom = append(a.nanFrom, tag)
+	}
+}
+
 // allFinite reports whether all values in b are finite. width is 2 for bf16 and 4 for float32. It relies on a carry:
 // adding 1 to an all-ones exponent sets the sign bit.
 func allFinite(b []byte, width int) bool {

@@ -85,7 +85,7 @@ func (t *tour) visitAll() error {
 	f := t.flow
 	for t.done < t.passes || t.flying > 0 {
 		v, data, ok := t.takeDue()
-		if !ok && f.legs[0].Rank == t.e.rank && t.started < len(t.all.list) && t.flying < f.window {
+		if t.inspectVisit(v, data); !ok && f.legs[0].Rank == t.e.rank && t.started < len(t.all.list) && t.flying < f.window {
 			v, ok = visit{number: t.first + t.started}, true
 			t.started, t.flying = t.started+1, t.flying+1
 		}

@@ -3,6 +3,7 @@ package fsdp
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -189,6 +190,87 @@ func TestPipelineReadies(t *testing.T) {
 		c.change(m)
 		if what := d.offRoute(a, c.rank, m); (what == "") != c.honest {
 			t.Errorf("case %d: %q", i, what)
+		}
+	}
+}
+
+// spoiling is a layer that multiplies its output, or its input's gradient.
+type spoiling struct {
+	model.SizedLayer
+	by func(backward bool) float32
+}
+
+func (l spoiling) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
+	return l.spoil(c, l.SizedLayer.Forward(c, p, x), false)
+}
+
+func (l spoiling) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) kernel.Buffer {
+	return l.spoil(c, l.SizedLayer.Backward(c, p, dp, x, dy), true)
+}
+
+func (l spoiling) spoil(c *model.Ctx, b kernel.Buffer, backward bool) kernel.Buffer {
+	values, dev := make([]float32, b.Len), c.Ops.(kernel.Device)
+	_ = dev.Download(kernel.Bytes(values), b) // Sync reports it
+	for i := range values {
+		values[i] *= l.by(backward)
+	}
+	dev.Upload(b, kernel.Bytes(values))
+	return b
+}
+
+type staged struct {
+	model.Model
+	stages []model.Stage
+}
+
+func (m staged) Stages() []model.Stage { return m.stages }
+
+// multiplyBlocks makes the given members multiply what all their blocks compute in step 2.
+func multiplyBlocks(s *setup, factor float64, backward bool, ranks ...int) {
+	s.change = func(rank int, c *Config) {
+		var step atomic.Int64
+		c.At = func(p Point) { step.Store(int64(p.Step)) }
+		stages := slices.Clone(c.Model.Stages())
+		for i := 1; i < len(stages)-1 && slices.Contains(ranks, rank); i++ {
+			stages[i].Layer = spoiling{stages[i].Layer.(model.SizedLayer), func(back bool) float32 {
+				if back == backward && step.Load() == 2 {
+					return float32(factor)
+				}
+				return 1
+			}}
+		}
+		c.Model = staged{c.Model, stages}
+	}
+}
+
+// Backups compute a leg again in which NaN or a huge gradient began.
+func TestPipelineClaims(t *testing.T) {
+	s := base(t)
+	multiplyBlocks(&s, 1, false)
+	want := s.mustRun(t)[0]
+	s.strategy, s.named, s.weights, s.backups = Pipeline, true, []int64{1, 1, 1}, 1
+	for _, backward := range []bool{false, true} {
+		for rank := 1; rank < 3; rank++ {
+			multiplyBlocks(&s, math.NaN(), backward, rank)
+			_, _, err := s.run(t)
+			blames(t, err, rank)
+		}
+	}
+	multiplyBlocks(&s, 1e12, true, 1)
+	for _, got := range s.mustRun(t) {
+		same(t, want, got)
+	}
+
+	for _, factor := range []float64{math.NaN(), 1e12} { // if all find it, it is in the samples
+		alone := base(t)
+		multiplyBlocks(&alone, factor, true, 0)
+		want := alone.mustRun(t)[0]
+		for s.backups = range 2 {
+			multiplyBlocks(&s, factor, true, 0, 1, 2)
+			got := s.mustRun(t)[0]
+			if same(t, want, got); (got.Retries > want.Retries) != (s.backups > 0) {
+				t.Errorf("with %d backups: %d retries, and %d alone", s.backups, got.Retries, want.Retries)
+			}
 		}
 	}
 }

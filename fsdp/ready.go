@@ -28,7 +28,7 @@ type ready struct {
 	Correct int64  // in an evaluation: held-out labels predicted correctly
 	Stats   []byte // after the last step: this member's row of the report; before it, see [Note: pausing]
 
-	NaNFrom  []int // ranks that sent it non-finite parameters
+	NaNFrom  []int // ranks that sent it non-finite parameters; in a pipeline, see inspectVisit
 	Diverged bool  // while claims are checked: it owns a non-finite parameter
 
 	// The leader's own notes.
@@ -119,7 +119,11 @@ func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
 	times := func(list []int64) bool {
 		return list == nil || (size == 0 || len(list) == size) && !slices.ContainsFunc(list, impossible)
 	}
-	stranger := func(rank int) bool { return rank < 0 || rank >= size }
+	senders := size
+	if d.Strategy == Pipeline {
+		senders = 2 * len(d.Layout.stages)
+	}
+	stranger := func(rank int) bool { return rank < 0 || rank >= senders }
 	long := func(f SavedFile) bool { return len(f.Name) > maxFileName }
 	switch tensors := len(d.Layout.Tensors); {
 	case m.Step != step:
@@ -134,7 +138,7 @@ func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
 		return ""
 	case m.Samples < 0 || m.Count < 0 || m.Correct < 0 || max(m.Count, m.Correct) > m.Samples*int64(d.Layout.labels):
 		return fmt.Sprintf("counts %d labels in %d samples", m.Count, m.Samples)
-	case size > 0 && (len(m.NaNFrom) > size || slices.ContainsFunc(m.NaNFrom, stranger)):
+	case size > 0 && (len(m.NaNFrom) > senders || slices.ContainsFunc(m.NaNFrom, stranger)):
 		return "names ranks that the view doesn't have"
 	case !d.trains(prev):
 		return ""

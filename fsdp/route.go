@@ -13,27 +13,47 @@ import (
 // A Leg is the stages [First, End), which the member with this rank computes.
 type Leg struct{ Rank, First, End int }
 
-// Route returns the legs of a microbatch under Pipeline. owner has a rank for each of l.Ranges. A stage whose unit has
-// no ranges goes with the stage before it, or with the first that has some.
-func (l *Layout) Route(owner []int) (legs []Leg, err error) {
+// carriers returns, for each stage, the unit whose owner computes it under Pipeline. A stage whose unit has no ranges
+// goes with the stage before it, or with the first that has some.
+func (l *Layout) carriers() (list []*UnitLayout) {
 	for stage, unit := range l.unitOf {
-		u := &l.Units[unit]
-		if u.first == u.end {
-			continue
+		if u := &l.Units[unit]; u.first < u.end {
+			list = append(list, slices.Repeat([]*UnitLayout{u}, stage+1-len(list))...)
+		} else if len(list) > 0 {
+			list = append(list, list[stage-1])
 		}
+	}
+	return list
+}
+
+// Route returns the legs of a microbatch under Pipeline. owner has a rank for each of l.Ranges.
+func (l *Layout) Route(owner []int) (legs []Leg, err error) {
+	for stage, u := range l.carriers() {
 		rank := owner[u.first]
 		if slices.ContainsFunc(owner[u.first:u.end], func(r int) bool { return r != rank }) {
 			return nil, fmt.Errorf("fsdp: unit %s has several owners, but a pipeline needs one", u.Name)
 		}
-		switch n := len(legs); {
-		case n == 0:
-			legs = []Leg{{rank, 0, len(l.unitOf)}}
-		case legs[n-1].Rank != rank:
-			legs[n-1].End = stage
-			legs = append(legs, Leg{rank, stage, len(l.unitOf)})
+		if n := len(legs); n == 0 || legs[n-1].Rank != rank {
+			legs = append(legs, Leg{Rank: rank, First: stage})
 		}
+		legs[len(legs)-1].End = stage + 1
 	}
 	return legs, nil
+}
+
+// A Duty says, by stage, what a member of a pipeline computes, and what it may have to compute after a death.
+type Duty struct{ Computed, Spare []bool }
+
+// DutyOf returns the Duty of the member that has view v and receives some of these fills.
+func (l *Layout) DutyOf(v *View, fills []Fill) (p Duty) {
+	for _, u := range l.carriers() {
+		spare := false
+		for k := u.first; k < u.end; k++ {
+			spare = spare || slices.Contains(v.Backups[k], v.Rank) || slices.Contains(fills, Fill{Range: k, To: v.Rank})
+		}
+		p.Computed, p.Spare = append(p.Computed, v.Owner[u.first] == v.Rank), append(p.Spare, spare)
+	}
+	return p
 }
 
 // lowest returns the stage with which the backward pass ends, because no earlier one has trained parameters.

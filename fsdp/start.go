@@ -91,7 +91,7 @@ func (e *Engine) enter(v *View, made bool) error {
 	if e.unreported {
 		return e.describeState()
 	}
-	return nil
+	return e.followClaims()
 }
 
 // initHolding writes the initial state of a holding, one chunk at a time.

@@ -94,6 +94,9 @@ func (a *attempt) compute() (*ready, error) {
 	if err := a.giveFills(); err != nil {
 		return nil, err
 	}
+	if err := a.keepBase(); err != nil {
+		return nil, cmp.Or(a.check(), err)
+	}
 	part := a.train
 	if a.flow != nil {
 		part = a.trainLegs // pipeline.go

@@ -1,14 +1,19 @@
 package main
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"shoal"
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/report"
+	"shoal/runfile"
 	"shoal/status"
 	"shoal/testnet"
 )
@@ -62,6 +67,22 @@ func TestPipelineWithAdapters(t *testing.T) {
 	}
 }
 
+// Only the starter has the model's files. When it is killed, its heirs already have its blocks of the base.
+func TestHeirsHaveTheBase(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 128, Dim: 192, Depth: 16, Heads: 2}
+	run := tuningRun(t, tasktest.Parent(t, shape, task.BuildModel), "text:../../examples/harbour.txt", 40, 2e-2)
+	run.LoRA = runfile.LoRA{Rank: 2, Alpha: 4, Targets: runfile.AllLinear, Base: "fp32"}
+	run.Precision.Params = "fp32"
+	hash, laptops := upAlone(t, run).StateHash, []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
+	run.Mesh.Strategy = "pipeline"
+	all := withFriends(t, laptops, laptops[0].up(t, run, 3))
+	all[1].until(t, "it has trained", func(s *shoal.Status) bool { return s.Step > 1 })
+	all[0].cmd.Process.Signal(os.Kill)
+	ends(t, hash, all[1:]...)
+}
+
 // Three peers have folders of their own and no backups. When one dies, the others go back to the last checkpoint.
 func TestPipelineWithoutBackups(t *testing.T) {
 	needLong(t)
@@ -81,6 +102,24 @@ func TestPipelineWithoutBackups(t *testing.T) {
 	all[victim].cmd.Process.Signal(os.Kill)
 	all[0].says(t, "going back to the checkpoint")
 	ends(t, hash, slices.Delete(all, victim, victim+1)...)
+}
+
+// The run file is written before the peers come, so nobody has to join.
+func TestTrainChoosesTheWay(t *testing.T) {
+	parallel(t)
+	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 64, Dim: 256, Depth: 12, Heads: 4}
+	from := tasktest.Parent(t, shape, task.BuildModel)
+	text, _ := filepath.Abs("../../examples/harbour.txt")
+	for flag, piped := range map[string]bool{"--memory=160MiB": true, "--memory=2GiB": false} {
+		mine := newLaptop(t)
+		p := mine.start(t, "train", text, "--from", from, "--peers=2", "--steps=200", flag)
+		p.line(t, "shoal:")
+		p.cmd.Process.Signal(os.Interrupt)
+		p.end(t, patient)
+		if run, _ := os.ReadFile(mine.find("*.yaml")[0]); bytes.Contains(run, []byte("strategy: pipeline")) != piped {
+			t.Errorf("%s gives\n%s", flag, run)
+		}
+	}
 }
 
 // hasLeg reports whether a peer that is accepted has computed a leg.

@@ -202,6 +202,9 @@ func basePlace(p *shoal.Plan) string {
 	if p.LimitBytes < p.BaseOfferBytes {
 		return "read from disk; in memory from " + report.Bytes(setting.RoundUp(p.BaseOfferBytes))
 	}
+	if p.BaseHeldBytes < p.BaseBytes && p.Strategy == "pipeline" {
+		return "up to " + report.Bytes(p.BaseHeldBytes) + " on a peer, in memory"
+	}
 	return "on each peer, in memory"
 }
 

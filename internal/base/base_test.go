@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"shoal/fsdp"
 	"shoal/internal/cache"
 	"shoal/internal/data"
 	"shoal/internal/work"
@@ -304,6 +305,47 @@ func TestFetch(t *testing.T) {
 	}
 	if other := data.BaseManifest(m.Files[0].Size, nil); New(network{}, NF4).Find(t.Context(), &other.Identity, o) {
 		t.Error("another image was found")
+	}
+}
+
+// counting is a source of chunks that notes which were read.
+type counting struct {
+	data.ChunkSource
+	read map[int]bool
+}
+
+func (c counting) Chunk(ctx context.Context, i int) ([]byte, error) {
+	c.read[i] = true
+	return c.ChunkSource.Chunk(ctx, i)
+}
+
+// A member of a pipeline fetches and keeps only its stages, and drops those that go to another.
+func TestInParts(t *testing.T) {
+	from, want := converted(t, NF4, read, Options{Parent: parent}), plain(NF4)
+	first, middle := []bool{true, false, false}, []bool{false, true, false}
+	for _, folder := range []*cache.Cache{nil, cache.At(t.TempDir())} {
+		o := Options{Room: from.Size(), Cache: folder, Parent: parent, InParts: true}
+		fetched, source := New(network{}, NF4), counting{from, map[int]bool{}}
+		chunks := func([]int) data.ChunkSource { return source }
+		if err := fetched.FetchInParts(t.Context(), from.Manifest(), chunks, o); err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range []*Store{fetched, converted(t, NF4, read, o)} {
+			for i, duty := range []fsdp.Duty{{Computed: middle, Spare: middle}, {Computed: middle, Spare: first},
+				{Computed: first, Spare: first}} {
+				if err := s.On(nil).Keep(t.Context(), duty, func() {}); err != nil {
+					t.Fatal(err)
+				}
+				held, all := s.PartSize(duty)
+				if s == fetched && folder == nil {
+					held = all
+				}
+				if s.Held() != held || s == fetched && source.read[0] != (i > 0) {
+					t.Errorf("%v: %d bytes are held, want %d; the chunks %v were read", duty, s.Held(), held, source.read)
+				}
+			}
+			sameResults(t, "in parts", s, want)
+		}
 	}
 }
 

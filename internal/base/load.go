@@ -20,6 +20,8 @@ type Options struct {
 	Room   int64        // bytes that may be in memory
 	Cache  *cache.Cache // may be nil
 	Parent *data.Parent // the model whose weights these are; nil if it is neither cached nor served
+
+	InParts bool // see part.go; not for Fetch
 }
 
 // key names the image in the cache. What other peers have sent is kept apart, because nobody here has checked that it
@@ -40,6 +42,7 @@ func (s *Store) key(o *Options, fetched bool) cache.Key {
 
 // Convert loads the base from the cache, or else from the model's files. read must work for as long as s is used.
 func (s *Store) Convert(ctx context.Context, read Read, o Options) error {
+	s.begin(ctx, &o)
 	return s.load(ctx, &converter{store: s, read: read}, nil, &o)
 }
 
@@ -51,15 +54,16 @@ func (s *Store) Accepts(id data.Identity) bool {
 
 // Fetch loads the image that m describes from chunks, which must work for as long as s.NeedsPeers. s must accept m.
 func (s *Store) Fetch(ctx context.Context, m *data.Manifest, chunks data.ChunkSource, o Options) error {
-	image, err := data.Folder(ctx, m, chunks).Open(data.BaseFile)
+	image, err := openImage(ctx, m, chunks)
 	if err != nil {
 		return err
 	}
-	return s.load(ctx, image.(io.ReaderAt), m, &o)
+	return s.load(ctx, image, m, &o)
 }
 
 // Find loads an image that is in the cache, and reports whether there is one. want, unless nil, says which.
 func (s *Store) Find(ctx context.Context, want *data.Identity, o Options) bool {
+	s.begin(ctx, &o)
 	for _, fetched := range []bool{false, true} {
 		if e := o.Cache.Open(s.key(&o, fetched)); e != nil && s.open(ctx, e, want, fetched, &o) {
 			return true

@@ -20,9 +20,11 @@ type tensor struct {
 	model.BaseTensor
 	dtype    kernel.DType
 	at, size int64
-	stage    int    // the last that uses it
+	first    int    // the first stage that uses it
+	stage    int    // the last; none in between does
 	table    bool   // it has a row for each token, and is never on a device whole
 	kept     []byte // nil if it isn't in memory
+	had      bool   // Keep has fetched it to the disk
 }
 
 // room returns the bytes up to the next tensor.
@@ -37,6 +39,8 @@ type Store struct {
 	tensors    []*tensor // in the order of the stages, and of the image
 	byName     map[string]*tensor
 	size, held int64
+	mu         sync.Mutex // guards held and each tensor's kept, which Keep changes between two attempts
+	parts      *parts     // nil without Options.InParts
 
 	image    io.ReaderAt    // has all tensors
 	file     *file          // the image, if it is in the cache
@@ -51,7 +55,7 @@ func New(m model.Model, form Form) *Store {
 		for k, b := range st.Base {
 			t := s.byName[b.Name]
 			if t == nil {
-				t = &tensor{BaseTensor: b, at: s.size}
+				t = &tensor{BaseTensor: b, at: s.size, first: i}
 				t.dtype, t.size = form.of(b)
 				s.tensors, s.byName[b.Name], s.size = append(s.tensors, t), t, s.size+t.room()
 			}
@@ -74,6 +78,8 @@ func (s *Store) Held() int64 {
 	if s == nil {
 		return 0
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return s.held
 }
 
@@ -96,7 +102,7 @@ func (s *Store) Multiplied() (n int64) {
 func (s *Store) Cached() bool { return s.file != nil }
 
 // NeedsPeers reports whether what isn't in memory comes from other peers.
-func (s *Store) NeedsPeers() bool { return s.fetched && s.held < s.size }
+func (s *Store) NeedsPeers() bool { return s.fetched && (s.parts != nil || s.held < s.size) }
 
 // Kept returns how many bytes a Store with this much room keeps in memory.
 func (s *Store) Kept(room int64) (n int64) {
@@ -106,17 +112,22 @@ func (s *Store) Kept(room int64) (n int64) {
 	return n
 }
 
-// fitting chooses the tensors to keep in memory. The head comes first, because each microbatch reads it. An embedding
-// of its own comes last.
-func (s *Store) fitting(room int64) (list []*tensor) {
-	order := slices.Clone(s.tensors)
+func (s *Store) fitting(room int64) []*tensor {
+	list, _ := fit(s.tensors, room)
+	return list
+}
+
+// fit chooses the tensors to keep in memory. The head comes first, because each microbatch reads it. An embedding of
+// its own comes last.
+func fit(tensors []*tensor, room int64) (list []*tensor, left int64) {
+	order := slices.Clone(tensors)
 	slices.SortStableFunc(order, func(a, b *tensor) int { return b.stage - a.stage })
 	for _, t := range order {
 		if t.room() <= room {
 			list, room = append(list, t), room-t.room()
 		}
 	}
-	return list
+	return list, room
 }
 
 // each calls f with the parts of p that belong to each tensor, and their offsets in it. p starts at `at` in the image.
@@ -133,8 +144,10 @@ func (s *Store) each(p []byte, at int64, f func(t *tensor, part []byte, at int64
 
 // read fills p with a tensor's bytes from `at` on. It avoids the mapping, where a cut file would be a crash.
 func (s *Store) read(t *tensor, p []byte, at int64) error {
-	if t.kept != nil && s.file == nil {
-		copy(p, t.kept[at:])
+	s.mu.Lock()
+	kept := t.kept
+	if s.mu.Unlock(); kept != nil && s.file == nil {
+		copy(p, kept[at:])
 		return nil
 	}
 	_, err := s.image.ReadAt(p, t.at+at)

@@ -180,7 +180,7 @@ func TestWhatFitsWhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return w.memory(tk, task.Need(tk, tk.EqualViews(peers)), 1<<30)
+			return w.memory(tk, task.Need(tk, tk.EqualViews(peers)), 1<<30, tk.Base.Size())
 		}
 		qlora, lora := plan("lora: {base: nf4}", 4), plan("lora: {rank: 8}", 4)
 		table += "| " + c.name

@@ -58,6 +58,8 @@ func Downloaded(t *task.Task, views []fsdp.View) (d Downloads, err error) {
 		own := int64(0)
 		switch {
 		case t.Base != nil:
+			_, own = t.BasePart(v)
+			own -= t.Base.Size()
 		case w != nil:
 			own = heldChunks(folder, w, layout, &v)
 		default:

@@ -20,21 +20,22 @@ func (r *Rehearsal) Memory(t *task.Task, rest, need, offer int64) Memory {
 	if r.formulas == nil {
 		return Memory{Peak: rest + r.Peak, Least: max(need, rest+r.Peak)}
 	}
-	return r.formulas.memory(t, need, offer)
+	return r.formulas.memory(t, need, offer, t.Base.Size())
 }
 
-// memory applies the formulas. The peak depends on the offer, because a peer uses what is spare to save time.
-func (w *workload) memory(t *task.Task, need, offer int64) (m Memory) {
+// memory applies the formulas. The peak depends on the offer, because a peer uses what is spare to save time. part is
+// how much of the base the peer computes with.
+func (w *workload) memory(t *task.Task, need, offer, part int64) (m Memory) {
 	besideBase := func(offer int64) int64 {
 		_, budget := task.Spend(t, need, offer)
 		return need + w.activations(budget)
 	}
 	m.Base, _ = task.Spend(t, need, offer)
-	m.Peak = besideBase(offer)
+	m.Base, m.Peak = min(m.Base, part), besideBase(offer)
 	m.Peak += min(m.Base, max(0, offer-m.Peak)) // the base is a mapped file, whose pages give way
 	m.Least = leastOffer(func(offer int64) bool { return besideBase(offer) <= offer })
 	if t.Base != nil {
-		whole := t.Base.Multiplied()
+		whole := min(part, t.Base.Multiplied())
 		m.BaseOffer = leastOffer(func(offer int64) bool {
 			base, _ := task.Spend(t, need, offer)
 			return base >= whole && besideBase(offer)+whole <= offer

@@ -46,7 +46,8 @@ func OnPipeline(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.Vie
 		_, budget := task.Spend(t, need, offer)
 		held := float64(rest) / float64(c.Hyper.StateBytes()+4) / float64(t.Layout().Parameters())
 		line.peers = append(line.peers, piper{budget: budget, update: held * p.Update, sums: float64(fsdp.Reduced(&c))})
-		m := w.only(legs, func(l fsdp.Leg) bool { return l.Rank == r }, line.window).memory(t, need, offer)
+		part, _ := t.BasePart(views[r])
+		m := w.only(legs, func(l fsdp.Leg) bool { return l.Rank == r }, line.window).memory(t, need, offer, part)
 		p.Memory = Memory{max(p.Memory.Peak, m.Peak), max(p.Memory.Least, m.Least), max(p.Memory.Base, m.Base),
 			max(p.Memory.BaseOffer, m.BaseOffer)}
 	}

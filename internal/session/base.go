@@ -12,7 +12,7 @@ import (
 )
 
 // loadBase loads the base of a LoRA run, and fetches it if this peer has no copy. That happens before the peer asks to
-// be admitted, so no step ever waits for it.
+// be admitted, so no step waits for it. But a member of a pipeline gets its blocks when it knows which they are.
 func (s *session) loadBase(ctx context.Context) error {
 	if !s.task.Run.LoRA.On() {
 		return nil
@@ -32,9 +32,14 @@ func (s *session) loadBase(ctx context.Context) error {
 		return err
 	}
 	size, held, form := s.task.Base.Size(), s.task.Base.Held(), s.task.Run.LoRA.Base
-	if c := cache.At(s.cfg.Cache); c != nil && !s.task.Base.Cached() {
+	inChunks := s.task.Pipelined() && s.task.Base.NeedsPeers()
+	if c := cache.At(s.cfg.Cache); c != nil && !s.task.Base.Cached() && !inChunks {
 		s.notice("the base can't be kept in %s, so the next start is as slow: make room there, or %s",
 			c.Folder(), setting.OtherCache)
+	}
+	if s.task.Pipelined() {
+		s.notice("the base takes %s as %s; this peer keeps only its own blocks in memory", report.Bytes(size), form)
+		return nil
 	}
 	if s.task.Base.Fits() {
 		s.notice("the base takes %s as %s; only the adapters travel in each step", report.Bytes(size), form)

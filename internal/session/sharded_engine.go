@@ -169,7 +169,11 @@ func (m *sharded) decided(p *progress, o *fsdp.Outcome, losses []float64, hashes
 		s.live.retried()
 	case o.Kind == fsdp.EntryCommit:
 		if o.Skipped {
-			s.cfg.Log.Warn("step without an update: its gradient is not finite", "step", o.Step+1, "in a row", o.Bad)
+			why := "step without an update: its gradient is not finite"
+			if s.task.Pipelined() && o.Attempt == 0 && m.peers() > 1 {
+				why += "; unchecked, because no backup can compute those blocks"
+			}
+			s.cfg.Log.Warn(why, "step", o.Step+1, "in a row", o.Bad)
 		}
 		s.history.addStep(o.Step, o.Samples, losses, hashes)
 		p.now.Step, p.now.Loss, p.now.LR = o.Step+1, o.Loss, p.hyper.LearningRate(o.Step)

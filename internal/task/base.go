@@ -17,7 +17,7 @@ func (t *Task) LoadBase(ctx context.Context, memory int64) error {
 	if !t.Run.LoRA.On() {
 		return nil
 	}
-	o := base.Options{Room: t.baseRoom(memory), Cache: t.cache, Parent: t.Origin}
+	o := base.Options{Room: t.baseRoom(memory), Cache: t.cache, Parent: t.Origin, InParts: t.Pipelined()}
 	ctx = work.With(ctx, t.progress)
 	if _, local := t.ParentChunks.(*data.Local); !local {
 		if t.Base.Find(ctx, t.sharedBase, o) {
@@ -41,11 +41,17 @@ func (t *Task) fetchBase(ctx context.Context, o base.Options) error {
 		return err
 	}
 	t.baseChunks = &attemptChunks{Fetcher: f}
-	d := &download{attemptChunks: t.baseChunks, progress: func(int64, int64) {}}
-	for i := range f.Manifest().Leaves {
-		d.left = append(d.left, i)
+	chunks := func(soon []int) data.ChunkSource {
+		return &download{attemptChunks: t.baseChunks, left: soon, progress: func(int64, int64) {}}
 	}
-	if err := t.Base.Fetch(ctx, f.Manifest(), d, o); err != nil || t.Base.NeedsPeers() {
+	if o.InParts {
+		return t.Base.FetchInParts(ctx, f.Manifest(), chunks, o)
+	}
+	var all []int
+	for i := range f.Manifest().Leaves {
+		all = append(all, i)
+	}
+	if err := t.Base.Fetch(ctx, f.Manifest(), chunks(all), o); err != nil || t.Base.NeedsPeers() {
 		return err
 	}
 	if f.Close(); t.Base.Cached() { // the chunks were only kept in case the download was interrupted
@@ -60,6 +66,19 @@ func (t *Task) BaseFetcher() *dataserve.Fetcher {
 		return nil
 	}
 	return t.baseChunks.Fetcher
+}
+
+// BasePart returns the most bytes of the base that a member with one of these views reads in each step, and that one
+// must have.
+func (t *Task) BasePart(views ...fsdp.View) (computed, all int64) {
+	if t.Base == nil || !t.Pipelined() {
+		return t.Base.Size(), t.Base.Size()
+	}
+	for i := range views {
+		c, a := t.Base.PartSize(t.Layout().DutyOf(&views[i], nil))
+		computed, all = max(computed, c), max(all, a)
+	}
+	return computed, all
 }
 
 // unplacedBase stands for t.Base in memory formulas, until UseDevice.

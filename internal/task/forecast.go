@@ -47,7 +47,11 @@ func (t *Task) Forecast(views []fsdp.View) (f Forecast) {
 	for i := range views {
 		c := t.EngineConfigFor(&views[i])
 		rest, need := fsdp.Need(&c)
-		f.Rest, f.Need = max(f.Rest, rest+t.Base.Held()), max(f.Need, need)
+		base := t.Base.Held()
+		if t.Pipelined() && base > 0 {
+			base, _ = t.BasePart(views[i])
+		}
+		f.Rest, f.Need = max(f.Rest, rest+base), max(f.Need, need)
 		f.Run += periodicEvaluations(c) / members
 		c.Hyper.Steps, c.Hyper.EvalEvery = min(steps, forecastSteps), 0
 		whole := float64(fsdp.Received(&c, retried))

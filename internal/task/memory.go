@@ -37,7 +37,7 @@ func (t *Task) UseDevice(c *fsdp.Config, opened *device.Device, dev kernel.Devic
 		pinned := min(max(0, t.baseRoom(memory)-t.Base.OnGPU(dev, 0).OpenBytes()), t.Base.Size())
 		c.Base, kept = t.Base.OnGPU(dev, pinned), pinned+t.reserve(memory)/2
 	default: // half of the reserve is for the activations that are needed beyond the budget
-		c.Base, kept = t.Base.On(dev), t.Base.Held()+t.reserve(memory)/2
+		c.Base, kept = t.Base.On(dev), t.Base.Kept(t.baseRoom(memory))+t.reserve(memory)/2
 	}
 	c.ActivationBudget = activationBudget(memory, GPUBytes(c, opened.Offload)+kept)
 }
