@@ -72,6 +72,7 @@ NEEDS_compute    := bench-python
 NEEDS_models     := reference-large build
 NEEDS_links      := reference
 NEEDS_islands    := reference
+NEEDS_ways       := reference
 NEEDS_wire       := bench-python
 NEEDS_mesh       := bench-python build
 NEEDS_browser    := bench-npm
@@ -93,6 +94,8 @@ else ifeq ($(WHAT),limits)
 	scripts/needs.sh report; exit $$status
 else ifeq ($(WHAT),islands)
 	SHOAL_REFERENCE=1 go test -count=1 -run '^TestIslandsOnLinks' -timeout 3h -v ./cmd/shoal -links $(ARGS)
+else ifeq ($(WHAT),ways)
+	SHOAL_REFERENCE=1 go test -count=1 -run '^TestWaysOnLinks' -timeout 3h -v ./cmd/shoal -links $(ARGS)
 else ifeq ($(WHAT),links)
 	SHOAL_REFERENCE=1 go test -count=1 -run '^Test(SlowLink|PackingPays|LoRAOnSlowLink)$$' -timeout 3h -v ./cmd/shoal \
 		-links $(ARGS)

@@ -138,16 +138,16 @@ func TestPlanOfPipeline(t *testing.T) {
 	skipIfShort(t)
 	run := runfile.Default()
 	run.Model.Dim, run.Model.Heads, run.Model.Depth, run.Train.Batch, run.Train.Microbatch = 256, 4, 12, 8, 8
-	plan := func(run runfile.Run) *shoal.Plan {
+	plan := func(run runfile.Run, shared bool) *shoal.Plan {
 		p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
-			c.RunFile, c.Memory, c.Link = &run, 128<<20, 20e6
+			c.RunFile, c.Memory, c.Link, c.SharedLink = &run, 128<<20, 20e6, shared
 		}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return p
 	}
-	sharded := plan(run)
+	sharded := plan(run, false)
 	options := sharded.Options.Sorted()
 	if sharded.Fits || len(options) != 1 || options[0].Mode != "pipeline" {
 		t.Fatalf("the options are %+v", options)
@@ -157,10 +157,13 @@ func TestPlanOfPipeline(t *testing.T) {
 		t.Errorf("one peer alone: %v", err)
 	}
 	run = options[0].Apply(run)
-	p := plan(run)
+	p := plan(run, false)
 	if !p.Fits || p.Strategy != "pipeline" || p.Backups != 0 || p.Microbatches != 8 ||
 		50*p.StepTraffic > sharded.StepTraffic || p.StepSeconds <= p.ComputeSeconds ||
 		!slices.ContainsFunc(p.Options.Sorted(), func(o shoal.PlanOption) bool { return o.Mode == "pipeline" }) {
 		t.Errorf("the plan is %+v", p)
+	}
+	if wifi := plan(run, true); !near(*wifi.NetworkSeconds, 2**p.NetworkSeconds, 0.01) {
+		t.Errorf("two links are busy for %v s each, but a shared one for %v s", *p.NetworkSeconds, *wifi.NetworkSeconds)
 	}
 }

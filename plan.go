@@ -46,6 +46,8 @@ type PlanConfig struct {
 
 	// Link is each peer's bandwidth in each direction, in bits per second. 0 leaves the network out of the plan.
 	Link float64
+	// SharedLink means that Link is for all peers and both directions together, as on one Wi-Fi.
+	SharedLink bool
 	// Latency is the one-way delay of a message.
 	Latency time.Duration
 
@@ -335,6 +337,8 @@ func (c *PlanConfig) fill() error {
 		return setting.Invalid("link", fmt.Errorf("%v bits per second is not allowed here", c.Link))
 	case c.Latency < 0:
 		return setting.Invalid("latency", fmt.Errorf("%v is not allowed here, use a time such as 20ms", c.Latency))
+	case c.SharedLink && c.Link == 0:
+		return setting.Invalid("link", errors.New("say how fast the shared network is, "+setting.NameLink))
 	case c.Latency > 0 && c.Link == 0:
 		return setting.Invalid("latency", errors.New("say how fast the network is, too, "+setting.NameLink))
 	}
@@ -342,10 +346,14 @@ func (c *PlanConfig) fill() error {
 }
 
 func (c *PlanConfig) predict() *predict.Config {
+	sharing := 1
+	if c.SharedLink {
+		sharing = c.Peers + c.Workers
+	}
 	return &predict.Config{
 		Hardware: task.Hardware{Device: c.Device, Kernel: c.Kernel, Cores: c.Cores, Memory: c.Memory},
-		Peers:    c.Peers, Here: c.Here, Link: c.Link, Latency: c.Latency, MeasureFor: c.measureFor,
-		Workers: c.Workers, WorkerSpeed: c.WorkerSpeed,
+		Peers:    c.Peers, Here: c.Here, Link: c.Link / float64(sharing), Shared: c.SharedLink, Latency: c.Latency,
+		Workers: c.Workers, WorkerSpeed: c.WorkerSpeed, MeasureFor: c.measureFor,
 	}
 }
 

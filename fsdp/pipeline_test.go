@@ -9,9 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"shoal/kernel"
 	"shoal/model"
+	"shoal/model/vit"
 )
 
 // Whatever the cuts, the window and the frozen tensors, a pipeline has the result of one peer, and frees what it takes.
@@ -159,6 +162,44 @@ func TestPipelineWindow(t *testing.T) {
 		if (err != nil) != (number == 2) {
 			t.Errorf("microbatch %d: %v", number, err)
 		}
+	}
+}
+
+// lasting is a layer whose passes take one and two seconds.
+type lasting struct{ model.SizedLayer }
+
+func (l lasting) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
+	<-time.After(time.Second)
+	return l.SizedLayer.Forward(c, p, x)
+}
+
+func (l lasting) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, dy kernel.Buffer) kernel.Buffer {
+	<-time.After(2 * time.Second)
+	return l.SizedLayer.Backward(c, p, dp, x, dy)
+}
+
+// Two members wait for half of the time in the naive split, and seldom in a full pipeline. The clock is a fake one.
+func TestPipelineIdleTime(t *testing.T) {
+	for window, want := range map[int][2]float64{1: {0.45, 0.55}, 0: {0, 0.18}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := base(t)
+			m, err := vit.New(vit.Config{Image: 14, Patch: 7, Channels: 1, Dim: 64, Depth: 4, Heads: 2, Classes: 5})
+			if err != nil {
+				t.Fatal(err)
+			}
+			stages := slices.Clone(m.Stages())
+			for i := 1; i < len(stages)-1; i++ {
+				stages[i].Layer = lasting{stages[i].Layer.(model.SizedLayer)}
+			}
+			s.model, s.eval, s.strategy, s.weights = staged{m, stages}, nil, Pipeline, []int64{1, 1}
+			s.hyper.Microbatch, s.change = s.hyper.Batch/8, func(_ int, c *Config) { c.InFlight = window }
+			for r, res := range s.mustRun(t) {
+				idle := 1 - float64(res.Times.Compute)/float64(res.Times.sum())
+				if t.Logf("%d in flight: rank %d waits for %.0f%%", window, r, 100*idle); idle < want[0] || idle > want[1] {
+					t.Errorf("want %v", want)
+				}
+			}
+		})
 	}
 }
 

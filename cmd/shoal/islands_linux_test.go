@@ -55,6 +55,9 @@ func checkPlan(t *testing.T, run *shoal.RunFile, r *shoal.Report, front []string
 		t.Fatalf("%v: %s", err, p.stderr)
 	}
 	_, received := r.Measured()
+	if r.Islands == nil { // the first step is computed twice
+		received *= float64(r.Steps) / float64(r.Steps+1)
+	}
 	step := laterSteps(r)
 	late, more := step/plan.StepSeconds-1, max(1, received)/float64(max(1, plan.StepTraffic))-1
 	t.Logf("plan: %.3f s a step, measured %+.0f%%; %d bytes a step, measured %+.1f%%",

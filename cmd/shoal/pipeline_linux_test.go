@@ -72,7 +72,8 @@ func TestHeirsHaveTheBase(t *testing.T) {
 	needLong(t)
 	t.Parallel()
 	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 128, Dim: 192, Depth: 16, Heads: 2}
-	run := tuningRun(t, tasktest.Parent(t, shape, task.BuildModel), "text:../../examples/harbour.txt", 40, 2e-2)
+	text, _ := filepath.Abs("../../examples/harbour.txt")
+	run := tuningRun(t, tasktest.Parent(t, shape, task.BuildModel), "text:"+text, 40, 2e-2)
 	run.LoRA = runfile.LoRA{Rank: 2, Alpha: 4, Targets: runfile.AllLinear, Base: "fp32"}
 	run.Precision.Params = "fp32"
 	hash, laptops := upAlone(t, run).StateHash, []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}

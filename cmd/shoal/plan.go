@@ -78,6 +78,7 @@ func addNetworkFlags(cmd *cobra.Command, cfg *shoal.PlanConfig, link *bitRate) {
 	f.IntVar(&cfg.Peers, "peers", 1, "`number` of equal peers")
 	f.Var(link, "link", "bits per second that each peer can send and receive, as in 100Mbit, 1Gbit or 10MB "+
 		"(default: ignore the network)")
+	f.BoolVar(&cfg.SharedLink, "wifi", false, "all peers share --link, as on one Wi-Fi")
 	f.DurationVar(&cfg.Latency, "latency", 0, "one-way travel `time` of a message, as in 20ms")
 	f.IntVar(&cfg.Workers, "workers", 0, "`number` of further devices that only compute islands, such as browser tabs")
 	f.Float64Var(&cfg.WorkerSpeed, "worker-speed", 0.4, "their speed as a `share` of a peer's")

@@ -78,7 +78,7 @@ type proposal struct {
 func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 	cmd := o.cmd
 	given := cmd.Flags().Changed("peers") && r.Model.From == "" // with a parent, it has chosen the batch
-	for _, name := range []string{"link", "latency", "memory", "workers", "worker-speed"} {
+	for _, name := range []string{"link", "wifi", "latency", "memory", "workers", "worker-speed"} {
 		given = given || cmd.Flags().Changed(name)
 	}
 	switch {

@@ -57,6 +57,9 @@ func OnPipeline(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.Vie
 			p.Packed = activationsPacked
 		}
 		line.perByte, line.latency = framing*p.Packed*bitsPerByte/cfg.Link, cfg.Latency.Seconds()
+		if line.shared = cfg.Shared; line.shared {
+			line.perByte /= float64(cfg.Peers)
+		}
 		p.Step, p.Transfer = line.mean()
 	}
 	return p, nil
@@ -102,7 +105,8 @@ type pipeline struct {
 	window int
 
 	perWork, perByte, latency float64
-	messages                  int // that follow each other to commit a step
+	messages                  int  // that follow each other to commit a step
+	shared                    bool // all peers send over the link of rank 0
 }
 
 type piper struct {
@@ -166,19 +170,28 @@ func (p *pipeline) step(list share) (end, transfer float64) {
 			continue
 		}
 		took := 4 * float64(m.rows*p.w.dim) * p.perByte
-		sent[r], sending[r] = max(sent[r], free[r])+took, sending[r]+took
-		next := turn{sent[r] + p.latency, t.number, t.leg + 1, back}
+		link := p.linkOf(r)
+		sent[link], sending[link] = max(sent[link], free[r])+took, sending[link]+took
+		next := turn{sent[link] + p.latency, t.number, t.leg + 1, back}
 		if back {
 			next.leg = t.leg - 1
 		}
 		waiting = append(waiting, next)
 	}
-	var sums, update float64
+	sums, update := make([]float64, len(p.peers)), 0.0
 	for r, peer := range p.peers {
-		sums, update = max(sums, peer.sums*p.perByte), max(update, peer.update)
-		transfer = max(transfer, sending[r]+peer.sums*p.perByte)
+		sums[p.linkOf(r)] += peer.sums * p.perByte
+		sending[p.linkOf(r)] += peer.sums * p.perByte
+		update = max(update, peer.update)
 	}
-	return slices.Max(free) + sums + float64(p.messages)*p.latency + update, transfer
+	return slices.Max(free) + slices.Max(sums) + float64(p.messages)*p.latency + update, slices.Max(sending)
+}
+
+func (p *pipeline) linkOf(rank int) int {
+	if p.shared {
+		return 0
+	}
+	return rank
 }
 
 // forwardShare is about the part of a leg's work that is its forward pass: a third, or a half with LoRA.

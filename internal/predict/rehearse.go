@@ -22,6 +22,7 @@ type Config struct {
 	Workers     int     // on islands: devices that only compute
 	WorkerSpeed float64 // relative to a peer
 	Link        float64 // bits per second
+	Shared      bool    // Link is one peer's share of a network on which only one can send at a time
 	Latency     time.Duration
 	MeasureFor  time.Duration
 }

@@ -176,7 +176,8 @@ func (t *Task) Speed(dev kernel.Device) int64 {
 	if !t.Pipelined() {
 		return 0
 	}
-	const rows, trials, atLeast = 128, 8, 10 * time.Millisecond
+	// A shorter trial would fit into one time slice of a peer that shares its cores, or has a container's quota.
+	const rows, trials, atLeast = 128, 2, 300 * time.Millisecond
 	dim := min(max(t.Run.Model.Dim, 256), 2048)
 	x, w, y := dev.Alloc(kernel.Activations, kernel.F32, rows*dim), dev.Alloc(kernel.Activations, kernel.F32, dim*dim),
 		dev.Alloc(kernel.Activations, kernel.F32, rows*dim)

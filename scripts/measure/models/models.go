@@ -1,4 +1,4 @@
-// Package models times training steps of pretrained models on one core, in the shoal program and in PyTorch.
+// Package models times training steps of pretrained models, in the shoal program and in PyTorch.
 package models
 
 import (
@@ -27,13 +27,15 @@ type trial struct {
 	target      float64 // the required speedup over PyTorch, in both wall time and CPU time
 	memory      float64 // the largest allowed share of PyTorch's memory
 	large       bool    // it takes fewer steps, and Shoal takes them on two cores and with lora.layers too
+	pipeline    bool    // two processes with a core each split the model by layers
 }
 
 var trials = []trial{
-	{"SmolLM2-135M", "SmolLM2-135M", false, 1.2, 1, false},
-	{"gpt2", "gpt2", false, 1.2, 1, false},
-	{"LoRA demo", "SmolLM2-135M-Instruct", true, 1.15, 1, false},
-	{"1.7B LoRA", "SmolLM2-1.7B-Instruct", true, 1.35, 0.55, true},
+	{name: "SmolLM2-135M", model: "SmolLM2-135M", target: 1.2, memory: 1},
+	{name: "gpt2", model: "gpt2", target: 1.2, memory: 1},
+	{name: "LoRA demo", model: "SmolLM2-135M-Instruct", lora: true, target: 1.15, memory: 1},
+	{name: "1.7B LoRA", model: "SmolLM2-1.7B-Instruct", lora: true, target: 1.35, memory: 0.55, large: true},
+	{name: "135M pipeline", model: "SmolLM2-135M", target: 1.15, memory: 1, pipeline: true},
 }
 
 type config struct {
@@ -85,6 +87,18 @@ func Setup(f *job.Flags) job.Run {
 // compare trains the model in a folder with each of the two programs in turn.
 func (c config) compare(ctx context.Context, t trial, folder string) (r row, err error) {
 	r.trial = t
+	theirs := c.theirs
+	if t.pipeline {
+		untied, err := os.MkdirTemp("", "shoal-measure-")
+		if err != nil {
+			return r, err
+		}
+		defer os.RemoveAll(untied)
+		if err := c.untie(ctx, folder, untied); err != nil {
+			return r, err
+		}
+		folder, theirs = untied, c.theirPipeline
+	}
 	run, err := c.runFile(ctx, folder, t)
 	if err != nil {
 		return r, err
@@ -104,7 +118,7 @@ func (c config) compare(ctx context.Context, t trial, folder string) (r row, err
 		}
 	}
 	fmt.Fprintf(os.Stderr, "%s in PyTorch\n", r.name)
-	if r.theirs, err = c.theirs(ctx, run); err != nil {
+	if r.theirs, err = theirs(ctx, run); err != nil {
 		return r, err
 	}
 	if r.ours.Parameters != r.theirs.Parameters || len(r.ours.Clocks) != len(r.theirs.Clocks) {

@@ -15,29 +15,37 @@ import (
 	"shoal/testnet"
 )
 
-// ours trains on one peer and saves the model, so that the peak memory covers all of a real run.
+// ours trains on one peer, or two in a pipeline, and saves the model, so that the peak memory covers all of a real run.
 func (c config) ours(ctx context.Context, run runfile.Run, cores int) (s side, err error) {
 	out, err := os.MkdirTemp("", "shoal-measure-")
 	if err != nil {
 		return s, err
 	}
 	defer os.RemoveAll(out)
-	var pid int
+	var pids []int
 	var clockErr error
+	peers := 1
+	if run.Mesh.Strategy == "pipeline" {
+		peers = 2
+	}
 	start := time.Now()
-	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: 1, Cores: cores, Program: c.program, Out: out,
-		OnStart: func(_, id int) { pid = id },
+	r, err := testnet.Run(ctx, testnet.Config{RunFile: &run, Peers: peers, Cores: cores, Program: c.program, Out: out,
+		OnStart: func(_, id int) { pids = append(pids, id) },
 		Progress: func(p shoal.Progress) {
 			if p.Step > len(s.Clocks) {
-				cpu, err := cpuSeconds(pid)
-				s.Clocks, clockErr = append(s.Clocks, clock{time.Since(start).Seconds(), cpu}), cmp.Or(clockErr, err)
+				now := clock{Wall: time.Since(start).Seconds()}
+				for _, pid := range pids {
+					cpu, err := cpuSeconds(pid)
+					now.CPU, clockErr = now.CPU+cpu, cmp.Or(clockErr, err)
+				}
+				s.Clocks = append(s.Clocks, now)
 			}
 		}})
 	if err != nil {
 		return s, err
 	}
 	s.Software = fmt.Sprintf("%s built with %s", r.Peers[0].Backend, runtime.Version())
-	s.Parameters, s.Memory = r.ModelParameters, r.Peers[0].RSSPeakBytes
+	s.Parameters, s.Memory = r.ModelParameters, max(r.Peers[0].RSSPeakBytes, r.Peers[peers-1].RSSPeakBytes)
 	return s, clockErr
 }
 
@@ -63,6 +71,9 @@ func (c config) runFile(ctx context.Context, folder string, of trial) (runfile.R
 	}
 	if of.large {
 		run.Data.Eval = 1
+	}
+	if of.pipeline {
+		t.Batch, t.Microbatch, run.Mesh.Strategy, run.Mesh.Backups = microbatches, 1, "pipeline", 0
 	}
 	return run, err
 }
