@@ -295,7 +295,7 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	if d.From() != "" {
 		var err error
 		if o.peers > 0 {
-			o.survey, err = task.Choose(o.cmd.Context(), d, o.peers)
+			o.survey, err = task.Choose(o.cmd.Context(), d, o.peers, o.cmd.Flags().Changed("link"))
 		} else {
 			err = task.FineTune(o.cmd.Context(), d, o.began())
 		}

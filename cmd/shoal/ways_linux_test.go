@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +23,7 @@ func longText(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return saveAs(t, t.TempDir(), "long.txt", strings.Repeat(string(text), 10))
+	return saveAs(t, t.TempDir(), "long.txt", strings.Repeat(string(text), 40))
 }
 
 // sent returns the mean bytes on the wire per peer and step. The first of sharded steps is computed twice.
@@ -147,31 +146,29 @@ func TestWaysOnLinksPartOfTheBase(t *testing.T) {
 	}
 }
 
-// Both homes train in the way that init picks for their line. Time runs from the first step's end, after all downloads.
+// Two homes train the first steps of the run that init writes for their line. They get one peer's model, so its loss.
 func TestWaysOnLinksTwoHomes(t *testing.T) {
-	needLinks(t)
 	for flag, want := range map[string]float64{"--lora=true": 1.6, "--lora=false": 1.5} {
 		t.Run(flag, func(t *testing.T) {
-			base := reftest.Model(t, "SmolLM2-135M-Instruct")
-			chats, _ := filepath.Abs("../../examples/log.jsonl")
-			flags := []string{"--data", chats, flag, "--steps", "16"}
-			l := newSlowLAN(t, 2, "20mbit", 50*time.Millisecond)
-			alone, _ := team{lan: l.lan, hold: onCore}.train(t, initFrom(t, base, flags...))
-			p, text := startCommand(t, "taskset", slices.Concat(strings.Fields("-c 0"), []string{self(t), "init"}, flags,
-				strings.Fields("--peers 2 --link 20Mbit --latency 50ms --from"), []string{base})...), ""
+			line := slices.Concat(onCore(0), []string{self(t), "init", flag, "--data", longText(t), "--from",
+				reftest.Model(t, "SmolLM2-135M"), "--peers=2", "--link=20Mbit", "--latency=50ms"})
+			p, text := startCommand(t, line[0], line[1:]...), ""
 			for line := range p.stdout {
 				text += line + "\n"
 			}
 			run, err := runfile.Parse([]byte(text))
-			if t.Log(p.stderr); err != nil {
-				t.Fatal(err)
+			if t.Log(p.stderr); err != nil || strings.Contains(p.stderr.String(), "only slow") {
+				t.Fatal("want a run file for two peers:", err)
 			}
+			run.Train.Steps, run.Train.Warmup, run.Train.EvalEvery, run.Data.Eval = 3, 1, 0, 2
+			l := newSlowLAN(t, 2, "20mbit", 50*time.Millisecond)
+			alone, _ := team{lan: l.lan, hold: onCore}.train(t, &run)
 			both, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, &run)
-			speed := laterSteps(alone) * float64(alone.Steps) / (laterSteps(both) * float64(both.Steps))
-			t.Logf("alone: loss %.4f; %s, batch %d in microbatches of %d: %.4f, %.2f times as fast", alone.Eval.Loss,
-				both.Strategy, run.Train.Batch, run.Train.Microbatch, both.Eval.Loss, speed)
-			if both.Eval.Loss > 1.01*alone.Eval.Loss || speed < want {
-				t.Errorf("want that loss, %v times as fast", want)
+			speed := laterSteps(alone) / laterSteps(both)
+			t.Logf("%s with a batch of %d: %.2f times as fast; held-out loss %.4f, and %.4f alone", both.Strategy,
+				run.Train.Batch, speed, both.Eval.Loss, alone.Eval.Loss)
+			if both.StateHash != alone.StateHash || speed < want {
+				t.Errorf("want the same model, %v times as fast", want)
 			}
 		})
 	}

@@ -34,7 +34,7 @@ func withoutWeights(t *testing.T, m runfile.Model, text string) *task.Task {
 	}
 	d := runfile.Read([]byte(text))
 	d.Set("model.from", dir)
-	if _, err := task.Choose(t.Context(), d, 1); err != nil {
+	if _, err := task.Choose(t.Context(), d, 1, false); err != nil {
 		t.Fatal(err)
 	}
 	run, err := d.Run()

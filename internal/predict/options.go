@@ -55,11 +55,10 @@ type Way struct {
 
 // Together returns the ways in which all peers can take each step of a run without islands, without their figures.
 func Together(r runfile.Run, peers int) []Way {
-	const each = 4 // microbatches for each peer: with fewer, a pipeline is mostly starting or ending
 	train := r.Train
 	piped := Option{Mode: "pipeline", Steps: train.Steps, Microbatch: train.Microbatch, Backups: r.Mesh.Backups}
 	if r.Mesh.Strategy != "pipeline" {
-		if piped.Microbatch = max(1, min(train.Microbatch, train.Batch/(each*peers))); !r.LoRA.On() {
+		if piped.Microbatch = max(1, min(train.Microbatch, train.Batch/(task.PipeShare*peers))); !r.LoRA.On() {
 			piped.Backups = 0 // their sums would be as much traffic as sharded steps
 		}
 	}

@@ -25,19 +25,20 @@ const (
 // FineTune implements shoal.FineTune. Errors in the draft are left for Draft.Run to report. began is the data of the
 // run that is to be resumed, or nil.
 func FineTune(ctx context.Context, d *runfile.Draft, began *data.Identity) error {
-	_, err := fineTune(ctx, d, began, 0)
+	_, err := fineTune(ctx, d, began, 0, false)
 	return err
 }
 
 // Choose is FineTune for a run file that is yet to be written, for the given number of peers. Existing files rely on
 // FineTune's defaults, so only Choose can pick better values: a context that fits every chat, a batch that keeps the
 // peers busy, and at least one pass over the data. The Survey is nil if there is no parent, or no data was read.
-func Choose(ctx context.Context, d *runfile.Draft, peers int) (*Survey, error) {
-	return fineTune(ctx, d, nil, max(1, peers))
+// link says that the speed of their network is known.
+func Choose(ctx context.Context, d *runfile.Draft, peers int, link bool) (*Survey, error) {
+	return fineTune(ctx, d, nil, max(1, peers), link)
 }
 
 // fineTune is FineTune if peers is 0, and Choose otherwise.
-func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers int) (*Survey, error) {
+func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers int, link bool) (*Survey, error) {
 	if d.From() == "" {
 		return nil, nil
 	}
@@ -84,7 +85,7 @@ func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers
 	}
 	if s != nil {
 		if peers > 0 {
-			s.fitToPeers(d, peers)
+			s.fitToPeers(d, peers, link)
 		}
 		d.CountSteps(samples)
 	}

@@ -18,14 +18,18 @@ type Survey struct {
 }
 
 const (
-	busyEnough  = 0.9 // the share of a step in which the average peer should compute
-	maxShare    = 8   // microbatches for each peer; it keeps the activations of all of them at once
+	busyEnough = 0.9 // the share of a step in which the average peer should compute
+	maxShare   = 8   // microbatches for each peer; it keeps the activations of all of them at once
+	// PipeShare is the fewest microbatches for each peer of a pipeline. With fewer, it is mostly starting or ending.
+	PipeShare = 4
+
 	sampleSteps = 200 // steps that are dealt to predict a run
 )
 
 // fitToPeers raises the default batch until it keeps the peers busy, and the default steps to one pass over the data.
-// The batch stays small enough for that pass to have the usual number of steps.
-func (s *Survey) fitToPeers(d *runfile.Draft, peers int) {
+// The batch stays small enough for that pass to have the usual number of steps. If the peers have a link to wait for, it
+// is as large as that allows, because each step pays for the link once.
+func (s *Survey) fitToPeers(d *runfile.Draft, peers int, link bool) {
 	run, err := d.Run()
 	if err != nil {
 		return
@@ -41,6 +45,10 @@ func (s *Survey) fitToPeers(d *runfile.Draft, peers int) {
 			if busy := s.busy(run, peers); busy > most {
 				best, most = t.Batch, busy
 			}
+		}
+		if each := peers * t.Microbatch; link && peers > 1 {
+			share := min(maxShare, s.Samples/tuningSteps(s.Samples)/each)
+			best = max(best, min(max(share*each, PipeShare*peers), s.Samples))
 		}
 		t.Batch = best
 		d.Default("train.batch", best)

@@ -34,7 +34,7 @@ func TestBatchKeepsPeersBusy(t *testing.T) {
 		d := runfile.Read([]byte("model: {type: llama, dim: 576, depth: 30, heads: 9}\ntrain: {microbatch: 1}"))
 		d.Default("train.batch", 4)
 		s := &Survey{Samples: len(c.chats), parameters: 135e6, lengths: c.chats}
-		s.fitToPeers(d, c.peers)
+		s.fitToPeers(d, c.peers, false)
 		run, err := d.Run()
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestChooseLeavesDefaultsAlone(t *testing.T) {
 		t.Errorf("defaults: context %d, %+v", run.Model.Context, run.Train)
 	}
 	d := chatDraft(t, 8192, words)
-	s, err := Choose(t.Context(), d, 1)
+	s, err := Choose(t.Context(), d, 1, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,5 +95,17 @@ func TestEpochs(t *testing.T) {
 	d.Set("train.steps", 5)
 	if run, err := d.Run(); err != nil || run.Train.Epochs != 0 {
 		t.Errorf("a flag should override the file: %+v, %v", run.Train, err)
+	}
+}
+
+// On a link, each peer gets four microbatches, and up to eight if the data allows.
+func TestBatchOnALink(t *testing.T) {
+	for samples, want := range map[int]int{6: 6, 100: 8, 360: 12, 5000: 16} {
+		d := runfile.Read([]byte("model: {type: llama, dim: 576, depth: 30, heads: 9}\ntrain: {microbatch: 1, warmup: 0}"))
+		d.Default("train.batch", 4)
+		(&Survey{Samples: samples, parameters: 135e6}).fitToPeers(d, 2, true)
+		if run, err := d.Run(); err != nil || run.Train.Batch != want {
+			t.Errorf("%d samples: batch %d, %v; want %d", samples, run.Train.Batch, err, want)
+		}
 	}
 }
