@@ -27,8 +27,8 @@ const (
 )
 
 // fitToPeers raises the default batch until it keeps the peers busy, and the default steps to one pass over the data.
-// The batch stays small enough for that pass to have the usual number of steps. If the peers have a link to wait for, it
-// is as large as that allows, because each step pays for the link once.
+// The batch stays small enough for that pass to have the usual number of steps. If the peers have a link to wait for,
+// it is as large as that allows, because each step pays for the link once.
 func (s *Survey) fitToPeers(d *runfile.Draft, peers int, link bool) {
 	run, err := d.Run()
 	if err != nil {
