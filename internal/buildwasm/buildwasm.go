@@ -19,6 +19,27 @@ import (
 // ErrNoSource is returned when Shoal's source or the go command is unavailable.
 var ErrNoSource = errors.New("shoal's source or the go command is missing: run this in a checkout, with Go installed")
 
+// libp2p's secp256k1 has a table that would be a tenth of the download. It only speeds up a kind of key that no peer
+// has. With this tag, that package computes without the table. But the linker keeps it, so blankTable clears it.
+const tag = "tinygo"
+
+func blankTable(ctx context.Context, root string, peer []byte) error {
+	dir, err := goTool(ctx, root, "list", "-f", "{{.Dir}}", "github.com/decred/dcrd/dcrec/secp256k1/v4")
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(filepath.Join(dir, "compressedbytepoints.go"))
+	if err != nil {
+		return err
+	}
+	_, table, _ := bytes.Cut(text, []byte(`compressedBytePoints = "`))
+	table, _, _ = bytes.Cut(table, []byte(`"`))
+	if at := bytes.Index(peer, table); at >= 0 {
+		copy(peer[at:], make([]byte, len(table)))
+	}
+	return nil
+}
+
 // A Packer compresses the peer into a file with an added extension.
 type Packer struct {
 	Ending string // as in ".gz"
@@ -54,12 +75,15 @@ func Build(ctx context.Context, out string, packers ...Packer) (size int, packed
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "shoal.wasm")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, "./wasm")
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", tag, "-ldflags=-s -w", "-o", file, "./wasm")
 	cmd.Dir, cmd.Env = root, append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return 0, nil, fmt.Errorf("go build for the browser: %w: %s", err, bytes.TrimSpace(said))
 	}
 	data, err := os.ReadFile(file)
+	if err == nil {
+		err = blankTable(ctx, root, data)
+	}
 	if err != nil {
 		return 0, nil, err
 	}

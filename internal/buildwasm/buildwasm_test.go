@@ -3,8 +3,10 @@ package buildwasm
 import (
 	"compress/gzip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -58,5 +60,26 @@ func TestGzip(t *testing.T) {
 	again, err := Gzip(gzip.BestCompression).Pack(data)
 	if err != nil || !slices.Equal(z, again) {
 		t.Errorf("compressing again gives different bytes (%v)", err)
+	}
+}
+
+// The tag is meant for another compiler, so a new dependency could take it for much more than a wish to be small.
+func TestTagChangesOnePackage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("lists all packages twice")
+	}
+	list := func(tags string) []string {
+		cmd := exec.Command("go", "list", "-deps", "-tags", tags, "-f", "{{.ImportPath}} {{.GoFiles}}", "shoal/wasm")
+		cmd.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(string(out), "\n")
+	}
+	plain := list("")
+	changed := slices.DeleteFunc(list(tag), func(p string) bool { return slices.Contains(plain, p) })
+	if len(changed) != 1 || !strings.Contains(changed[0], "/secp256k1/") {
+		t.Errorf("the tag changes %q, want only secp256k1", changed)
 	}
 }
