@@ -77,6 +77,8 @@ type Plan struct {
 	Fits       bool  `json:"fits"`
 	OfferBytes int64 `json:"offer_bytes,omitempty"` // the smallest offer that fits
 
+	// PipelinePeers is set if the run doesn't fit: the fewest peers for which a pipeline without backups would.
+	PipelinePeers int `json:"pipeline_peers,omitempty"`
 	// ProcessBytes estimates the memory of a peer's whole process at the peak of a step.
 	ProcessBytes int64 `json:"process_bytes,omitempty"`
 	// Scaled says that only a small part of the run was measured. The peak then comes from formulas.
@@ -189,6 +191,9 @@ func MakePlan(ctx context.Context, cfg PlanConfig) (*Plan, error) {
 		}
 	}
 	p.DownloadSeconds = predict.Download(cfg.predict(), p.DownloadBytes)
+	if !p.Fits {
+		p.PipelinePeers = plain.PipelinePeers(cfg.Memory)
+	}
 	if downloads.NoWeights {
 		p.Obstacle = pretrained.ErrNoWeights.Error()
 	}

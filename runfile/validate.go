@@ -211,6 +211,8 @@ func (r *Run) conflicts() (faults Faults) {
 		{t.Keep == "best" && t.EvalEvery == 0, "train.keep", "best needs evaluations to compare: set train.eval_every"},
 		{r.Mesh.Strategy == "pipeline" && (r.Precision.Reduce == "fp32" || r.Precision.Reduce == "bf16"), "precision.reduce",
 			"must be fixed32 or fixed16 with mesh.strategy pipeline, which adds gradients in any order"},
+		{r.Mesh.InFlight > 0 && r.Mesh.Strategy != "pipeline", "mesh.in_flight",
+			"has no effect without mesh.strategy pipeline: set that, or leave this out"},
 	}, r.islandConflicts()...) {
 		if c.wrong {
 			faults = append(faults, Fault{Key: c.key, Problem: c.problem})

@@ -147,7 +147,7 @@ func lossText(loss report.Number) string {
 
 func (s *Status) mesh() string {
 	n := s.InView()
-	text := fmt.Sprintf("%d of %d peer%s, attempt %d", s.View, n, plural(n), s.Fence)
+	text := fmt.Sprintf("%d, with %d peer%s, attempt %d", s.View, n, plural(n), s.Fence)
 	if s.Islands != nil {
 		text = fmt.Sprintf("%d, with %d site%s", s.View, n, plural(n))
 	}

@@ -83,11 +83,13 @@ type Config struct {
 
 	// Decide runs on the leader and decides how an attempt ends; see member.Config. It must be a pure function.
 	Decide func(run, prev []byte, work []int64, readies [][]byte) Decision
-	// Judge, Loads, Standby and Room are passed on to member.Config.
+	// Judge, Loads, Standby, Room, Legs and Lacks are passed on to member.Config.
 	Judge   func(Attempt) Decision
 	Loads   func(run, prev []byte, work []int64) []int64
 	Standby bool
 	Room    place.Room
+	Legs    func(owner []int) map[int]string
+	Lacks   func(peers []place.Peer, m place.Map) (rank int, words string)
 	// History, if set, answers other members' calls to Node.History. A reply may have at most 8 MiB.
 	// It may be called from any goroutine.
 	History func(ask []byte) []byte
@@ -221,7 +223,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("swarm: Config.Packing: %w", err)
 	}
 	mc := member.Config{Decide: cfg.Decide, Judge: cfg.Judge, Loads: cfg.Loads, Standby: cfg.Standby, Room: cfg.Room,
-		Timing: cfg.Timing, LastResort: cfg.LastResort, Log: cfg.Log}
+		Legs: cfg.Legs, Lacks: cfg.Lacks, Timing: cfg.Timing, LastResort: cfg.LastResort, Log: cfg.Log}
 	if cfg.Contact == nil {
 		mc.ID = newMemberID()
 		self := Member{ID: mc.ID, Peer: cfg.Transport.Self(), Addrs: addrsOf(cfg.Transport), Offer: cfg.Offer}
@@ -413,6 +415,9 @@ func (n *Node) Members() []Member {
 	}
 	return list
 }
+
+// Run returns the description of the run that this node is in.
+func (n *Node) Run() []byte { return n.known.Load().run }
 
 // SetSaved names the newest checkpoint that this member can read in full, or "" for none. The run can go back to it if
 // part of the model has no holder left.

@@ -34,6 +34,7 @@ type MemberStatus struct {
 	Kind      string // "daemon", ...
 	Rank      int    // -1: not in the view
 	Voter     bool
+	Lost      bool  // it has ended or been silent for too long, and is not removed yet
 	Standby   bool  // holds nothing, since it would make steps longer
 	Data      bool  // has all of the run's data files
 	Owns      int64 // parameter elements that it owns
@@ -73,7 +74,7 @@ func (n *Node) readLog(s *Status) {
 	for _, m := range c.Members() {
 		rank := slices.IndexFunc(v.Members, func(o Member) bool { return o.ID == m.ID })
 		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data,
-			Voter: slices.Contains(c.Voters(), m.ID)}
+			Voter: slices.Contains(c.Voters(), m.ID), Lost: c.Lost(m.ID)}
 		if rank >= 0 {
 			ms.Standby = c.StandsBy(m.ID)
 			ms.load(rank, v.Place, c.Ranges(), fills)

@@ -105,6 +105,113 @@ func TestPipelineWithoutBackups(t *testing.T) {
 	ends(t, hash, slices.Delete(all, victim, victim+1)...)
 }
 
+// tooLarge returns a pipeline without backups, and an offer with which two peers can train it, but not one.
+func tooLarge(t *testing.T) (run *shoal.RunFile, hash, offer string) {
+	run = smallRun(40)
+	run.Model.Dim, run.Model.Heads, run.Model.Depth, run.Model.Image = 256, 4, 12, 14
+	run.Train.Batch, run.Train.Microbatch, run.Data.Eval = 4, 1, 4
+	hash = upAlone(t, run).StateHash
+	run.Mesh.Strategy, run.Mesh.Backups, run.Mesh.LostAfter = "pipeline", 0, 3
+	return run, hash, "--memory=128MiB"
+}
+
+// Two laptops train a model that fits neither. Whatever takes the second away, the run waits for it or for another.
+func TestPipelineWaitsForAPeer(t *testing.T) {
+	parallel(t)
+	run, hash, offer := tooLarge(t)
+	for _, c := range []struct {
+		name   string
+		signal os.Signal
+		every  string
+		other  bool // another laptop comes instead
+		says   string
+	}{
+		{"interrupted", os.Interrupt, "10m", false, "resuming from the checkpoint of step "},
+		{"next day", os.Interrupt, "10m", false, "resuming from the checkpoint of step "},
+		{"killed", os.Kill, "10m", false, "the run starts from scratch"},
+		{"replaced", os.Kill, "10m", true, "the run starts from scratch"},
+		{"replaced after a checkpoint", os.Kill, "1s", true, "resuming from the checkpoint of step "},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if c.name != "interrupted" {
+				needLong(t)
+			}
+			mine, friend := newLaptop(t), newLaptop(t)
+			up := mine.up(t, run, 2, offer, "--save-every="+c.every)
+			link := up.line(t, "shoal:")
+			join := friend.start(t, "join", link, offer, "--slow=30")
+			up.until(t, "it has trained", func(s *shoal.Status) bool {
+				return s.Step > 0 && (c.every != "1s" || wholeStep(mine.dir+"/digits-checkpoint") > 0)
+			})
+			join.cmd.Process.Signal(c.signal)
+			up.says(t, "computed (blocks ")
+			if c.name == "next day" { // and the first laptop is closed too, with only its part
+				up.says(t, "1 of 2 peers")
+				up.cmd.Process.Signal(os.Interrupt)
+				up.end(t, patient)
+				up = mine.up(t, run, 2, offer, "--resume")
+				up.line(t, "shoal:")
+			}
+			if c.other {
+				friend = newLaptop(t)
+				up.says(t, "1 of 2 peers")
+			}
+			join = friend.start(t, "join", link, offer)
+			up.says(t, c.says)
+			ends(t, hash, up, join)
+		})
+	}
+}
+
+// The first peer fits the model alone, and has no checkpoint yet. It begins again by itself.
+func TestPipelineBeginsAgain(t *testing.T) {
+	needLong(t)
+	t.Parallel()
+	run, hash, _ := tooLarge(t)
+	all := withFriends(t, []laptop{{}, newLaptop(t)}, newLaptop(t).up(t, run, 2, "--slow=4"), "--slow=4")
+	all[1].line(t, "step 1/")
+	all[1].cmd.Process.Kill()
+	all[0].says(t, "the run starts from scratch")
+	ends(t, hash, all[0])
+}
+
+// A friend offers too little. Nobody fails, and the run starts when that friend comes back with more.
+func TestPipelineWaitsForMemory(t *testing.T) {
+	parallel(t)
+	run, hash, _ := tooLarge(t)
+	up, friend := newLaptop(t).up(t, run, 2, "--memory=80MiB"), newLaptop(t)
+	link := up.line(t, "shoal:")
+	up.says(t, "2 peers like this one lack the memory")
+	join := friend.start(t, "join", link, "--memory=64MiB")
+	up.says(t, "the run can't start, since peer ")
+	join.says(t, "the run can't start, since peer ")
+	join.cmd.Process.Signal(os.Interrupt)
+	join.end(t, patient)
+	ends(t, hash, up, friend.start(t, "join", link, "--memory=1GiB"))
+}
+
+func TestInitKeepsAStrategy(t *testing.T) {
+	parallel(t)
+	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 64, Dim: 256, Depth: 12, Heads: 4}
+	flags := []string{"init", "--from", tasktest.Parent(t, shape, task.BuildModel), "--data=../../examples/harbour.txt",
+		"--peers=2", "--link=20Mbit"}
+	for _, c := range []struct {
+		flags []string
+		code  int
+		want  []string
+	}{
+		{[]string{"--strategy=pipeline", "--memory=160MiB"}, 0, []string{"strategy: pipeline", "backups: 0"}},
+		{[]string{"--strategy=zero2"}, 0, []string{"strategy: zero2"}},
+		{[]string{"--strategy=ddp", "--memory=160MiB"}, exitWrongInput, []string{"leave out --strategy"}},
+		{[]string{"--memory=80MiB"}, exitWrongInput, []string{"no way to train fits", "fits with --peers "}},
+	} {
+		code, stdout, stderr := command(t, slices.Concat(flags, c.flags)...)
+		if code != c.code || slices.ContainsFunc(c.want, func(s string) bool { return !strings.Contains(stdout+stderr, s) }) {
+			t.Errorf("%v: exit code %d, want %d and %q in\n%s", c.flags, code, c.code, c.want, stderr)
+		}
+	}
+}
+
 // The run file is written before the peers come, so nobody has to join.
 func TestTrainChoosesTheWay(t *testing.T) {
 	parallel(t)

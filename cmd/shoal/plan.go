@@ -152,6 +152,9 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	if !p.Fits {
 		b.WriteString("\nTo need less memory, " + lessMemory(p) + ".\n")
 	}
+	if way := pipelineThatFits(p); way != "" {
+		b.WriteString(way + ".\n")
+	}
 	if p.Scaled {
 		b.WriteString("\nThe times are scaled up from a small part of the run.\n")
 	}
@@ -196,6 +199,14 @@ func lessMemory(p *shoal.Plan) string {
 		return "use a smaller train.batch, shorter samples or more peers"
 	}
 	return "use a smaller train.microbatch or shorter samples"
+}
+
+// pipelineThatFits names the split by layers that would do, unless that is what was planned.
+func pipelineThatFits(p *shoal.Plan) string {
+	if p.PipelinePeers == 0 || p.Strategy == "pipeline" && p.Backups == 0 && p.PipelinePeers <= p.Peers {
+		return ""
+	}
+	return fmt.Sprintf("%d such peers would do, with mesh.strategy: pipeline and mesh.backups: 0", p.PipelinePeers)
 }
 
 // basePlace says where a peer keeps the base of a LoRA run.

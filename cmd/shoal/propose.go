@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +71,8 @@ type proposal struct {
 	cfg  shoal.PlanConfig
 	link bitRate
 
-	memory byteSize
+	memory   byteSize
+	strategy string // the user's choice, or ""
 }
 
 // apply changes r to the way that reaches its loss first, if the flags describe a network. Otherwise it says
@@ -98,6 +100,9 @@ func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 		return wrongInput{errors.New("to choose how to train, give both the line and the devices, " +
 			"as in --link 100Mbit --peers 4")}
 	}
+	if cmd.Flags().Changed("strategy") {
+		p.strategy = r.Mesh.Strategy
+	}
 	return p.choose(cmd.Context(), a.stderr, r)
 }
 
@@ -105,20 +110,34 @@ func (p *proposal) apply(a *app, o *overrides, r *shoal.RunFile) error {
 func (p *proposal) choose(ctx context.Context, w io.Writer, r *shoal.RunFile) error {
 	fmt.Fprintln(w, "measuring this machine for a few seconds ...")
 	p.cfg.RunFile, p.cfg.Link, p.cfg.Memory = r, float64(p.link), int64(p.memory)
+	if p.strategy == "pipeline" { // the plan then chooses its microbatch and its backups
+		r.Mesh.Strategy = "fsdp"
+	}
 	plan, err := shoal.MakePlan(ctx, p.cfg)
 	if err != nil {
 		return err
 	}
-	if plan.Options == (shoal.PlanOptions{}) {
-		fmt.Fprintf(w, "No way to train fits in %s on each peer. To need less memory, %s.\n",
-			report.Bytes(plan.LimitBytes), lessMemory(plan))
-		return nil
+	ways := plan.Options.Sorted()
+	if len(ways) > 0 {
+		fmt.Fprint(w, optionsTable(plan.Options))
 	}
-	fmt.Fprint(w, optionsTable(plan.Options))
-	best := plan.Options.Sorted()[0]
-	if *r = best.Apply(*r); best.Mode == "alone" {
+	if p.strategy != "" {
+		mode := "sharded"
+		if p.strategy == "pipeline" {
+			mode = p.strategy
+		}
+		ways = slices.DeleteFunc(ways, func(o shoal.PlanOption) bool { return o.Mode != mode })
+	}
+	if len(ways) == 0 {
+		return p.nothingFits(plan)
+	}
+	best := ways[0]
+	switch *r = best.Apply(*r); {
+	case p.strategy != "":
+		fmt.Fprintf(w, "The run file is set up for %s, as --strategy says.\n", p.strategy)
+	case best.Mode == "alone":
 		fmt.Fprintln(w, "On this line, other peers would only slow the run down. Start it without --peers.")
-	} else {
+	default:
 		fmt.Fprintln(w, "The run file is set up for the first of these.")
 	}
 	if best.Mode == "pipeline" && best.Backups == 0 {
@@ -128,4 +147,17 @@ func (p *proposal) choose(ctx context.Context, w io.Writer, r *shoal.RunFile) er
 		r.Mesh.Timing = "wan"
 	}
 	return nil
+}
+
+// nothingFits returns the refusal for a plan that has no way to offer.
+func (p *proposal) nothingFits(plan *shoal.Plan) error {
+	what, cure := "no way to train fits", lessMemory(plan)
+	switch {
+	case p.strategy != "" && len(plan.Options.Sorted()) > 0:
+		what, cure = "--strategy "+p.strategy+" doesn't fit", "leave out --strategy"
+	case plan.PipelinePeers > plan.Peers:
+		cure = fmt.Sprintf("the split by layers fits with --peers %d; or offer more --memory", plan.PipelinePeers)
+	}
+	return wrongInput{fmt.Errorf("%s on %s with %s each: %s", what, counted(plan.Peers, "peer"),
+		report.Bytes(plan.LimitBytes), cure)}
 }

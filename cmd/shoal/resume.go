@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/checkpoint"
 	"shoal/internal/text"
 	"shoal/runfile"
 )
@@ -50,12 +51,17 @@ func findStopped(run *shoal.RunFile, file, given string) (best stoppedRun) {
 		if _, err := os.Stat(filepath.Join(dir, "run.json")); err != nil && given == "" { // a listing might take long
 			continue
 		}
-		if c := newest(dir); c != nil && c.Name == run.Name {
-			saved, err := runfile.Parse([]byte(c.RunFile))
-			same := err == nil && slices.Equal(saved.Result(), run.Result())
-			if same && !best.same || same == best.same && c.Step > best.step {
-				best = stoppedRun{dir, c.Step, c.RunFile, same}
-			}
+		found := stoppedRun{dir: dir, step: lastStep(dir), runFile: checkpoint.OwnerOf(dir).RunFile} // perhaps only a part
+		saved, err := runfile.Parse([]byte(found.runFile))
+		if c := newest(dir); c != nil {
+			found.step, found.runFile = c.Step, c.RunFile
+			saved, err = runfile.Parse([]byte(c.RunFile))
+			saved.Name = c.Name
+		}
+		found.same = err == nil && slices.Equal(saved.Result(), run.Result())
+		if found.step > 0 && saved.Name == run.Name &&
+			(found.same && !best.same || found.same == best.same && found.step > best.step) {
+			best = found
 		}
 	}
 	return best

@@ -129,7 +129,9 @@ func TestWaysOnLinksSlowPeer(t *testing.T) {
 	run.Model.Context = 64
 	l := newLAN(t, 2)
 	slow := controlGroup(t, "cpu", "slow", map[string]string{"cpu.cfs_quota_us": "40000", "cpu.max": "40000 100000"})
-	hold := func(device int) []string { return [][]string{onCore(0), append(enterGroup(slow), onCore(1)...)}[device] }
+	hold := func(device int) []string {
+		return [][]string{onCore(0), append(enterGroup(slow), onCore(1)...)}[device]
+	}
 	alone, _ := team{lan: l, hold: hold}.train(t, run)
 	both, _ := team{lan: l, hold: hold, daemons: 1}.train(t, piped(run))
 	speed := laterSteps(alone) / laterSteps(both)

@@ -124,7 +124,7 @@ func (o Option) Apply(r runfile.Run) runfile.Run {
 	if o.Mode == "pipeline" {
 		r.Mesh.Strategy, r.Mesh.Backups, t.Microbatch = o.Mode, o.Backups, o.Microbatch
 	} else if r.Mesh.Strategy == "pipeline" {
-		r.Mesh.Strategy = "fsdp"
+		r.Mesh.Strategy, r.Mesh.InFlight, r.Mesh.Backups = "fsdp", 0, max(r.Mesh.Backups, runfile.Default().Mesh.Backups)
 	}
 	if t.Steps, t.Warmup = o.Steps, min(t.Warmup, o.Steps); t.InRounds() {
 		t.Inner, t.Microbatch, t.Keep = o.Inner, max(1, min(t.Microbatch, t.Batch/o.Islands)), "last"

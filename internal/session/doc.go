@@ -19,6 +19,7 @@
 //	membership.go  one membership and its views
 //	starts.go      finding lost peers, and moving to a start that is ahead
 //	stop.go        leaving the run, or pausing it
+//	vacancy.go     waiting for a peer that a pipeline can't do without
 //	progress.go    announcing steps and evaluations
 //	report.go      the final report
 //

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"shoal/internal/setting"
+	"shoal/internal/task"
 	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/report"
@@ -43,6 +44,11 @@ func (s *session) enter(ctx context.Context, start entry) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if task.StartOf(s.node.Run()) != s.task.Start { // it began while this peer was asking the one before
+		s.node.Close()
+		s.starts.ahead.Store(&s.link)
+		return errBehind
 	}
 	if gathered {
 		s.copies.server.Begin(start.Run)
@@ -86,6 +92,9 @@ func (s *session) swarmConfig() swarm.Config {
 	cfg.LastResort = "start it again, it keeps no checkpoints (checkpoint.every)"
 	if s.task.Run.Checkpoint.Every > 0 || s.task.SaveEvery > 0 {
 		cfg.LastResort = setting.ResumeFromLast
+	}
+	if s.waitsForPeers() {
+		cfg.LastResort = "the peer that started the run resumes it, as soon as there are enough peers"
 	}
 	return cfg
 }

@@ -23,6 +23,9 @@ func (s *session) onStuck(reason string) {
 		s.notice("the run continues")
 		return
 	}
+	if b := s.bar.Load(); b != nil {
+		b.end()
+	}
 	s.notice("%s", reason)
 }
 

@@ -33,6 +33,7 @@ type process struct {
 	links    links
 
 	started  bool      // it has started the run, or resumed it
+	resumes  bool      // it has resumed the run by itself, after a vacancy
 	worked   bool      // it has been a worker
 	outSince time.Time // when it began to wait for the run; zero while it doesn't
 	outOf    string    // the start that it has seen end
@@ -56,6 +57,12 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 			return rep, err
 		}
 		next := s.starts.ahead.Load()
+		if next == nil && s.resumeWith > 0 {
+			s.notice("%v", err)
+			cfg.Resume, cfg.NewLinks, cfg.Checkpoint, cfg.Peers = true, false, s.checkpoints.folder(), s.resumeWith
+			p.resumes = true
+			continue
+		}
 		if next == nil {
 			if next, err = p.await(ctx, s, err); next == nil {
 				return rep, err
@@ -85,7 +92,9 @@ func absent(err error) bool {
 // answers, or else the error to end with.
 func (p *process) await(ctx context.Context, s *session, why error) (*peer.Link, error) {
 	limit := s.cfg.Wait
-	if limit == 0 && s.cfg.AwaitResume && p.worked {
+	// A peer that returns may find the starter still saving, before it resumes. Then it waits while that process lives.
+	brief := limit == 0 && !p.worked && betweenStarts(why) && (s.waitsForPeers() || s.task == nil && p.links.earlier)
+	if limit == 0 && s.cfg.AwaitResume && (p.worked || s.vacant(why) || brief) {
 		limit = workerWait
 	}
 	_, paused := errors.AsType[*PausedError](why)
@@ -93,17 +102,18 @@ func (p *process) await(ctx context.Context, s *session, why error) (*peer.Link,
 	switch {
 	case limit == 0 || !s.cfg.Joins() || s.host == nil:
 		return nil, why
-	case absent(why):
+	case absent(why), brief && s.task == nil:
 	case paused, errors.Is(why, ErrEnded), stopped != nil && !stopped.Banned && s.stop.stuck.Load():
 		p.outOf = s.task.Start
 	default:
 		return nil, why
 	}
 	if s.view.Store(nil); p.outSince.IsZero() {
-		p.outSince = time.Now()
-		s.notice("%v", why)
-		s.notice("waiting for the run until %s; this peer joins by itself when it is there",
-			p.outSince.Add(limit).Format("Mon 2 Jan 15:04"))
+		if p.outSince = time.Now(); !brief {
+			s.notice("%v", why)
+			s.notice("waiting for the run until %s; this peer joins by itself when it is there",
+				p.outSince.Add(limit).Format("Mon 2 Jan 15:04"))
+		}
 	}
 	if p.live != nil {
 		p.live.setDataWait("the run is paused or out of reach, and this peer waits for it")
@@ -122,6 +132,8 @@ func (p *process) await(ctx context.Context, s *session, why error) (*peer.Link,
 			return nil, context.Cause(ctx)
 		case l != nil || refused:
 			return l, err
+		case brief && !betweenStarts(err):
+			return nil, why
 		}
 	}
 	s.notice("the run has not come within %v", limit)

@@ -58,7 +58,7 @@ func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact, everyb
 		everybody = everybody && !o.Silent &&
 			!slices.ContainsFunc(o.Listings, func(l checkpoint.Listing) bool { return l.Manifest != nil })
 	}
-	if steps == nil || (everybody || s.job != nil) && damaged == nil && !sealed {
+	if steps == nil || (everybody || s.job != nil || s.resumes && s.startIsCheckpoint()) && damaged == nil && !sealed {
 		s.notice("there is no checkpoint in %s: the run starts from scratch", k.folder())
 		return nil
 	}
@@ -193,6 +193,7 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 func (k *checkpoints) tellWhatIsHere(whole, last int) {
 	switch s := k.s; {
 	case s.job != nil, s.cfg.OnWait == nil: // nobody watches the wait
+	case s.resumes: // it can't
 	case whole > 0:
 		s.notice("%s has all of step %d: to go on from it without the others, %s", k.folder(), whole, setting.OmitPeers)
 	case last > 0:

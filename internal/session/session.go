@@ -34,6 +34,8 @@ type session struct {
 	history     history
 	starts      starts
 	stop        stop
+	bar         atomic.Pointer[stepBar] // nil if nobody watches
+	resumeWith  int                     // after a vacancy: the peers that the next start waits for, or 0
 
 	// The current membership. A peer that was removed by mistake rejoins as a new member.
 	node *swarm.Node

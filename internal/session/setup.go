@@ -141,7 +141,7 @@ func (s *session) offerTask(ctx context.Context) (start entry, err error) {
 	s.link.Peer, s.link.Run, s.link.Secret = s.host.Self(), s.runID, cmp.Or(s.link.Secret, peer.NewSecret())
 	if s.links.dir != "" {
 		s.link.Run, s.link.Secret = s.checkpoints.firstID(), s.links.Secret
-		if s.link.Run != s.runID && !s.links.earlier {
+		if s.link.Run != s.runID && !s.links.earlier && !s.resumes {
 			s.notice("the run's link is new, since it was first started elsewhere: send it to the others, even if they wait")
 		}
 	}

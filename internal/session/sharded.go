@@ -13,6 +13,7 @@ import (
 	"shoal/report"
 	"shoal/status"
 	"shoal/swarm"
+	"shoal/swarm/member"
 )
 
 // sharded is the mode in which all members take each step together, each with an fsdp.Engine.
@@ -30,18 +31,39 @@ func (m *sharded) check() error {
 	if err := s.task.CheckPipeline(); err != nil {
 		return err
 	}
-	if s.cfg.Joins() || s.cfg.Peers > 1 { // this peer's part isn't known before its first view
+	if s.cfg.Joins() { // this peer's part isn't known before its first view
 		return nil
 	}
-	alone := s.task.EngineConfig()
-	err := s.checkMemory(&alone)
-	if err == nil {
-		return nil
+	if s.cfg.Peers == 1 {
+		return m.checkMemory(new(s.task.EngineConfig()))
 	}
-	if n := s.task.PipelinePeers(s.memory); n > 0 && s.opened.Card == 0 {
-		return fmt.Errorf("%w; %d like this one would do, with mesh.strategy: pipeline and mesh.backups: 0", err, n)
+	// The others may well offer more than this peer, so this is only a warning.
+	if need := task.Need(s.task, s.task.ViewsOffering(s.cfg.Peers, s.memory)); need > s.memory && !s.resumes {
+		s.notice("%d peers like this one lack the memory: one would need %s plus activations, but this one offers %s%s",
+			s.cfg.Peers, report.Bytes(need), report.Bytes(s.memory), m.whatWouldDo())
 	}
-	return err
+	return nil
+}
+
+// checkMemory adds to the session's refusal what would fit.
+func (m *sharded) checkMemory(cfg *fsdp.Config) error {
+	if err := m.s.checkMemory(cfg); err != nil {
+		return fmt.Errorf("%w%s", err, m.whatWouldDo())
+	}
+	return nil
+}
+
+// whatWouldDo ends a sentence about too little memory.
+func (m *sharded) whatWouldDo() string {
+	s := m.s
+	n := s.task.PipelinePeers(s.memory)
+	switch {
+	case n == 0 || s.opened.Card > 0:
+		return ""
+	case s.task.Pipelined() && s.task.Backups() == 0:
+		return fmt.Sprintf("; %d like this one would do", n)
+	}
+	return fmt.Sprintf("; %d like this one would do, with mesh.strategy: pipeline and mesh.backups: 0", n)
 }
 
 func (m *sharded) splitsCheckpoints() bool { return true }
@@ -52,11 +74,14 @@ func (m *sharded) run(ctx context.Context, start entry) (*report.Report, error) 
 
 func (m *sharded) prepareEntry(_ context.Context, start entry, log *swarm.Config) error {
 	s, t := m.s, m.s.task
-	t.ShareRanges(log)
+	if t.ShareRanges(log); s.waitsForPeers() {
+		log.Lacks = t.Lacks
+	}
 	d := t.NewDecider()
 	log.Peers, log.Judge, log.Loads = s.cfg.Peers, m.judge(d), loads(d)
 	log.OnWait = func(have, want int) {
-		if s.cfg.OnWait != nil && s.view.Load() == nil {
+		lobby := want == member.MaxMembers && s.waitsForPeers() // see enter
+		if s.cfg.OnWait != nil && s.view.Load() == nil && !lobby {
 			s.cfg.OnWait(have, want)
 		}
 	}
@@ -78,6 +103,7 @@ func (m *sharded) train(ctx context.Context, first swarm.Entry) (*report.Report,
 		err = m.s.cause(ctx, task.ExplainMemory(asLogError(err)))
 		if kind == "daemon" && m.saver != nil && m.saver.Holder != nil {
 			err = m.saver.saveOnTheWayOut(err, m.ownState())
+			m.s.prepareResume(err)
 		}
 		return nil, err
 	}

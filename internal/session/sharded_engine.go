@@ -34,7 +34,7 @@ func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	if err := m.loadHistory(ctx, &cfg, first); err != nil {
 		return nil, err
 	}
-	if err := s.checkMemory(&cfg); err != nil {
+	if err := m.checkMemory(&cfg); err != nil {
 		return nil, err
 	}
 	s.task.UseDevice(&cfg, s.opened, s.device, s.memory)

@@ -45,6 +45,7 @@ type stepBar struct {
 	stages int64
 	frozen int64 // the first stages, which have no backward pass
 
+	mu          sync.Mutex
 	computed    int    // the last step that was begun, from 1
 	what        string // "" between steps
 	done, total int64
@@ -64,6 +65,7 @@ func withStepBar(s *session, at func(fsdp.Point)) func(fsdp.Point) {
 		}
 		b.frozen++
 	}
+	s.bar.Store(b)
 	return func(p fsdp.Point) {
 		if b.at(p); at != nil {
 			at(p)
@@ -71,7 +73,16 @@ func withStepBar(s *session, at func(fsdp.Point)) func(fsdp.Point) {
 	}
 }
 
+// end takes the bar away until the next attempt, since a time that is left would be wrong.
+func (b *stepBar) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.begin("", 0)
+}
+
 func (b *stepBar) at(p fsdp.Point) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	const backwardCost = 2             // in forward passes
 	if p.Passes > 0 && !b.evaluating { // in a pipeline, the engine counts
 		if p.Done == 0 {

@@ -11,6 +11,7 @@ import (
 	"shoal/internal/place"
 	"shoal/kernel"
 	"shoal/model"
+	"shoal/report"
 	"shoal/runfile"
 	"shoal/swarm/member"
 )
@@ -45,6 +46,16 @@ func (t *Task) PipelinePeers(memory int64) int {
 		}
 	}
 	return 0
+}
+
+// Lacks returns the first rank that offers too little memory for its part of a placement, and says by how much.
+func (t *Task) Lacks(peers []place.Peer, at place.Map) (rank int, words string) {
+	for rank, v := range ViewsOf(len(peers), at) {
+		if need, offer := Need(t, []fsdp.View{v}), peers[rank].Weight<<20; need > offer {
+			return rank, fmt.Sprintf("would need %s plus activations, but offers %s", report.Bytes(need), report.Bytes(offer))
+		}
+	}
+	return 0, ""
 }
 
 // Stage counts a stage's weights, with those of the base, and how many of them are trained.

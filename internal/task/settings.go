@@ -117,6 +117,9 @@ func (t *Task) SwarmConfig() swarm.Config {
 // ShareRanges adds to c how the members of a sharded run hold the model between them.
 func (t *Task) ShareRanges(c *swarm.Config) {
 	c.Standby, c.Room, c.Backups, c.Ranges = t.standby(), t.room(), t.Backups(), t.Ranges()
+	if t.Pipelined() {
+		c.Legs = t.Legs
+	}
 }
 
 // timing returns the timeouts that mesh.timing selects.

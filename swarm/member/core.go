@@ -38,6 +38,12 @@ type Config struct {
 	Standby bool
 	Room    place.Room
 
+	// Legs, if set, names what each rank computes in a pipeline, for messages.
+	Legs func(owner []int) map[int]string
+	// Lacks, if set, returns a rank that lacks the memory for its part of a placement, and by how much, or "". The run
+	// neither starts nor goes back to a checkpoint with such a placement, and a leaving member doesn't cause one.
+	Lacks func(peers []place.Peer, m place.Map) (rank int, words string)
+
 	// LastResort is advice for the user, added to messages when part of the model has no holder left.
 	LastResort string
 
@@ -154,6 +160,7 @@ type peer struct {
 	silences silences
 	down     uint64 // tick at which its link broke; 0: the link is not known to be broken
 	dead     bool   // its process is known to have ended
+	replaced bool   // another process has asked to join with its identity
 	index    uint64 // from its heartbeats: the log index that it has applied
 	waits    waits  // from its heartbeats
 	untimed  uint64 // from its heartbeats; see SetUntimed

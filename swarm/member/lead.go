@@ -169,15 +169,23 @@ func (c *Core) start() bool {
 	if c.busy() || len(c.st.Members) < c.st.Peers || !c.ready() {
 		return false
 	}
+	p := c.firstPlan()
+	if p.lacks(p.have) != "" {
+		return false
+	}
+	p.reason = "start"
+	return c.proposeNext(p.record(recordView))
+}
+
+// firstPlan returns the first view, if it began with today's members.
+func (c *Core) firstPlan() *plan {
 	var ids []uint64
 	for i, m := range c.st.Members {
 		if i == 0 || !m.Offer.Late {
 			ids = append(ids, m.ID)
 		}
 	}
-	p := c.freshPlan(ids, false)
-	p.reason = "start"
-	return c.proposeNext(p.record(recordView))
+	return c.freshPlan(ids, false)
 }
 
 // decide proposes how the current attempt ends once every member that has a part in it is done.

@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 )
@@ -80,10 +81,10 @@ func (c *Core) removeDead() bool {
 	}
 	p := c.planned(false)
 	if !p.without(dead) {
-		if c.stuck.lacking == 0 || c.tick-c.stuck.lacking < uint64(c.cfg.Timing.LostAfter) {
+		if c.stuck.lacking == 0 || c.tick-c.stuck.lacking < uint64(c.lostAfter(dead)) {
 			return false
 		}
-		return c.restoreWithout(dead) || c.stopRun(dead[0].ID, c.stuck.reason+": "+c.cfg.LastResort)
+		return c.restoreWithout(dead) || c.stopRun(dead[0].ID, c.withoutWayBack(dead)+": "+c.cfg.LastResort)
 	}
 	p.reason = c.removalReason(dead[0])
 	if len(dead) > 1 {
@@ -93,12 +94,25 @@ func (c *Core) removeDead() bool {
 	return c.proposeNext(p.record(recordView))
 }
 
+// lostAfter returns how long the run waits for the last holders of a range. A pipeline has no reason to wait for
+// processes that have said goodbye or were started again. Its members only get the time to name their checkpoints.
+func (c *Core) lostAfter(dead []Member) int {
+	mayReturn := func(m Member) bool { p := c.peers[m.ID]; return !p.dead || !p.replaced && p.leaving == "" }
+	if c.cfg.Legs == nil || slices.ContainsFunc(dead, mayReturn) {
+		return c.cfg.Timing.LostAfter
+	}
+	return min(c.cfg.Timing.LostAfter, c.cfg.Timing.Stuck)
+}
+
+// Lost reports whether this member considers another one dead.
+func (c *Core) Lost(id uint64) bool { return c.peers[id] != nil && c.lost(c.peers[id]) }
+
 // replacesDead reports whether m is a restart of a member that no longer answers. If so, it marks the old member as
 // dead (docs/protocol.md, rule 13). m can join once the old member is removed.
 func (c *Core) replacesDead(m Member) bool {
 	for _, o := range c.st.Members {
 		if p := c.peers[o.ID]; o.Peer == m.Peer && o.ID != m.ID && p != nil && (p.down > 0 || c.lost(p)) {
-			p.dead = true
+			p.dead, p.replaced = true, true
 			return true
 		}
 	}

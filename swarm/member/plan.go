@@ -91,7 +91,24 @@ func (p *plan) holders() (peers []place.Peer, backups int) {
 // wanted returns the target placement.
 func (p *plan) wanted() place.Map {
 	peers, backups := p.holders()
-	return place.Want(p.c.st.ranges, peers, backups, p.have)
+	want := place.Want(p.c.st.ranges, peers, backups, p.have)
+	if slices.ContainsFunc(peers, func(o place.Peer) bool { return !o.Keep }) && p.lacks(want) != "" {
+		return p.have // the leaving members will save their parts instead
+	}
+	return want
+}
+
+// lacks names a member of the plan's view that lacks the memory for its part of m. It returns "" if there is none.
+func (p *plan) lacks(m place.Map) string {
+	if p.c.cfg.Lacks == nil {
+		return ""
+	}
+	rank, words := p.c.cfg.Lacks(p.c.placePeers(p.ids), m)
+	if words == "" {
+		return ""
+	}
+	member, _ := p.c.st.find(p.ids[rank])
+	return fmt.Sprintf("peer %s %s", member.Short(), words)
 }
 
 // updateWanted recomputes the target placement without changing the view.

@@ -102,27 +102,45 @@ func (c *Core) restoreWithout(dead []Member) bool {
 	return r != nil && c.proposeNext(r)
 }
 
-// restoration returns a Restore that removes the given members, or nil if no other member can read a checkpoint.
+// restoration returns a Restore that removes the given members, or nil if the others can't go back to a checkpoint.
 func (c *Core) restoration(without []Member, why string, dispute bool) *record {
-	var lost []uint64
-	for _, m := range without {
-		lost = append(lost, m.ID)
-	}
-	alive := slices.DeleteFunc(append(c.livingInView(), c.arrived()...), func(id uint64) bool {
-		return slices.Contains(lost, id)
-	})
-	saved, ids := c.st.newest(alive, c.reads)
-	if saved == nil {
+	saved, ids, lack := c.wayBack(without, dispute)
+	if saved == nil || lack != "" {
 		return nil
-	}
-	if c.cfg.broken.allRestore {
-		ids = alive
 	}
 	p := c.freshPlan(ids, dispute)
 	p.reason = why + ": " + saved.goingBack()
 	r := p.record(recordRestore)
-	r.Name, r.Lost = saved.Name, lost
+	r.Name = saved.Name
+	for _, m := range without {
+		r.Lost = append(r.Lost, m.ID)
+	}
 	return r
+}
+
+// wayBack returns the newest checkpoint that members other than the given ones can read, or nil, and the members
+// that would begin with it. lack names one of them that has too little memory.
+func (c *Core) wayBack(without []Member, dispute bool) (saved *Saved, ids []uint64, lack string) {
+	alive := slices.DeleteFunc(append(c.livingInView(), c.arrived()...), func(id uint64) bool {
+		return slices.ContainsFunc(without, func(m Member) bool { return m.ID == id })
+	})
+	if saved, ids = c.st.newest(alive, c.reads); c.cfg.broken.allRestore {
+		ids = alive
+	}
+	if saved != nil && c.cfg.Lacks != nil {
+		p := c.freshPlan(ids, dispute)
+		lack = p.lacks(p.have)
+	}
+	return saved, ids, lack
+}
+
+// withoutWayBack says why the run can't go on without the lost members.
+func (c *Core) withoutWayBack(lost []Member) string {
+	why := c.nobodyHolds(c.unheld(lost), lost)
+	if _, _, lack := c.wayBack(lost, c.st.Dispute); lack != "" {
+		why += ", and without it " + lack
+	}
+	return why
 }
 
 // resetPace forgets the times of past attempts if there has been a Restore after the given log index. Members can then

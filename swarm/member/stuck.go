@@ -34,10 +34,17 @@ func (c *Core) watch() {
 		lost = c.lostMembers()
 		reason = c.lostContact(lost, unheld)
 	case unheld > 0:
-		reason = c.nobodyHolds(unheld, lost)
-		if saved, _ := c.st.newest(c.livingInView(), c.reads); saved != nil {
-			reason += fmt.Sprintf(": unless the missing ranges return, the run goes back to the checkpoint of step %d",
-				saved.Step)
+		reason = c.withoutWayBack(lost)
+		if saved, _, lack := c.wayBack(lost, c.st.Dispute); saved != nil && lack == "" {
+			reason += fmt.Sprintf(": unless the missing %s return, the run goes back to the checkpoint of step %d",
+				c.pieces(), saved.Step)
+		} else if c.cfg.Lacks != nil {
+			reason += ": start that peer again, or let another one join"
+		}
+	case !c.st.started() && c.cfg.Lacks != nil && len(c.st.Members) >= c.st.Peers:
+		p := c.firstPlan()
+		if lack := p.lacks(p.have); lack != "" {
+			reason = "the run can't start, since " + lack + ": it waits until peers offer more memory, or another one joins"
 		}
 	}
 	if c.over || reason == c.stuck.reason {
@@ -121,7 +128,24 @@ func (c *Core) alone() bool {
 	return len(c.peers) > 0
 }
 
+// pieces returns the user's word for what members hold.
+func (c *Core) pieces() string {
+	if c.cfg.Legs != nil {
+		return "blocks"
+	}
+	return "ranges"
+}
+
 func (c *Core) nobodyHolds(unheld int, lost []Member) string {
+	if c.cfg.Legs != nil {
+		var legs []string
+		for _, m := range lost {
+			if leg := c.cfg.Legs(c.st.have.Owner)[c.st.rank(m.ID)]; leg != "" {
+				legs = append(legs, leg)
+			}
+		}
+		return fmt.Sprintf("nobody else has what %s computed (%s)", c.names(lost), strings.Join(legs, "; "))
+	}
 	return fmt.Sprintf("nobody else holds %d of %d ranges of the model that %s had",
 		unheld, len(c.st.ranges), c.names(lost))
 }
@@ -133,8 +157,11 @@ func (c *Core) lostContact(missing []Member, unheld int) string {
 	why, help := c.votersInWords(), "shoal recover continues with the remaining peers"
 	if unheld > 0 {
 		why += fmt.Sprintf(", and nobody else holds %d of %d ranges of the model", unheld, len(c.st.ranges))
+		if c.cfg.Legs != nil {
+			why = c.votersInWords() + ", and nobody else has its blocks"
+		}
 		help = c.cfg.LastResort
-		if saved, _ := c.st.newest(c.livingInView(), c.reads); saved != nil {
+		if saved, _, lack := c.wayBack(missing, c.st.Dispute); saved != nil && lack == "" {
 			help = fmt.Sprintf("shoal recover goes back to the checkpoint of step %d", saved.Step)
 		}
 	}
