@@ -25,6 +25,7 @@ type step struct {
 
 	Pattern          struct{ String, Regex string }
 	Behavior         string
+	Invert           bool
 	Content          string
 	Prepend          string
 	Replacement      string

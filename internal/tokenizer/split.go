@@ -38,10 +38,7 @@ func (t *Tokenizer) addSplitter(s *step) error {
 		}
 		return t.addPattern(`\p{N}+`)
 	case "Split":
-		if s.Behavior != "Isolated" { // "invert" has no effect on this behavior
-			return unsupported("pre_tokenizer Split with the behavior", s.Behavior)
-		}
-		return t.addPattern(cmp.Or(s.Pattern.Regex, regexp2.Escape(s.Pattern.String)))
+		return t.addSplit(cmp.Or(s.Pattern.Regex, regexp2.Escape(s.Pattern.String)), s.Behavior, s.Invert)
 	}
 	return unsupported("pre_tokenizer", s.Type)
 }
@@ -89,9 +86,17 @@ func (t *Tokenizer) addRewrite(rewrite normalizer) {
 	})
 }
 
-// addPattern adds a step that splits the text before and after each match. Tokenizers' patterns use lookahead, which
-// the standard regexp package lacks.
-func (t *Tokenizer) addPattern(pattern string) error {
+// addPattern adds a step that splits the text before and after each match.
+func (t *Tokenizer) addPattern(pattern string) error { return t.addSplit(pattern, "Isolated", false) }
+
+// addSplit adds a step that cuts the text into delimiters and the stretches between them. The delimiters are the
+// matches of pattern or, with invert, all the rest. behavior says what becomes of them. Tokenizers' patterns use
+// lookahead, which the standard regexp package lacks.
+func (t *Tokenizer) addSplit(pattern, behavior string, invert bool) error {
+	removes, merges := behavior == "Removed", behavior == "MergedWithPrevious"
+	if !removes && !merges && behavior != "Isolated" {
+		return unsupported("pre_tokenizer Split with the behavior", behavior)
+	}
 	re, err := regexp2.Compile(pattern, regexp2.Multiline, regexp2.OptionMaxBacktrackingStackSize(-1))
 	// regexp2 would mistake intersections and POSIX classes for plain characters.
 	if err != nil || strings.Contains(pattern, "&&") || strings.Contains(pattern, "[[:") {
@@ -99,17 +104,27 @@ func (t *Tokenizer) addPattern(pattern string) error {
 	}
 	t.splitters = append(t.splitters, func(words []string, text string, _ position) []string {
 		matches, _ := re.FindAllStringIndex(text, -1) // only a limit on time or stack could make it fail
-		done := 0
+		done, open := 0, false                        // open: the last word can take a delimiter
+		cut := func(end int, delimiter bool) {
+			switch {
+			case end == done:
+				return
+			case delimiter && removes:
+			case delimiter && merges && open:
+				words[len(words)-1] += text[done:end]
+			default:
+				words = append(words, text[done:end])
+			}
+			done, open = end, !delimiter
+		}
 		for _, match := range matches {
-			for _, cut := range match {
-				if cut > done {
-					words, done = append(words, text[done:cut]), cut
-				}
+			cut(match[0], invert)
+			cut(match[1], !invert)
+			if match[0] == match[1] && !invert { // an empty delimiter still closes the word
+				open = false
 			}
 		}
-		if done < len(text) {
-			words = append(words, text[done:])
-		}
+		cut(len(text), invert)
 		return words
 	})
 	return nil

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -79,6 +80,11 @@ func TestKinds(t *testing.T) { decode[kinds](gunzip("testdata/kinds.json.gz")).c
 
 func TestReferenceKinds(t *testing.T) {
 	decode[kinds](reftest.Python(t, "tokenizer_cases.py", "1")).compare(t)
+}
+
+func TestReferenceFamilies(t *testing.T) {
+	decode[kinds](reftest.Python(t, "tokenizer_cases.py", append([]string{"1"},
+		must(filepath.Glob("../../testdata/tokenizers/*"))...)...)).compare(t)
 }
 
 // The cases hold the ids that the tokenizers library gives.
@@ -169,7 +175,7 @@ func TestRefusals(t *testing.T) {
 		{`{"model": {"vocab": {"a": 0, "b": 0}, "merges": []}}`, "used twice"},
 		{start + `"normalizer": {"type": "Sequence", "normalizers": [{"type": "NFKC"}]}}`, `normalizer "NFKC"`},
 		{start + `"pre_tokenizer": {"type": "Whitespace"}}`, `pre_tokenizer "Whitespace"`},
-		{start + `"pre_tokenizer": {"type": "Split", "behavior": "Removed"}}`, `"Removed"`},
+		{start + `"pre_tokenizer": {"type": "Split", "behavior": "Contiguous"}}`, `"Contiguous"`},
 		{start + `"pre_tokenizer": {"type": "Split", "behavior": "Isolated", "pattern": {"Regex": "[a&&b]"}}}`, "a&&b"},
 		{start + `"post_processor": {"type": "RobertaProcessing"}}`, "RobertaProcessing"},
 		{start + `"decoder": {"type": "CTC"}}`, `decoder "CTC"`},

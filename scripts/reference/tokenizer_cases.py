@@ -3,6 +3,8 @@
 The texts are the first 250 in testdata/token-cases.json.gz, and every Nth of the others:
 
     python scripts/reference/tokenizer_cases.py 100 | gzip -9n > internal/tokenizer/testdata/kinds.json.gz
+
+Folders after N are taken instead, with the tokenizer.json that they have.
 """
 
 import gzip
@@ -10,16 +12,13 @@ import json
 import sys
 from pathlib import Path
 
+from make_family_tokenizers import LLAMA3, families
 from tokenizers import AddedToken, Regex, Tokenizer, decoders, models, normalizers, processors, trainers
 from tokenizers import pre_tokenizers as pre
 
 ROOT = Path(__file__).parents[2]
 FIRST = 250
 CONTROL = ["<unk>", "<s>", "</s>", "<|endoftext|>", "<|im_start|>", "<|im_end|>"]
-LLAMA3 = (
-    r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+"
-    r"|\s+(?!\S)|\s+"
-)
 EXTRA = [
     "<s>a</s>b <s> c</s>",
     "a  <left>  b  <right>  c<left><right>",
@@ -28,6 +27,10 @@ EXTRA = [
     "IT'S WE'LL it'\u017f",
     "e\u0301 \u212b \u1100\u1161 a\u034f\u0301",
     "\u2581a \u2581\u2581b",
+    "<|user|>\n a <|end|>\n<|assistant|> \n\nb</s>\u00a0 c",
+    "<bos><start_of_turn>user\n\n\n\ta<table>  <end_of_turn>\n",
+    "<s>[INST] a[/INST] b</s> [INST]c",
+    "HTMLParser's camelCase I'LL \u01c5a a/b//\n/",
 ]
 
 
@@ -61,6 +64,12 @@ def kinds() -> dict[str, Tokenizer]:
         "metaspace-first": sentencepiece(pre.Metaspace(prepend_scheme="first", split=False)),
         "metaspace-always": sentencepiece(pre.Metaspace()),
         "no-fallback": sentencepiece(pre.Metaspace(prepend_scheme="never")),
+        "removed": byte_level(
+            pre.Split("e", "removed"), pre.Split(Regex(r"\S+ ?"), "removed", invert=True), only_bytes
+        ),
+        "merged": byte_level(pre.Split(Regex("[ e]|(?=t)"), "merged_with_previous"), only_bytes),
+        "merged-inverted": byte_level(pre.Split(Regex("[ e]|(?=t)"), "merged_with_previous", invert=True), only_bytes),
+        **{name: families()[name].steps for name in ["tekken", "phi4", "gemma3"]},
     }
     both = processors.TemplateProcessing(single="<s> $A </s>", special_tokens=[("<s>", 1), ("</s>", 2)])
     t["llama3"].post_processor = processors.Sequence([processors.ByteLevel(), both])
@@ -93,9 +102,10 @@ def main() -> None:
     """Print the cases as JSON."""
     every = [case["s"] for case in json.loads(gzip.decompress((ROOT / "testdata/token-cases.json.gz").read_bytes()))]
     texts = EXTRA + every[:FIRST] + every[FIRST :: int(sys.argv[1])]
+    given = {folder: Tokenizer.from_file(f"{folder}/tokenizer.json") for folder in sys.argv[2:]}
+    trained = given or {name: train(t, [s[:80] for s in every[:2000]]) for name, t in kinds().items()}
     result = {}
-    for name, untrained in kinds().items():
-        t = train(untrained, [s[:80] for s in every[:2000]])
+    for name, t in trained.items():
         decoded = [t.decode(t.encode(s, add_special_tokens=False).ids, skip_special_tokens=False) for s in texts]
         result[name] = {
             "tokenizer": json.loads(t.to_str()),
