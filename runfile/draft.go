@@ -99,10 +99,13 @@ func (d *Draft) forget(key, value string) {
 	}
 }
 
-// MapPaths replaces each path in model.from and data.path by change(path), if it comes from the file.
+// MapPaths replaces each path in model.from, lora.from and data.path by change(path), if it comes from the file.
 func (d *Draft) MapPaths(change func(path string) string) {
 	if d.origin("model.from") == fromFile {
 		d.run.Model.From = change(d.run.Model.From)
+	}
+	if d.origin("lora.from") == fromFile {
+		d.run.LoRA.From = change(d.run.LoRA.From)
 	}
 	if d.origin("data.path") == fromFile {
 		paths := d.run.Data.Paths()

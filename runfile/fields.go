@@ -43,7 +43,7 @@ func modelFields(m *Model) []field {
 		choice("model.type", &m.Type, "model architecture; with `custom`, a Go program supplies the model",
 			modelTypes...),
 		only(m.Type != Custom, folder("model.from", &m.From,
-			"model folder or checkpoint to start from, on this machine; `--from` overrides it")),
+			"model to start from: a folder, a checkpoint, or a name on Hugging Face; `--from` overrides it")),
 		only(vit, integer("model.image", &m.Image, 1, 1024, "width and height of an image in pixels")),
 		only(vit, integer("model.patch", &m.Patch, 1, 1024, "width and height of a patch in pixels; must divide `image`")),
 		only(vit, integer("model.channels", &m.Channels, 1, 64, "values per pixel; digits have 1")),

@@ -15,6 +15,7 @@ type LoRA struct {
 	Targets string  `yaml:"targets"` // AllLinear, or names of layers separated by spaces
 	Blocks  int     `yaml:"layers"`  // only this many of the last blocks get adapters; 0 means all
 	Base    string  `yaml:"base"`    // how the base is kept and used: "fp32", "bf16" or "nf4"
+	From    string  `yaml:"from"`    // local folder of an adapter to train further; its contents are part of the run
 }
 
 // AllLinear is the value of LoRA.Targets that selects every linear layer of the model's blocks.
@@ -40,12 +41,16 @@ func (d *Draft) UseLoRA() {
 	}
 }
 
+// Adapter returns lora.from as set so far.
+func (d *Draft) Adapter() string { return d.run.LoRA.From }
+
 func loraFields(r *Run) []field {
 	l, language := &r.LoRA, r.Model.Language()
 	on := language && l.On()
 	return []field{
 		only(language, addedLater("0", integer("lora.rank", &l.Rank, 0, 1024,
 			"rank of the adapters that are trained instead of the model in `from`; 0 for no LoRA"))),
+		only(on, folder("lora.from", &l.From, "adapter to train further: a folder, or a name on Hugging Face")),
 		only(on, number("lora.alpha", &l.Alpha, 1e-6, 1e6, "the adapters' output is multiplied by `alpha` / `rank`")),
 		only(on, layers("lora.targets", &l.Targets, "linear layers that get an adapter")),
 		only(on, addedLater("0", integer("lora.layers", &l.Blocks, 0, 1024,
@@ -72,7 +77,7 @@ func sortWords(text string) string {
 
 // fitLoRA fills in the defaults that depend on the lora section. Any of its keys turns LoRA on.
 func (d *Draft) fitLoRA(r *Run) {
-	keys := []string{"lora.alpha", "lora.targets", "lora.layers", "lora.base"}
+	keys := []string{"lora.from", "lora.alpha", "lora.targets", "lora.layers", "lora.base"}
 	if !d.Has("lora.rank") && slices.ContainsFunc(keys, d.Has) {
 		r.LoRA.Rank = defaultRank
 	}

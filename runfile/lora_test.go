@@ -8,11 +8,11 @@ import (
 func TestLoRA(t *testing.T) {
 	for section, want := range map[string]LoRA{
 		"{rank: 0}":                             {},
-		"{rank: 4}":                             {4, 8, AllLinear, 0, "bf16"},
-		"{layers: 3}":                           {8, 16, AllLinear, 3, "bf16"},
-		"{base: NF4}":                           {8, 16, AllLinear, 0, "nf4"},
-		"{alpha: 1, targets: [v_proj, q_proj]}": {8, 1, "q_proj v_proj", 0, "bf16"},
-		"{targets: 'v_proj,q_proj  v_proj'}":    {8, 16, "q_proj v_proj", 0, "bf16"},
+		"{rank: 4}":                             {4, 8, AllLinear, 0, "bf16", ""},
+		"{layers: 3}":                           {8, 16, AllLinear, 3, "bf16", ""},
+		"{base: NF4}":                           {8, 16, AllLinear, 0, "nf4", ""},
+		"{alpha: 1, targets: [v_proj, q_proj]}": {8, 1, "q_proj v_proj", 0, "bf16", ""},
+		"{targets: 'v_proj,q_proj  v_proj'}":    {8, 16, "q_proj v_proj", 0, "bf16", ""},
 	} {
 		r, err := Parse([]byte("model: {type: llama}\nlora: " + section))
 		if err != nil || r.LoRA != want || want.On() != (r.Precision.Params == "fp32") {

@@ -97,9 +97,9 @@ func (r *Run) SetModel(kind string) {
 	}
 }
 
-// WithoutPaths returns r without Model.From and Data.Path, which are private to this machine.
+// WithoutPaths returns r without Model.From, LoRA.From and Data.Path, which are private to this machine.
 func (r Run) WithoutPaths() Run {
-	r.Model.From, r.Data.Path = "", ""
+	r.Model.From, r.LoRA.From, r.Data.Path = "", "", ""
 	return r
 }
 

@@ -27,17 +27,19 @@ const maxPrompt = 4 << 20
 func (a *app) chatCommand() *cobra.Command {
 	c := conversation{app: a, sampling: shoal.Sampling{Tokens: answerTokens, Seed: 1}}
 	var system string
-	var paths modelPaths
+	paths := modelPaths{onlyComputes: true}
 	cmd := &cobra.Command{
-		Use:        "chat DIR",
+		Use:        "chat MODEL",
 		SuggestFor: []string{"ask", "talk", "prompt"},
 		Short:      "Chat with a language model",
-		Long: "Chat with a language model. DIR is a run's --out folder or a model from Hugging\n" +
-			"Face. Without --prompt, each line that you type or pipe in is a message. /clear\n" +
+		Long: "Chat with a language model. MODEL is a run's --out folder, a folder or name from\n" +
+			"Hugging Face, or an adapter, whose base is then looked for.\n" +
+			"Without --prompt, each line that you type or pipe in is a message. /clear\n" +
 			"starts a new chat and /exit ends it. A model without a chat template continues\n" +
 			"each line instead of answering it.",
 		Example: "  shoal chat tuned/\n" +
 			"  shoal chat tuned/ --prompt 'What is a shoal?'\n" +
+			"  shoal chat HuggingFaceTB/SmolLM2-135M-Instruct\n" +
 			"  shoal chat smol/ --adapter tuned/\n" +
 			"  shoal chat tuned/ --no-history < questions.txt",
 		Args: takes(1, "the folder of a model"),
@@ -111,7 +113,7 @@ func (c *conversation) open(paths modelPaths, flags *pflag.FlagSet) (err error) 
 	}
 	if err != nil {
 		c.model.Close()
-		return wrongInput{fmt.Errorf("%s: %w", paths.dir, err)}
+		return wrongInput{fmt.Errorf("%s: %w", cmp.Or(paths.dir, paths.adapter), err)}
 	}
 	return nil
 }

@@ -176,7 +176,7 @@ func TestDownloadedFolders(t *testing.T) {
 		{"", []string{instruct, "--top-p=2"}, exitWrongInput, "--top-p: "},
 		{"", []string{base, "--system=Go."}, exitWrongInput, "no chat template"},
 		{"", []string{downloaded(t, "vit")}, exitWrongInput, "only a language model"},
-		{"", []string{"owner/model"}, exitWrongInput, "hf download owner/model"},
+		{"", []string{"owner/model"}, exitWrongInput, "owner/model: there is no such folder"},
 	} {
 		code, _, errs := chatWith(t, c.input, slices.Concat(c.args, []string{"--tokens=3"})...)
 		if code != c.code || !strings.Contains(errs, c.want) {

@@ -147,7 +147,6 @@ func TestAdapterMistakes(t *testing.T) {
 	out, frozen := t.TempDir(), adapterRun(t, parent, "fp32", 1)
 	frozen.Train.Frozen = "q_proj"
 	for want, args := range map[string][]string{
-		"--adapter":                   {"chat", tuned},
 		"swap the two":                {"merge", tuned, parent, "--out", out},
 		"adapter_config.json":         {"chat", parent, "--adapter", parent},
 		"made for this model":         {"chat", downloaded(t, "gpt2"), "--adapter", tuned},

@@ -10,22 +10,30 @@ func (a *app) mergeCommand() *cobra.Command {
 	var out, dtype string
 	var paths modelPaths
 	cmd := &cobra.Command{
-		Use:        "merge BASE ADAPTER --out FOLDER",
+		Use:        "merge [BASE] ADAPTER --out FOLDER",
 		SuggestFor: []string{"fuse", "combine"},
 		Short:      "Merge a LoRA adapter into its base model",
 		Long: "Add a LoRA adapter to the model that it was trained on, and write the result as\n" +
 			"a whole model in Hugging Face's format. ADAPTER is a run's --out folder or an\n" +
-			"adapter from peft.",
-		Example: "  shoal merge smol tuned --out whole/",
-		Args:    takes(2, "the folder of a model and the folder of its adapter"),
+			"adapter from peft. Without BASE, the model that the adapter names is used.",
+		Example: "  shoal merge tuned --out whole/\n  shoal merge smol tuned --out whole/",
+		Args: func(cmd *cobra.Command, args []string) error {
+			return takes(min(max(1, len(args)), 2), "the folder of an adapter")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if out == "" {
 				return wrongInput{errors.New("--out: give a folder for the merged model")}
 			}
-			if args[1] == "" {
+			if args[len(args)-1] == "" {
 				return wrongInput{errors.New("the name of the adapter's folder is empty")}
 			}
-			paths.dir, paths.adapter = args[0], args[1]
+			paths.dir, paths.adapter = args[0], first(args[1:])
+			if err := paths.find(cmd); err != nil {
+				return err
+			}
+			if paths.adapter == "" {
+				return wrongInput{errors.New(args[0] + " is no adapter: give the folder of one, after its base if you like")}
+			}
 			t, err := paths.open()
 			if err != nil {
 				return err

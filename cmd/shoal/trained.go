@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"shoal"
+	"shoal/internal/locate"
 	"shoal/internal/text"
 )
 
@@ -20,16 +21,37 @@ import (
 type modelPaths struct {
 	dir, adapter string
 	cfg          shoal.Config // for Trained.Use
+	onlyComputes bool         // the base's files aren't needed, if the cache has it in converted form
 }
 
-// addAdapterFlag adds --adapter to a command whose argument is the model's folder.
+// find turns what the user has typed into folders. p.dir may be a folder, a name on Hugging Face, or an adapter. An
+// adapter moves to p.adapter, and p.dir becomes its base.
+func (p *modelPaths) find(cmd *cobra.Command) (err error) {
+	p.dir, p.adapter, err = findModel(cmd, p.dir, p.adapter, locate.Options{Converted: p.onlyComputes})
+	return err
+}
+
+// findModel is locate.Model for a command.
+func findModel(cmd *cobra.Command, model, adapter string, o locate.Options) (base, adapterDir string, err error) {
+	o.Notice = noticeOf(cmd)
+	if base, adapterDir, err = locate.Model(cmd.Context(), model, adapter, o); err != nil {
+		err = wrongInput{err}
+	}
+	return base, adapterDir, err
+}
+
+func noticeOf(cmd *cobra.Command) func(string) {
+	return func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), text.Line(withFlags(line))) }
+}
+
+// addAdapterFlag adds --adapter to a command whose argument is the model, and calls find before the command runs.
 func (p *modelPaths) addAdapterFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.adapter, "adapter", "", "`folder` of a LoRA adapter for the model (default: none)")
+	cmd.Flags().StringVar(&p.adapter, "adapter", "", "`folder` or name of a LoRA adapter for the model (default: none)")
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if p.dir = args[0]; p.adapter == "" && cmd.Flags().Changed("adapter") {
 			return wrongInput{errors.New("--adapter: the folder's name is empty, give one or leave the flag out")}
 		}
-		return nil
+		return p.find(cmd)
 	}
 }
 
@@ -123,13 +145,14 @@ func endLine(w io.Writer, err error) error {
 
 func (a *app) sampleCommand() *cobra.Command {
 	s := defaultSampling
-	var paths modelPaths
+	paths := modelPaths{onlyComputes: true}
 	cmd := &cobra.Command{
-		Use:        "sample DIR",
+		Use:        "sample MODEL",
 		SuggestFor: []string{"generate", "complete", "infer", "predict"},
 		Short:      "Continue a text with a trained language model",
-		Long: "Continue a text with a language model. DIR is a run's --out folder or a model\n" +
-			"from Hugging Face. The same seed gives the same text.",
+		Long: "Continue a text with a language model. MODEL is a run's --out folder, an\n" +
+			"adapter, or a folder or name from Hugging Face.\n" +
+			"The same seed gives the same text.",
 		Example: "  shoal sample my-model/ --prompt 'To be' --tokens 200",
 		Args:    takes(1, "the folder of a trained model"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -159,9 +182,9 @@ func (a *app) evalCommand() *cobra.Command {
 	var files []string
 	var other bool
 	var records recordFlags
-	var paths modelPaths
+	paths := modelPaths{onlyComputes: true}
 	cmd := &cobra.Command{
-		Use:        "eval DIR",
+		Use:        "eval MODEL",
 		SuggestFor: []string{"evaluate", "validate", "score"},
 		Short:      "Evaluate a trained model on held-out samples",
 		Example: "  shoal eval my-model/ --data text:FILE\n" +

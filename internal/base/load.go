@@ -29,10 +29,8 @@ type Options struct {
 func (s *Store) key(o *Options, fetched bool) cache.Key {
 	var id strings.Builder
 	fmt.Fprintln(&id, data.BaseFile, s.form, fetched)
-	for _, f := range o.Parent.Files.Files {
-		if f.Weights() {
-			fmt.Fprintln(&id, f.Name, f.Size, f.Root)
-		}
+	for _, f := range o.Parent.Weights() {
+		fmt.Fprintln(&id, f.Name, f.Size, f.Root)
 	}
 	for _, t := range s.tensors {
 		fmt.Fprintln(&id, t.Name, t.Shape, t.dtype, t.Transposed)
@@ -66,6 +64,17 @@ func (s *Store) Find(ctx context.Context, want *data.Identity, o Options) bool {
 	s.begin(ctx, &o)
 	for _, fetched := range []bool{false, true} {
 		if e := o.Cache.Open(s.key(&o, fetched)); e != nil && s.open(ctx, e, want, fetched, &o) {
+			return true
+		}
+	}
+	return false
+}
+
+// InCache reports whether Find has an image to check.
+func (s *Store) InCache(c *cache.Cache, parent *data.Parent) bool {
+	for _, fetched := range []bool{false, true} {
+		if e := c.Open(s.key(&Options{Parent: parent}, fetched)); e != nil {
+			e.Close()
 			return true
 		}
 	}

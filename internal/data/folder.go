@@ -31,6 +31,23 @@ const keptOfModel = 2
 type Parent struct {
 	Name  string   `json:"name"` // for people; not part of the hash
 	Files Identity `json:"files"`
+
+	// These are not part of the hash either.
+	Revision string `json:"revision,omitempty"` // its commit, if Name is a name on Hugging Face
+	Adapter  string `json:"adapter,omitempty"`  // the name of the adapter in Files, if any, with "@" and such a commit
+}
+
+// AdapterFile has an adapter's tensors. It is among a parent's files if the run trains that adapter further.
+const AdapterFile = "adapter_model.safetensors"
+
+// HasAdapter reports whether p has an AdapterFile.
+func (p *Parent) HasAdapter() bool { return p.Files.index(AdapterFile) >= 0 }
+
+// Weights returns the files that have the model's own weights.
+func (p *Parent) Weights() []File {
+	return slices.DeleteFunc(slices.Clone(p.Files.Files), func(f File) bool {
+		return !f.Weights() || f.Name == AdapterFile
+	})
 }
 
 // Hash returns the Merkle root over the parent's files.
@@ -73,7 +90,13 @@ func OpenModel(ctx context.Context, dir string, names []string) (*Local, error) 
 }
 
 // OpenCachedModel is OpenModel with a cache for the hashes, which may be nil.
-func OpenCachedModel(ctx context.Context, dir string, names []string, c *cache.Cache) (_ *Local, err error) {
+func OpenCachedModel(ctx context.Context, dir string, names []string, c *cache.Cache) (*Local, error) {
+	return OpenModelIn(ctx, func(string) string { return dir }, names, c)
+}
+
+// OpenModelIn is OpenCachedModel for files in several folders. dirOf returns the folder of each.
+func OpenModelIn(ctx context.Context, dirOf func(name string) string, names []string,
+	c *cache.Cache) (_ *Local, err error) {
 	l := &Local{manifest: Manifest{Identity: Identity{Kind: ModelKind}}}
 	defer func() {
 		if err != nil {
@@ -81,7 +104,7 @@ func OpenCachedModel(ctx context.Context, dir string, names []string, c *cache.C
 		}
 	}()
 	for _, name := range names {
-		file, err := os.Open(filepath.Join(dir, name))
+		file, err := os.Open(filepath.Join(dirOf(name), name))
 		if err != nil {
 			return nil, err
 		}

@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 
 	"shoal/internal/base"
 	"shoal/internal/cache"
 	"shoal/internal/data"
 	"shoal/internal/pretrained"
+	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/model"
 	"shoal/model/lora"
@@ -27,11 +29,15 @@ type adapter struct {
 	tensors map[string]model.BaseTensor // that base's
 }
 
-// OpenWithAdapter opens the model in dir with the adapter in another folder.
+// OpenWithAdapter opens the model in dir with the adapter in another folder. If dir is empty, the base must be in the
+// cache in converted form.
 func OpenWithAdapter(dir, adapterDir string) (*Model, error) {
 	folder, err := pretrained.Dir(adapterDir)
 	if err != nil {
 		return nil, fmt.Errorf("no adapter: %w", err)
+	}
+	if dir == "" {
+		return openAlone(adapterDir, folder)
 	}
 	if pretrained.IsAdapter(os.DirFS(dir)) && !pretrained.IsAdapter(folder) {
 		return nil, fmt.Errorf("%s holds an adapter, and %s doesn't: swap the two", dir, adapterDir)
@@ -43,6 +49,31 @@ func OpenWithAdapter(dir, adapterDir string) (*Model, error) {
 	if err := m.openAdapter(adapterDir, folder); err != nil {
 		m.Close()
 		return nil, fmt.Errorf("%s: %w", adapterDir, err)
+	}
+	return m, nil
+}
+
+// errOnlyConverted is the result of reading the weights of a model from openAlone.
+var errOnlyConverted = errors.New("the files of the adapter's base are needed: " + setting.OpenAdapter)
+
+// openAlone opens an adapter that Shoal has trained. Its folder has all of the base except the weights.
+func openAlone(dir string, folder fs.FS) (*Model, error) {
+	about, err := pretrained.ReadLineage(folder)
+	if err == nil && about.Base == nil {
+		err = errOnlyConverted
+	}
+	m := &Model{weights: &pretrained.Weights{}}
+	m.codec, m.template = sync.OnceValues(m.loadCodec), sync.OnceValues(m.loadTemplate)
+	if err == nil {
+		m.run = about.Run
+		m.network, err = task.BuildModel(m.run.Model)
+	}
+	if err == nil {
+		err = m.openAdapter(dir, folder)
+	}
+	if err != nil {
+		m.Close()
+		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
 	return m, nil
 }
@@ -100,7 +131,7 @@ func (m *Model) verifyAdapter(ctx context.Context, hashes *cache.Cache) error {
 	if err != nil {
 		return err
 	}
-	if err := m.checkHash(trained, until(ctx, m.adapter.Read)); err != nil {
+	if err := m.checkHash(trained, until(ctx, m.adapter.Read)); err != nil || m.dir == "" {
 		return err
 	}
 	names, err := pretrained.Files(os.DirFS(m.dir))
@@ -112,26 +143,21 @@ func (m *Model) verifyAdapter(ctx context.Context, hashes *cache.Cache) error {
 		return err
 	}
 	defer files.Close()
-	if !slices.Equal(onlyWeights(files.Manifest().Files), onlyWeights(m.Config.Base.Files.Files)) {
+	if here := (data.Parent{Files: files.Manifest().Identity}); !slices.Equal(here.Weights(), m.Config.Base.Weights()) {
 		return m.otherBase(m.Config.Base, "weights")
 	}
 	return nil
 }
 
-func onlyWeights(files []data.File) []data.File {
-	return slices.DeleteFunc(slices.Clone(files), func(f data.File) bool { return !f.Weights() })
-}
-
-// adapted is the folder of a base, in which the files of its adapter take precedence.
+// adapted is the folder of a base, in which the files of its adapter take precedence. base is nil after openAlone.
 type adapted struct{ base, adapter fs.FS }
 
-// Open implements fs.FS. A tokenizer comes whole from one folder, since a mix could hide the adapter's chat template.
+// Open implements fs.FS.
 func (a adapted) Open(name string) (fs.File, error) {
-	has := func(name string) bool {
-		_, err := fs.Stat(a.adapter, name)
-		return err == nil
-	}
-	if name != pretrained.ConfigFile && (has(name) || has(pretrained.TokenizerFile) && name != pretrained.GenerationFile) {
+	switch {
+	case a.base == nil && name == pretrained.ConfigFile:
+		return a.adapter.Open(pretrained.RecordFile)
+	case a.base == nil || pretrained.InAdapter(a.adapter, name):
 		return a.adapter.Open(name)
 	}
 	return a.base.Open(name)

@@ -67,7 +67,7 @@ func (c *companions) fill(t *task.Task) (err error) {
 func (c *companions) describeAdapter(t *task.Task) {
 	base := cmp.Or(t.Origin, &data.Parent{}) // there is none if the folder is only being checked
 	c.layout, c.config["shoal_base"] = adapterLayout, base
-	c.files[pretrained.AdapterConfigFile] = object(pretrained.DescribeAdapter(t.Run, base.Name)).encode()
+	c.files[pretrained.AdapterConfigFile] = object(pretrained.DescribeAdapter(t.Run, base)).encode()
 }
 
 // set changes keys of a JSON file, which it creates if needed.

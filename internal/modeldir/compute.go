@@ -1,6 +1,7 @@
 package modeldir
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -59,6 +60,12 @@ func (m *Model) loadBase(ctx context.Context, store *base.Store, h Host) error {
 	o := base.Options{Room: memory - memory/8}
 	if m.adapter != nil && m.adapter.own {
 		o.Cache, o.Parent = h.Cache, m.Config.Base
+	}
+	if m.dir == "" {
+		if !store.Find(ctx, nil, o) {
+			return cmp.Or(context.Cause(ctx), errOnlyConverted)
+		}
+		return nil
 	}
 	return store.Convert(ctx, m.weights.Read, o)
 }

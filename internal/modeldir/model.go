@@ -137,6 +137,9 @@ func (m *Model) Close() error {
 // reader returns a function that reads parameters until ctx ends, with the adapter's update if there is one. It is for
 // one goroutine.
 func (m *Model) reader(ctx context.Context) func(name string, first int, dst []float32) error {
+	if m.dir == "" {
+		return func(string, int, []float32) error { return errOnlyConverted }
+	}
 	if m.adapter != nil {
 		return m.adapter.merged(until(ctx, m.weights.Read))
 	}

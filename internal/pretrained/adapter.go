@@ -1,13 +1,16 @@
 package pretrained
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
+	"shoal/internal/data"
 	"shoal/internal/family"
 	"shoal/internal/jsonobj"
 	"shoal/model"
@@ -18,7 +21,7 @@ import (
 // The files of an adapter's folder.
 const (
 	AdapterConfigFile  = "adapter_config.json"
-	AdapterWeightsFile = "adapter_model.safetensors"
+	AdapterWeightsFile = data.AdapterFile
 
 	// RecordFile has what Shoal writes to the ConfigFile of a whole model. peft would warn about these keys in its own
 	// file, and other programs would take a ConfigFile to mean a whole model.
@@ -31,8 +34,45 @@ const AdapterPrefix = "base_model.model."
 // IsAdapter reports whether a folder holds an adapter and no whole model.
 func IsAdapter(fsys fs.FS) bool { return has(fsys, AdapterConfigFile) && !has(fsys, ConfigFile) }
 
-// DescribeAdapter returns the AdapterConfigFile for a run's adapters. base is the name of the model that they adapt.
-func DescribeAdapter(run runfile.Run, base string) map[string]any {
+// InAdapter reports whether an adapter's folder replaces a file of its base. A tokenizer comes whole from one folder,
+// since a mix could hide the adapter's chat template.
+func InAdapter(adapter fs.FS, name string) bool {
+	return name != ConfigFile && (has(adapter, name) || has(adapter, TokenizerFile) && name != GenerationFile)
+}
+
+// Lineage is what an adapter says about the model that it was trained on.
+type Lineage struct {
+	Name, Revision string // a path or a name on Hugging Face; either may be empty
+
+	// Only if Shoal has trained it:
+	Base *data.Parent
+	Run  runfile.Run
+}
+
+// ReadLineage reads an adapter's configuration.
+func ReadLineage(fsys fs.FS) (*Lineage, error) {
+	c, err := readObject(fsys, AdapterConfigFile)
+	if err != nil {
+		return nil, err
+	}
+	l := &Lineage{Name: jsonobj.Get(c, "base_model_name_or_path", ""), Revision: jsonobj.Get(c, "revision", "")}
+	if c.Err != nil || !has(fsys, RecordFile) {
+		return l, c.Err
+	}
+	if c, err = readObject(fsys, RecordFile); err != nil {
+		return nil, err
+	}
+	if text := jsonobj.Get(c, "shoal_run_file", ""); text != "" {
+		if l.Run, err = runfile.Parse([]byte(text)); err != nil {
+			c.Fail("shoal_run_file: %v", err)
+		}
+		l.Base = jsonobj.Get[*data.Parent](c, "shoal_base", nil)
+	}
+	return l, c.Err
+}
+
+// DescribeAdapter returns the AdapterConfigFile for a run's adapters. base is the model that they adapt.
+func DescribeAdapter(run runfile.Run, base *data.Parent) map[string]any {
 	targets, names := run.LoRA.Layers(), family.LoRAOf(run.Model.Type)
 	if targets == nil { // other programs don't know peft's "all-linear"
 		targets = names.Targets
@@ -40,7 +80,7 @@ func DescribeAdapter(run runfile.Run, base string) map[string]any {
 	config := map[string]any{
 		"peft_type":               "LORA",
 		"task_type":               "CAUSAL_LM",
-		"base_model_name_or_path": base,
+		"base_model_name_or_path": base.Name,
 		"r":                       run.LoRA.Rank,
 		"lora_alpha":              run.LoRA.Alpha,
 		"lora_dropout":            family.Float(0),
@@ -48,6 +88,9 @@ func DescribeAdapter(run runfile.Run, base string) map[string]any {
 		"fan_in_fan_out":          names.Transposed,
 		"bias":                    "none",
 		"inference_mode":          true,
+	}
+	if base.Revision != "" {
+		config["revision"] = base.Revision
 	}
 	if n := run.LoRA.Blocks; n > 0 {
 		blocks := make([]int, n)
@@ -64,6 +107,7 @@ type Adapter struct {
 	Weights
 	Rank  int
 	Scale float32 // multiplies B A
+	Alpha float64 // Scale * Rank, without rounding
 
 	// Layers maps the name of each adapted weight to the start of the names of its A and B.
 	Layers map[string]string
@@ -118,7 +162,8 @@ func (a *Adapter) readConfig(fsys fs.FS) error {
 	if jsonobj.Get(c, "use_rslora", false) {
 		divisor = math.Sqrt(divisor)
 	}
-	a.Scale = float32(jsonobj.Positive(c, "lora_alpha", 8.0) / divisor)
+	alpha := jsonobj.Positive(c, "lora_alpha", 8.0)
+	a.Scale, a.Alpha = float32(alpha/divisor), alpha*(float64(a.Rank)/divisor)
 	return c.Err
 }
 
@@ -138,6 +183,9 @@ func isVariant(key string, value any) bool {
 	return slices.Contains(variants, key) || strings.HasPrefix(key, "use_") || strings.HasSuffix(key, "_config")
 }
 
+// outerLayer matches the tensors that peft saves for an adapter on the embedding or the head.
+var outerLayer = regexp.MustCompile(`\b(lm_head|embed_tokens|wte|wpe)\.`)
+
 // matchLayers assigns each pair of stored tensors to a linear layer.
 func (a *Adapter) matchLayers(stored map[string]tensor, network model.Model) error {
 	const advice = "check that the adapter was made for this model"
@@ -148,6 +196,10 @@ func (a *Adapter) matchLayers(stored map[string]tensor, network model.Model) err
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		start := strings.TrimSuffix(strings.TrimSuffix(name, lora.SuffixA), lora.SuffixB)
 		weight, ok := layers[bare(strings.TrimPrefix(start, AdapterPrefix))]
+		if outer := outerLayer.FindStringSubmatch(name); !ok && outer != nil {
+			return fmt.Errorf("the adapter changes %s, but only the blocks' linear layers are supported: "+
+				"merge the adapter with peft instead", outer[1])
+		}
 		if !ok || start == name || a.Layers[weight.Name] != "" && a.Layers[weight.Name] != start {
 			return fmt.Errorf("tensor %.100q belongs to no linear layer of the model's blocks: %s", name, advice)
 		}
@@ -173,4 +225,31 @@ func (a *Adapter) matchLayers(stored map[string]tensor, network model.Model) err
 		return fmt.Errorf("%s has no tensors: save the adapter again", AdapterWeightsFile)
 	}
 	return nil
+}
+
+// OpenAdapterWeights opens AdapterWeightsFile, and checks that it has exactly the parameters of a model with adapters.
+func OpenAdapterWeights(fsys fs.FS, adapted model.Model) (*Weights, error) {
+	w := &Weights{tensors: map[string]tensor{}}
+	stored, err := w.openNamed(fsys, AdapterWeightsFile)
+	short := func(name string) string { return bare(strings.TrimPrefix(name, AdapterPrefix)) }
+	left := map[string]tensor{}
+	for name, t := range stored {
+		left[short(name)] = t
+	}
+	fits := true
+	for _, u := range adapted.Units() {
+		for _, p := range u.Params {
+			t := left[short(p.Name)]
+			w.tensors[p.Name], fits = t, fits && t.DType.Float() && slices.Equal(t.Shape, p.Shape)
+		}
+	}
+	if err == nil && (!fits || len(stored) != len(w.tensors)) {
+		err = errors.New("the adapter has another rank or other layers than the run: " +
+			"leave out lora.rank, lora.targets and lora.layers")
+	}
+	if err != nil {
+		w.Close()
+		return nil, err
+	}
+	return w, nil
 }

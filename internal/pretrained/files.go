@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 
@@ -39,8 +37,8 @@ var CompanionFiles = []string{ConfigFile, GenerationFile, PreprocessorFile, Toke
 const maxCompanion = 128 << 20
 
 var (
-	hubName   = regexp.MustCompile(`^\w[\w.-]*/\w[\w.-]*$`)
-	shardName = regexp.MustCompile(`^\w[\w.-]*\.safetensors$`)
+	commitHash = regexp.MustCompile(`^[0-9a-f]{40}$`)
+	shardName  = regexp.MustCompile(`^\w[\w.-]*\.safetensors$`)
 )
 
 // Dir returns the files of a local folder.
@@ -54,12 +52,11 @@ func Dir(dir string) (fs.FS, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
-	if _, err := os.Stat(filepath.Dir(dir)); err != nil && hubName.MatchString(dir) {
-		return nil, fmt.Errorf("there is no folder %s: if it is a model on Hugging Face, "+
-			"run `hf download %[1]s --local-dir %s` and give that folder", dir, path.Base(dir))
-	}
-	return nil, fmt.Errorf("there is no folder %s: give a model's folder, such as one made by `hf download`", dir)
+	return nil, fmt.Errorf("there is no folder %s: %s", dir, setting.NameModel)
 }
+
+// IsCommit reports whether a revision on Hugging Face is a commit's hash, rather than a branch or a tag.
+func IsCommit(revision string) bool { return commitHash.MatchString(revision) }
 
 // Files returns the sorted names of the files that make up the model.
 func Files(fsys fs.FS) ([]string, error) {
@@ -114,6 +111,22 @@ func weightFiles(fsys fs.FS) ([]string, error) {
 	if !has(fsys, IndexFile) {
 		return nil, missing(fsys, WeightsFile)
 	}
+	names, err := Shards(fsys)
+	if err != nil {
+		return nil, err
+	}
+	absent := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return has(fsys, name) })
+	switch len(absent) {
+	case 0:
+		return names, nil
+	case len(names):
+		return nil, fmt.Errorf("%w: download the files that %s lists", ErrNoWeights, IndexFile)
+	}
+	return nil, fmt.Errorf("%s: it lists %s, which is missing: download that too", IndexFile, absent[0])
+}
+
+// Shards returns the names of the files that IndexFile lists.
+func Shards(fsys fs.FS) ([]string, error) {
 	index, err := readObject(fsys, IndexFile)
 	if err != nil {
 		return nil, err
@@ -122,17 +135,10 @@ func weightFiles(fsys fs.FS) ([]string, error) {
 	if len(names) == 0 {
 		index.Fail("weight_map names no files: download it again")
 	}
-	absent := 0
 	for _, name := range names {
 		if !shardName.MatchString(name) {
 			index.Fail("%.80q is not the name of a safetensors file in this folder", name)
-		} else if !has(fsys, name) {
-			absent++
-			index.Fail("it lists %s, which is missing: download that too", name)
 		}
-	}
-	if absent > 0 && absent == len(names) {
-		return nil, fmt.Errorf("%w: download the files that %s lists", ErrNoWeights, IndexFile)
 	}
 	return names, index.Err
 }

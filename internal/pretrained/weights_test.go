@@ -141,5 +141,5 @@ func TestFiles(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 	_, err = Dir("owner/tiny-1B")
-	wantError(t, err, "`hf download owner/tiny-1B --local-dir tiny-1B`")
+	wantError(t, err, "there is no folder owner/tiny-1B")
 }

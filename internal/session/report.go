@@ -84,8 +84,8 @@ func (s *session) report(end ending) *report.Report {
 		r.Peers = append(r.Peers, row)
 	}
 	r.Parent = s.reportParent()
-	if l := report.LoRA(s.task.Run.LoRA); s.task.Run.LoRA.On() {
-		r.LoRA = &l
+	if l := s.task.Run.LoRA; l.On() {
+		r.LoRA = &report.LoRA{Rank: l.Rank, Alpha: l.Alpha, Targets: l.Targets, Blocks: l.Blocks, Base: l.Base}
 	}
 	r.ModelParameters = int64(s.task.Layout().Parameters())
 	if end.wall > 0 {

@@ -29,6 +29,7 @@ type LocalParent struct {
 	Name  string
 	Model runfile.Model
 
+	commit     string            // if it is in Hugging Face's cache
 	checkpoint *checkpoint.Entry // nil for a model folder
 }
 
@@ -52,7 +53,9 @@ func FindParent(path string) (*LocalParent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return &LocalParent{Path: path, Name: folderName(path), Model: m}, nil
+	p := &LocalParent{Path: path, Model: m}
+	p.Name, p.commit = NameOfFolder(path)
+	return p, nil
 }
 
 func checkpointParent(e *checkpoint.Entry) (*LocalParent, error) {
@@ -64,23 +67,26 @@ func checkpointParent(e *checkpoint.Entry) (*LocalParent, error) {
 		return nil, fmt.Errorf("%s holds a Go program's own model: only that program can train it", e.Path)
 	}
 	if run.LoRA.On() {
-		return nil, fmt.Errorf("%s holds an adapter: export it and merge it into its base model first", e.Path)
+		return nil, fmt.Errorf("%s holds an adapter: export it, and start from the exported folder", e.Path)
 	}
 	name := fmt.Sprintf("%s at step %d", run.Name, e.Step)
 	return &LocalParent{Path: e.Path, Name: name, Model: run.Model.Resolved(), checkpoint: e}, nil
 }
 
-// folderName returns a name for a model that doesn't reveal its path. It recognizes the layout of Hugging Face's cache,
-// models--OWNER--NAME/snapshots/COMMIT.
-func folderName(path string) string {
+// NameOfFolder returns a name for a model that doesn't reveal its path. It recognizes the layout of Hugging Face's
+// cache, models--OWNER--NAME/snapshots/COMMIT. For other folders, commit is empty.
+func NameOfFolder(path string) (name, commit string) {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
 	}
-	name := filepath.Base(path)
+	name = filepath.Base(path)
 	if repo, ok := strings.CutPrefix(filepath.Base(filepath.Join(path, "..", "..")), "models--"); ok {
+		if pretrained.IsCommit(name) {
+			commit = name
+		}
 		name = strings.Replace(repo, "--", "/", 1)
 	}
-	return text.Line(name)
+	return text.Line(name), commit
 }
 
 // openParent opens the files of the model that the run starts from, if there is one.
@@ -135,7 +141,8 @@ func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) err
 	if err != nil {
 		return err
 	}
-	t.ParentChunks, t.Origin = files, &data.Parent{Name: parent.Name, Files: files.Manifest().Identity}
+	t.ParentChunks, t.Origin = files, &data.Parent{Name: parent.Name, Revision: parent.commit,
+		Files: files.Manifest().Identity}
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"testing"
 )
@@ -22,6 +23,8 @@ func Run(m *testing.M) int {
 	for name, value := range kept {
 		os.Setenv(name, value)
 	}
+	os.Setenv("HF_HUB_OFFLINE", "1") // a test of names sets up its own hub
+	os.Setenv("HF_HUB_CACHE", filepath.Join(dir, "hub"))
 	switch runtime.GOOS {
 	case "windows":
 		os.Setenv("LocalAppData", dir)
