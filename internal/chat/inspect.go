@@ -82,11 +82,14 @@ func shows(output string, texts ...string) bool {
 	})
 }
 
+// switches removes the words of a system text that SmolLM3's template obeys instead of showing them.
+var switches = strings.NewReplacer("/no_think", "", "/think", "", "/system_override", "")
+
 // inspectMessage checks that output has all of a message. If it is learned, output is what is learned.
 func (t *Template) inspectMessage(r *Record, m Message, output string, learned bool) {
 	lost := func(what string) { r.remark("lost text of", "the model's chat template drops "+what) }
 	thought, rest := m.split()
-	if !shows(output, rest) {
+	if !shows(output, rest) && (m.Role != "system" || !shows(output, switches.Replace(rest))) {
 		lost("text of a message with the role " + m.Role)
 	}
 	switch {

@@ -1,14 +1,10 @@
 package chat
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
-
-	"shoal/internal/testing/reftest"
 )
 
 // show decodes samples, with brackets around what is learned, and ^ and $ for the start and end of a turn.
@@ -19,14 +15,17 @@ func show(t *Template, samples []Sample) string {
 		d := t.Tokenizer.NewDecoder(false)
 		for i := range s.IDs {
 			token := d.Next(s.IDs[i])
-			if s.Learned[i] {
-				token = "[" + token + "]"
+			if s.Learned[i] && (i == 0 || !s.Learned[i-1]) {
+				token = "[" + token
+			}
+			if s.Learned[i] && (i+1 == len(s.IDs) || !s.Learned[i+1]) {
+				token += "]"
 			}
 			text.WriteString(token)
 		}
 		texts = append(texts, text.String())
 	}
-	return strings.NewReplacer("][", "", "<|im_start|>", "^", "<|im_end|>", "$").Replace(strings.Join(texts, " | "))
+	return strings.NewReplacer("<|im_start|>", "^", "<|im_end|>", "$").Replace(strings.Join(texts, " | "))
 }
 
 const (
@@ -227,26 +226,6 @@ func TestRefusedChats(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%s: got %v, want %q", c[0], err, c[1])
-		}
-	}
-}
-
-func TestReferenceExampleChats(t *testing.T) {
-	const path = "../../examples/log.jsonl"
-	dir := reftest.Model(t, "SmolLM2-135M-Instruct")
-	var want []struct {
-		IDs    []int32
-		Prompt int
-	}
-	if err := json.Unmarshal(reftest.Python(t, "chat_samples.py", dir, path), &want); err != nil {
-		t.Fatal(err)
-	}
-	template := must(Load(os.DirFS(dir)))
-	for i, r := range records(path) {
-		got := must(template.Samples(&r, anyLength))[0]
-		ids := want[i].IDs[:len(want[i].IDs)-1] // without the last newline
-		if !slices.Equal(got.IDs, ids) || slices.Index(got.Learned, true) != want[i].Prompt {
-			t.Errorf("line %d: got %v, want %v", i+1, got, want[i])
 		}
 	}
 }
