@@ -58,6 +58,18 @@ func (c *Checked) Add(y, a, b Buffer) {
 	}
 }
 
+func (c *Checked) Mul(y, a, b Buffer) {
+	if c.ok("Mul", lengths(y.Len), out("y", y, y.Len), inPlace("a", a, y.Len), inPlace("b", b, y.Len)) {
+		c.Raw.Mul(y, a, b)
+	}
+}
+
+func (c *Checked) Scale(y, x Buffer, by float32) {
+	if c.ok("Scale", lengths(y.Len), out("y", y, y.Len), inPlace("x", x, y.Len)) {
+		c.Raw.Scale(y, x, by)
+	}
+}
+
 func (c *Checked) Zero(y Buffer) {
 	if c.ok("Zero", lengths(y.Len), out("y", y, y.Len).typed(typeOf(y))) {
 		c.Raw.Zero(y)
@@ -231,6 +243,8 @@ func (c *Checked) validGroups(op string, s GroupedShape) bool {
 		c.refuse(op, s.dims(), "KV must divide H")
 	case s.Past < 0:
 		c.refuse(op, s.dims(), "Past must not be negative")
+	case s.Window < 0 || s.Window > 0 && !s.Causal:
+		c.refuse(op, s.dims(), "Window must not be negative, and needs Causal")
 	default:
 		return true
 	}

@@ -13,7 +13,7 @@ import (
 // uses it to admit peers. It takes tens of milliseconds and frees all the memory it allocates.
 func Fingerprint(d Device) (string, error) {
 	return fingerprint(d, (*probe).basicOps, (*probe).activations, (*probe).norms, (*probe).groupedAttention,
-		(*probe).dequantize)
+		(*probe).dequantize, (*probe).scales, (*probe).windows)
 }
 
 // fingerprint hashes the results of the given parts of a probe.
@@ -264,10 +264,25 @@ func (p *probe) norms() {
 	}
 }
 
+func (p *probe) scales() {
+	const n = 523
+	a, y, scaled := p.floats(n), p.out(n), p.out(n)
+	p.d.Mul(y, a, p.floats(n))
+	p.d.Scale(scaled, a, 0.22)
+	p.take(y, scaled)
+}
+
+func (p *probe) windows() {
+	p.grouped(GroupedShape{B: 1, T: 66, H: 1, KV: 1, D: 2, Causal: true, Window: 7})
+}
+
 func (p *probe) groupedAttention() {
-	for _, s := range []GroupedShape{
-		{B: 1, T: 66, H: 2, KV: 1, D: 6, Causal: true}, {B: 2, T: 1, Past: 18, H: 4, KV: 2, D: 16, Causal: true},
-	} {
+	p.grouped(GroupedShape{B: 1, T: 66, H: 2, KV: 1, D: 6, Causal: true},
+		GroupedShape{B: 2, T: 1, Past: 18, H: 4, KV: 2, D: 16, Causal: true})
+}
+
+func (p *probe) grouped(shapes ...GroupedShape) {
+	for _, s := range shapes {
 		rows, positions := s.B*s.T, s.B*(s.Past+s.T)
 		n, kv := rows*s.H*s.D, positions*s.KV*s.D
 		q, k, v, table := p.floats(n), p.floats(kv), p.floats(kv), p.floats(s.T*s.D)

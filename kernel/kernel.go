@@ -99,6 +99,7 @@ func (s AttentionShape) Grouped() GroupedShape {
 type GroupedShape struct {
 	B, T, Past, H, KV, D int
 	Causal               bool
+	Window               int // if not 0, a causal row attends only to the last Window of its positions
 }
 
 // AdamW holds the scalars of one update (Loshchilov and Hutter 2019, arXiv 1711.05101). They are the same on every
@@ -184,6 +185,10 @@ type Ops interface {
 	SumRows(dtable, dy Buffer, rows, cols, period int)
 	// Add: y = a + b. y may be a or b.
 	Add(y, a, b Buffer)
+	// Mul: y = a * b. y may be a or b.
+	Mul(y, a, b Buffer)
+	// Scale: y = x * by. y may be x.
+	Scale(y, x Buffer, by float32)
 	// Zero sets every element (of any type) to 0.
 	Zero(y Buffer)
 	// Copy copies src to dst, same type and length.

@@ -79,6 +79,13 @@ func (c *Ctx) Constant(values []float32) kernel.Buffer {
 	return b
 }
 
+// Indices is like Constant for I32 values.
+func (c *Ctx) Indices(values []int32) kernel.Buffer {
+	b := c.TempOf(kernel.I32, len(values))
+	c.dev.Upload(b, kernel.Bytes(values))
+	return b
+}
+
 // Keep returns a buffer of n float32 values for Forward to fill. Backward gets the i-th such buffer from Kept(i).
 func (c *Ctx) Keep(n int) kernel.Buffer {
 	b := c.dev.Alloc(kernel.Activations, kernel.F32, n)

@@ -94,7 +94,7 @@ func newCPU(t *testing.T) kernel.Device {
 // compareGradients checks the folders that scripts/reference/make_tiny_models.py wrote to root.
 func compareGradients(t *testing.T, root string) {
 	const tolerance = 1e-5
-	for _, name := range []string{"gpt2", "llama", "llama3", "llama-linear", "qwen2", "qwen3", "vit"} {
+	for _, name := range append([]string{"vit"}, reftest.TinyModels...) {
 		t.Run(name, func(t *testing.T) {
 			dev, f := newCPU(t), openTensors(t, filepath.Join(root, "gradients", name+".safetensors"))
 			m, r := loadFolder(t, dev, filepath.Join(root, name))

@@ -38,7 +38,7 @@ func fields(r *Run) []field {
 var modelTypes = slices.Insert(family.Types(), 2, Custom)
 
 func modelFields(m *Model) []field {
-	vit, llama, mlp := m.Vision(), m.Llama(), m.traits().MLPKeys
+	vit, llama, mlp, own := m.Vision(), m.Llama(), m.traits().MLPKeys, m.ifOwn
 	return []field{
 		choice("model.type", &m.Type, "model architecture; with `custom`, a Go program supplies the model",
 			modelTypes...),
@@ -62,24 +62,59 @@ func modelFields(m *Model) []field {
 		only(mlp, integer("model.hidden", &m.Hidden, 0, 1<<17, "width of the MLP; 0 means 4 x `dim`")),
 		only(mlp, number("model.norm_eps", &m.NormEps, 1e-20, 1, "epsilon of the norms")),
 		only(llama, boolean("model.untied", &m.Untied, "whether the head has its own weights instead of the embedding's")),
+		own(integer("model.window", &m.Window, 0, 1<<24, "sliding window: tokens that a token sees; 0 for all")),
+		own(integer("model.full_every", &m.FullEvery, 0, 1024, "every n-th block has no window; 0 for none")),
+		own(integer("model.query_scalar", &m.QueryScalar, 0, 1<<24,
+			"its square root divides the attention scores; 0 means `head_dim`")),
+		own(integer("model.no_rope_every", &m.NoRopeEvery, 0, 1024, "every n-th block has no rotary embedding; 0 for none")),
+		own(number("model.embedding_scale", &m.EmbeddingScale, 0, 1e6, "multiplies the embeddings; 0 means 1")),
+		own(number("model.attention_scale", &m.AttentionScale, 0, 1e6,
+			"multiplies the attention scores; 0 means 1 / sqrt(`head_dim`)")),
+		own(number("model.residual_scale", &m.ResidualScale, 0, 1e6, "multiplies what a block adds; 0 means 1")),
+		own(number("model.logit_divisor", &m.LogitDivisor, 0, 1e6, "divides the logits; 0 means 1")),
 	}
+}
+
+// ifOwn marks a key that only some families have.
+func (m *Model) ifOwn(f field) field {
+	return only(family.HasKey(m.Type, strings.TrimPrefix(f.key, "model.")), f)
+}
+
+// maxFactors limits the text of longrope's factors, in bytes.
+const maxFactors = 1 << 14
+
+func factors(key string, p *string, help string) field {
+	return field{key: key, value: p, help: help, allowed: "positive numbers, separated by spaces",
+		ok: func() bool {
+			return len(*p) <= maxFactors && !strings.ContainsFunc(*p, unicode.IsControl) && family.Factors(*p) != nil
+		}}
 }
 
 func ropeFields(m *Model) []field {
 	scaling := choice("model.rope_scaling", &m.RopeScaling, "how the rotary embedding is stretched for long sequences",
-		"none", "linear", "llama3")
+		"none", "linear", "llama3", "yarn", "longrope")
 	if m.Llama() {
 		scaling = optional(scaling)
 	}
-	linear, llama3 := m.Llama() && m.RopeScaling == "linear", m.Llama() && m.RopeScaling == "llama3"
+	is := func(kinds ...string) bool { return m.Llama() && slices.Contains(kinds, m.RopeScaling) }
 	return []field{
 		only(m.Llama(), number("model.rope_theta", &m.RopeTheta, 1, 1e12, "base of the rotary embedding's wavelengths")),
 		only(m.Llama(), scaling),
-		only(linear || llama3, number("model.rope_factor", &m.RopeFactor, 1, 1e6, "factor by which it is stretched")),
-		only(llama3, number("model.rope_low_freq", &m.RopeLowFreq, 1e-6, 1e6, "llama3's `low_freq_factor`")),
-		only(llama3, number("model.rope_high_freq", &m.RopeHighFreq, 1e-6, 1e6, "llama3's `high_freq_factor`")),
-		only(llama3, integer("model.rope_positions", &m.RopePositions, 1, 1<<24,
-			"llama3's `original_max_position_embeddings`")),
+		only(is("linear", "llama3", "yarn"), number("model.rope_factor", &m.RopeFactor, 1, 1e6,
+			"factor by which it is stretched")),
+		only(is("llama3", "yarn"), number("model.rope_low_freq", &m.RopeLowFreq, 1e-6, 1e6,
+			"llama3's `low_freq_factor`, or yarn's `beta_slow`")),
+		only(is("llama3", "yarn"), number("model.rope_high_freq", &m.RopeHighFreq, 1e-6, 1e6,
+			"llama3's `high_freq_factor`, or yarn's `beta_fast`")),
+		only(is("llama3", "yarn", "longrope"), integer("model.rope_positions", &m.RopePositions, 1, 1<<24,
+			"the scaling's `original_max_position_embeddings`")),
+		only(is("yarn", "longrope"), number("model.rope_gain", &m.RopeGain, 0, 1e6,
+			"the scaling's `attention_factor`; 0 for the usual one")),
+		only(is("longrope"), factors("model.rope_short", &m.RopeShort, "longrope's `short_factor`")),
+		only(is("longrope"), factors("model.rope_long", &m.RopeLong, "longrope's `long_factor`, for other programs")),
+		m.ifOwn(number("model.rope_local_theta", &m.RopeLocalTheta, 0, 1e12,
+			"`rope_theta` of the blocks with a window, which are not stretched; 0 means the same")),
+		m.ifOwn(number("model.rope_share", &m.RopeShare, 0, 1, "the part of a head that is rotated; 0 means all")),
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"shoal/internal/family"
 )
 
 // Resolved returns a copy of m in which each size that was left at zero is derived from the other keys.
@@ -17,7 +19,7 @@ func (m Model) Resolved() Model {
 	if m.traits().MLPKeys {
 		m.Hidden = cmp.Or(m.Hidden, 4*m.Dim)
 	}
-	return m
+	return Model(family.Resolve(family.Shape(m)))
 }
 
 // inherited lists the keys that a model shares with its parent. The context and the classes depend on the data.

@@ -184,6 +184,9 @@ func (p *parser) rejectUnknown(section, key string, k *yaml.Node) {
 		return
 	}
 	p.listed[section] = true
+	if most := 22; len(keys) > most { // the rest are for few models
+		keys = append(keys[:most:most], "and more")
+	}
 	p.fault(k.Line, "", "unknown key %s, %s has %s", short(key), where, strings.Join(keys, ", "))
 }
 

@@ -48,11 +48,27 @@ type Model struct {
 
 	// The rotary position embedding of the Llama family.
 	RopeTheta     float64 `yaml:"rope_theta"`     // base of the wavelengths
-	RopeScaling   string  `yaml:"rope_scaling"`   // "none" (or empty), "linear" or "llama3"
-	RopeFactor    float64 `yaml:"rope_factor"`    // linear and llama3: how much longer the wavelengths get
-	RopeLowFreq   float64 `yaml:"rope_low_freq"`  // llama3: low_freq_factor
-	RopeHighFreq  float64 `yaml:"rope_high_freq"` // llama3: high_freq_factor
-	RopePositions int     `yaml:"rope_positions"` // llama3: original_max_position_embeddings
+	RopeScaling   string  `yaml:"rope_scaling"`   // "none" (or empty), "linear", "llama3", "yarn" or "longrope"
+	RopeFactor    float64 `yaml:"rope_factor"`    // linear, llama3 and yarn: how much longer the wavelengths get
+	RopeLowFreq   float64 `yaml:"rope_low_freq"`  // llama3: low_freq_factor; yarn: beta_slow
+	RopeHighFreq  float64 `yaml:"rope_high_freq"` // llama3: high_freq_factor; yarn: beta_fast
+	RopePositions int     `yaml:"rope_positions"` // llama3, yarn and longrope: original_max_position_embeddings
+	RopeGain      float64 `yaml:"rope_gain"`      // yarn and longrope: attention_factor; 0 means the usual one
+	RopeShort     string  `yaml:"rope_short"`     // longrope: short_factor, separated by spaces
+	RopeLong      string  `yaml:"rope_long"`      // longrope: long_factor, likewise
+
+	// These are for single families. With 0, each is as in Llama.
+	Window         int     `yaml:"window"`           // mistral, gemma3 and phi3: tokens that a token sees
+	FullEvery      int     `yaml:"full_every"`       // gemma3: every n-th block has no window
+	RopeLocalTheta float64 `yaml:"rope_local_theta"` // gemma3: RopeTheta of the blocks with a window
+	QueryScalar    int     `yaml:"query_scalar"`     // gemma3: its square root divides the attention scores
+	NoRopeEvery    int     `yaml:"no_rope_every"`    // smollm3: every n-th block has no rotary embedding
+	RopeShare      float64 `yaml:"rope_share"`       // phi3: the part of a head that is rotated
+
+	EmbeddingScale float64 `yaml:"embedding_scale"` // granite: multiplies the embeddings
+	AttentionScale float64 `yaml:"attention_scale"` // granite: multiplies the attention scores
+	ResidualScale  float64 `yaml:"residual_scale"`  // granite: multiplies what a block adds
+	LogitDivisor   float64 `yaml:"logit_divisor"`   // granite: divides the logits
 }
 
 // Vision reports whether the model classifies images.
@@ -61,7 +77,7 @@ func (m Model) Vision() bool { return m.traits().Vision }
 // Language reports whether the model predicts tokens.
 func (m Model) Language() bool { return m.traits().Language }
 
-// Llama reports whether the model belongs to the Llama family, which includes Qwen2 and Qwen3.
+// Llama reports whether the model belongs to the Llama family, as all language models except GPT-2 do.
 func (m Model) Llama() bool { return m.traits().LlamaKeys }
 
 func (m Model) traits() family.Traits { return family.TraitsOf(m.Type) }

@@ -567,12 +567,13 @@ func TestCanonicalStays(t *testing.T) {
 
 // runUsing returns a run to which field i applies, and that field.
 func runUsing(i int) (*Run, *field) {
-	for source, kind := range map[string]string{"digits": "vit", "tokens": "gpt", "mnist": "vit", "chat": "llama"} {
-		r := Default()
+	for _, c := range [][3]string{{"digits", "vit"}, {"tokens", "gpt"}, {"mnist", "vit"}, {"chat", "llama", "llama3"},
+		{"chat", "gemma3", "yarn"}, {"chat", "phi3", "longrope"}, {"chat", "smollm3"}, {"chat", "granite"}} {
+		r, source, kind := Default(), c[0], c[1]
 		r.SetSource(source)
 		if r.SetModel(kind); r.Model.Llama() {
 			r.SetIslands(2)
-			r.Model.RopeScaling, r.LoRA.Rank = "llama3", 8
+			r.Model.RopeScaling, r.LoRA.Rank = c[2], 8
 		}
 		if f := &fields(&r)[i]; !f.off {
 			return &r, f

@@ -80,7 +80,8 @@ func (r *Run) kindOf(key string) string {
 	if r.Model.Language() && strings.HasPrefix(key, "lora.") {
 		return "lora.rank 0"
 	}
-	if r.Model.Llama() && strings.HasPrefix(key, "model.rope_") {
+	if r.Model.Llama() && strings.HasPrefix(key, "model.rope_") && key != "model.rope_share" &&
+		key != "model.rope_local_theta" {
 		return "model.rope_scaling " + r.Model.RopeScaling
 	}
 	return "model.type " + r.Model.Type
@@ -181,7 +182,11 @@ func (r *Run) conflicts() (faults Faults) {
 			"the rotary embedding needs heads of an even width"},
 		{m.Positions > 0 && m.Context > m.Positions, "model.context",
 			fmt.Sprintf("%d is more than the model's %d positions", m.Context, m.Positions)},
-		{m.RopeScaling == "llama3" && m.RopeHighFreq <= m.RopeLowFreq, "model.rope_high_freq",
+		{m.Llama() && !family.Stretches(m.Type, m.RopeScaling), "model.rope_scaling",
+			fmt.Sprintf("%s is not for model.type %s", m.RopeScaling, m.Type)},
+		{m.RopeScaling == "longrope" && m.Context > m.RopePositions, "model.context",
+			fmt.Sprintf("%d is more than the %d positions that Shoal supports with longrope", m.Context, m.RopePositions)},
+		{(m.RopeScaling == "llama3" || m.RopeScaling == "yarn") && m.RopeHighFreq <= m.RopeLowFreq, "model.rope_high_freq",
 			"must be more than model.rope_low_freq"},
 		{(d.Source == "digits" || d.Source == "mnist") && vit && m.Channels != 1, "model.channels",
 			fmt.Sprintf("%d is not allowed here, digits have 1%s", m.Channels, hint)},

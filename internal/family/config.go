@@ -23,10 +23,15 @@ func Read(c *jsonobj.Object) Shape {
 		}
 		if r.modelType == kind {
 			m := r.read(c)
-			m.Type = r.name
+			if m.Type = r.name; !Stretches(m.Type, m.RopeScaling) {
+				c.Fail("rope_type %.40q is not supported for %s: choose another model", m.RopeScaling, r.title)
+			}
 			return m
 		}
 		known = append(known, r.modelType)
+	}
+	if kind == "gemma3" {
+		c.Fail("this Gemma 3 also reads images, which is not supported: choose one of type gemma3_text, such as 1B")
 	}
 	c.Fail("model_type %.40q is not supported: choose a model of type %s", kind, oneOf(known))
 	return Shape{}

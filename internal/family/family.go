@@ -17,6 +17,11 @@ var table = []record{
 	qwen2(),
 	qwen3(),
 	hfViT(),
+	mistral(),
+	gemma3(),
+	phi3(),
+	smolLM3(),
+	granite(),
 }
 
 // A record is one value of model.type. TestRecordsAreComplete says which fields it needs.
@@ -39,6 +44,13 @@ type record struct {
 	private bool
 	// formerType is the model_type that an earlier release wrote, if that differs.
 	formerType string
+
+	// keys are the run file's keys under model that it has beyond those of its traits.
+	keys []string
+	// scalings are the values of model.rope_scaling that it has besides none.
+	scalings []string
+	// ownCode means that its published folders name Python code of their own, although transformers has the same.
+	ownCode bool
 
 	// Only language models have these.
 	lora LoRA
@@ -94,6 +106,24 @@ func oneOf(names []string) string {
 func TraitsOf(name string) Traits {
 	r, _ := find(name)
 	return r.traits
+}
+
+// HasKey reports whether a model.type has one of the keys that no trait covers, such as "window".
+func HasKey(name, key string) bool {
+	r, _ := find(name)
+	return slices.Contains(r.keys, key)
+}
+
+// Stretches reports whether a model.type can have this model.rope_scaling.
+func Stretches(name, scaling string) bool {
+	r, _ := find(name)
+	return scaling == "" || scaling == "none" || slices.Contains(r.scalings, scaling)
+}
+
+// NamesOwnCode reports whether auto_map in the config.json of a model.type is usual, and can be ignored.
+func NamesOwnCode(name string) bool {
+	r, _ := find(name)
+	return r.ownCode
 }
 
 // LoRAOf returns the names for the adapters of a language model's model.type. The caller must not modify them.

@@ -28,4 +28,19 @@ type Shape struct {
 	RopeLowFreq   float64
 	RopeHighFreq  float64
 	RopePositions int
+	RopeGain      float64
+	RopeShort     string
+	RopeLong      string
+
+	Window         int
+	FullEvery      int
+	RopeLocalTheta float64
+	QueryScalar    int
+	NoRopeEvery    int
+	RopeShare      float64
+
+	EmbeddingScale float64
+	AttentionScale float64
+	ResidualScale  float64
+	LogitDivisor   float64
 }

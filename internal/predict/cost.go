@@ -55,8 +55,15 @@ func newWorkload(t *task.Task, peers, cores int) (w *workload, err error) {
 	w = &workload{dim: dim, query: query, vocab: int64(m.Vocab), down: dim * hidden,
 		recompute: fsdp.Recompute(t.Run.Mesh.Recompute),
 		kept:      2*query + 2*keys + 2*int64(m.Heads) + dim + up, scratch: max(up, query+2*keys+max(query, dim)) + 2*dim}
-	if m.Type == "qwen3" { // its queries and keys have norms
+	switch m.Type {
+	case "qwen3": // its queries and keys have norms
 		w.kept += query + keys
+	case "gemma3": // and so have the outputs of both halves of a block
+		w.kept, w.scratch, w.down = w.kept+query+keys+2*dim, w.scratch+2*dim, 0
+	case "granite": // those outputs are scaled
+		w.scratch += 2 * dim
+	case "phi3": // its fused outputs are rearranged
+		w.scratch += max(up, query+2*keys)
 	}
 	if w.recompute == fsdp.RecomputeNever {
 		w.kept += 2*dim + hidden

@@ -72,6 +72,11 @@ func TestFormulas(t *testing.T) {
 		Hidden: 160, NormEps: 1e-5, RopeTheta: 1e4}
 	qwen, wordy := small, small
 	qwen.Type, qwen.HeadDim, wordy.Vocab = "qwen3", 32, 4000
+	as := func(kind string) runfile.Model {
+		m := small
+		m.Type = kind
+		return m
+	}
 	gpt := runfile.Model{Type: "gpt", Vocab: 320, Context: tokens, Dim: 64, Depth: 4, Heads: 4}
 	for name, c := range map[string]struct {
 		model  runfile.Model
@@ -84,6 +89,9 @@ func TestFormulas(t *testing.T) {
 		"all kept":   {small, "mesh: {recompute: never}", 1},
 		"large head": {wordy, "", 1},
 		"qwen3":      {qwen, "", 1 << 30},
+		"gemma3":     {as("gemma3"), "", 1 << 30},
+		"phi3":       {as("phi3"), "", 1 << 30},
+		"granite":    {as("granite"), "", 1 << 30},
 		"gpt":        {gpt, "", 1},
 		"last block": {small, "lora: {rank: 2, layers: 1}", 1 << 30},
 		"qlora":      {small, "lora: {rank: 2, base: nf4}", 1},

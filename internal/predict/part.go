@@ -90,6 +90,7 @@ func (w *workload) shrink(t *task.Task, width, cores int) runfile.Run {
 		m.Heads = width / head
 		if m.Dim = m.Heads * head; m.Llama() {
 			m.KVHeads, m.HeadDim = m.Heads, head
+			m.RopeScaling, m.RopeShare = "none", 0 // they may not suit this head, and cost no time
 		}
 	}
 	m.Hidden = min(m.Hidden, 4*width)

@@ -70,7 +70,8 @@ func parseModel(c *jsonobj.Object) runfile.Model {
 	}
 	m := runfile.Model(family.Read(c))
 	code := jsonobj.Get(c, "auto_map", map[string]any{})
-	if code["AutoModelForCausalLM"] != nil || code["AutoModelForImageClassification"] != nil {
+	named := code["AutoModelForCausalLM"] != nil || code["AutoModelForImageClassification"] != nil
+	if named && !family.NamesOwnCode(m.Type) {
 		c.Fail("auto_map asks for the model's own Python code, which is not supported: choose another model")
 	}
 	return m

@@ -1,6 +1,8 @@
 package cpu
 
 import (
+	"math"
+
 	"shoal/kernel"
 	"shoal/kernel/ref"
 )
@@ -54,7 +56,21 @@ func (a *attn) group(head, t0 int) scores {
 	if s.Causal {
 		g.keys = s.Past + t0 + g.rows
 	}
+	if s.Window > 0 {
+		g.j0 = max(0, s.Past+t0+1-s.Window) / attentionGroup * attentionGroup
+		g.keys -= g.j0
+	}
 	return g
+}
+
+// fillEarly sets the elements of g's matrix m that lie before their row's window.
+func (a *attn) fillEarly(m []float32, g *scores, value float32) {
+	for i := 0; a.s.Window > 0 && i < g.rows; i++ {
+		early := m[i*rowStride(g.keys):][:min(g.keys, max(0, a.s.Past+g.t0+i+1-a.s.Window-g.j0))]
+		for j := range early {
+			early[j] = value
+		}
+	}
 }
 
 // operandsOf, rowsOf and statsOf return slices that start at the first row or position of g.
@@ -117,7 +133,9 @@ func (a *attention) forward(sc *scratch, g *scores) {
 	y, stats, seen := a.rowsOf(g, a.y, a.ldy), a.statsOf(g), a.seen(g)
 	e := sc.floats(0, g.rows*seen.ld)
 	a.gemm.Gemm(kernel.NT, e, seen.ld, q, a.ldq, k, a.ldk, g.rows, g.keys, a.s.D, false, &sc.gemm)
+	a.fillEarly(e, g, float32(math.Inf(-1)))
 	a.loops.softmax(e, seen, a.scale, stats)
+	a.fillEarly(e, g, 0)
 	seen.clearMasked(e, g.keys)
 	a.gemm.Gemm(kernel.NN, y, a.ldy, e, seen.ld, v, a.ldk, g.rows, a.s.D, g.keys, false, &sc.gemm)
 	a.loops.divideRows(y, g.rows, a.ldy, a.s.D, stats)

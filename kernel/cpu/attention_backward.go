@@ -64,7 +64,7 @@ func (a *attentionApart) cross(sc *scratch, head, first int) {
 	_, ds := a.weights(sc, &own)
 	a.queries(sc, &own, ds)
 	for t0 := 0; t0 < a.s.T; t0 += attentionGroup {
-		if g := a.group(head, t0); g.keys > first {
+		if g := a.group(head, t0); g.j0 <= first && first < g.j0+g.keys {
 			g.j0, g.keys = first, own.rows
 			p, ds := a.weights(sc, &g)
 			a.positions(sc, &g, p, ds)
@@ -83,6 +83,8 @@ func (a *attentionBackward) weights(sc *scratch, g *scores) (p, ds []float32) {
 	a.loops.softmaxBackward(p, ds, seen, a.scale, a.statsOf(g), delta)
 	seen.clearMasked(p, g.keys)
 	seen.clearMasked(ds, g.keys)
+	a.fillEarly(p, g, 0)
+	a.fillEarly(ds, g, 0)
 	return p, ds
 }
 

@@ -97,6 +97,7 @@ type args struct {
 	rmsColumns        rmsColumns
 	rmsRows           rmsRows
 	rope              rope
+	scaled            scaled
 	swiGLUBackward    swiGLUBackward
 	attention         attention
 	attentionBackward attentionBackward

@@ -33,6 +33,30 @@ func (o *ops) Add(y, a, b kernel.Buffer) {
 	run(o, &o.args.binary, binary{o.loops.add, f32(y), f32(a), f32(b)}, y.Len, grainLight)
 }
 
+func (o *ops) Mul(y, a, b kernel.Buffer) {
+	run(o, &o.args.binary, binary{mul, f32(y), f32(a), f32(b)}, y.Len, grainLight)
+}
+
+// mul has no assembly, because it only ever follows matrix products that take hundreds of times as long.
+func mul(y, a, b []float32) {
+	a, b = a[:len(y)], b[:len(y)]
+	for i := range y {
+		y[i] = a[i] * b[i]
+	}
+}
+
+type scaled struct {
+	*ops
+	y, x []float32
+	by   float32
+}
+
+func (o *ops) Scale(y, x kernel.Buffer, by float32) {
+	run(o, &o.args.scaled, scaled{o, f32(y), f32(x), by}, y.Len, grainLight)
+}
+
+func (a *scaled) Do(_, lo, hi int) { a.loops.scale(a.y[lo:hi], a.x[lo:hi], a.by) }
+
 func (o *ops) GELU(y, x kernel.Buffer) {
 	run(o, &o.args.f32Unary, unary[float32, float32]{o.loops.gelu, f32(y), f32(x)}, y.Len, grainHeavy)
 }

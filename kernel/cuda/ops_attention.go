@@ -55,7 +55,11 @@ func (o ops) attentionBackward(dx operands, dy, y, stats kernel.Buffer, x operan
 // arguments before SHAPE.
 func (o ops) headBlocks(name string, heads int, x operands, s kernel.GroupedShape, args ...uint64) {
 	all := append(make([]uint64, 0, 24), args...) // stays on the stack
-	all = append(all, i32(s.B), i32(s.T), i32(s.H), i32(s.KV), i32(s.D), flag(s.Causal), f32(ref.AttentionScale(s.D)),
-		i64(x.ldq), i64(x.ldk))
+	window := s.Past + s.T
+	if s.Window > 0 {
+		window = min(window, s.Window)
+	}
+	all = append(all, i32(s.B), i32(s.T), i32(s.H), i32(s.KV), i32(s.D), flag(s.Causal), i32(window),
+		f32(ref.AttentionScale(s.D)), i64(x.ldq), i64(x.ldk))
 	o.launch(name, [3]int{blocks(s.T, 64) * blocks(s.D, 64) * s.B * heads, 1, 1}, 128, all...)
 }

@@ -4,6 +4,14 @@ package cuda
 
 import "shoal/kernel"
 
+func (o ops) Mul(y, a, b kernel.Buffer) {
+	o.elements("product", y.Len, address(y), address(a), address(b), i64(y.Len))
+}
+
+func (o ops) Scale(y, x kernel.Buffer, by float32) {
+	o.elements("scaled", y.Len, address(y), address(x), f32(by), i64(y.Len))
+}
+
 func (o ops) Add(y, a, b kernel.Buffer) {
 	o.elements("add", y.Len, address(y), address(a), address(b), i64(y.Len))
 }

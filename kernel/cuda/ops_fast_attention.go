@@ -20,13 +20,13 @@ var (
 )
 
 // kernelsFor returns the fast kernels for s, or false if the exact kernels should be used. One such case is attention
-// with a KV cache: it has too few queries to justify rounding the whole cache.
+// with a KV cache: it has too few queries to justify rounding the whole cache. Another is a sliding window.
 func kernelsFor(s kernel.GroupedShape) (by headKernels, ok bool) {
 	by = wide
 	if s.D <= narrow.width {
 		by = narrow
 	}
-	return by, s.D <= by.width && s.Past == 0
+	return by, s.D <= by.width && s.Past == 0 && (s.Window == 0 || s.Window >= s.T)
 }
 
 // packedBytes returns the size of an operand with this many heads, rounded and padded.

@@ -295,6 +295,14 @@ func elementOps(elements int) []Op {
 			dx, x, dy := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
 			return func() { d.GELUErfBackward(dx, x, dy) }
 		}),
+		through("Mul", 12, func(d *device) func() {
+			y, a, b := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
+			return func() { d.Mul(y, a, b) }
+		}),
+		through("Scale", 8, func(d *device) func() {
+			y, x := d.zeros(f32, elements), d.floats(elements)
+			return func() { d.Scale(y, x, 0.22) }
+		}),
 		through("SwiGLU", 12, func(d *device) func() {
 			y, gate, up := d.zeros(f32, elements), d.floats(elements), d.floats(elements)
 			return func() { d.SwiGLU(y, gate, up) }

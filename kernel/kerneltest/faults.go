@@ -86,6 +86,11 @@ var faults = []struct {
 	{"length", func(d kernel.Device, x *operands) {
 		d.SwiGLU(x.f, x.g, x.h.Slice(0, 11))
 	}, "SwiGLU"},
+	{"length", func(d kernel.Device, x *operands) { d.Mul(x.f, x.g, x.h.Slice(0, 11)) }, "Mul"},
+	{"length", func(d kernel.Device, x *operands) { d.Scale(x.f, x.h.Slice(0, 11), 2) }, "Scale"},
+	{"a window that isn't causal", func(d kernel.Device, x *operands) {
+		d.GroupedAttention(x.f, x.g, x.h, x.k, x.k, kernel.GroupedShape{B: 1, T: 2, H: 3, KV: 3, D: 2, Window: 1})
+	}, "GroupedAttention"},
 	{"dgate is dup", func(d kernel.Device, x *operands) {
 		d.SwiGLUBackward(x.f, x.f, x.g, x.h, x.f)
 	}, "SwiGLUBackward"},

@@ -21,6 +21,10 @@ func activationCalls(r *rand.Rand) (calls []call) {
 				func(o kernel.Ops, b []kernel.Buffer) { o.GELUErfBackward(b[0], b[1], b[2]) }},
 			{"GELUErfBackward dx=dy", []any{dy, x},
 				func(o kernel.Ops, b []kernel.Buffer) { o.GELUErfBackward(b[0], b[1], b[0]) }},
+			{"Mul", []any{out(n), x, up}, func(o kernel.Ops, b []kernel.Buffer) { o.Mul(b[0], b[1], b[2]) }},
+			{"Mul y=b", []any{x, up}, func(o kernel.Ops, b []kernel.Buffer) { o.Mul(b[1], b[0], b[1]) }},
+			{"Scale", []any{out(n), x}, func(o kernel.Ops, b []kernel.Buffer) { o.Scale(b[0], b[1], 0.22) }},
+			{"Scale y=x", []any{x}, func(o kernel.Ops, b []kernel.Buffer) { o.Scale(b[0], b[0], -12) }},
 			{"SwiGLU", []any{out(n), x, up}, func(o kernel.Ops, b []kernel.Buffer) { o.SwiGLU(b[0], b[1], b[2]) }},
 			{"SwiGLU y=gate", []any{x, up}, func(o kernel.Ops, b []kernel.Buffer) { o.SwiGLU(b[0], b[0], b[1]) }},
 			{"SwiGLU y=up", []any{x, up}, func(o kernel.Ops, b []kernel.Buffer) { o.SwiGLU(b[1], b[0], b[1]) }},
@@ -105,6 +109,20 @@ func groupedCalls(r *rand.Rand) (calls []call) {
 				calls = append(calls, groupedPasses(r, s, wide)...)
 				calls = append(calls, groupedPasses(r, s, special)...)
 			}
+		}
+	}
+	return append(calls, windowCalls(r)...)
+}
+
+// windowCalls have windows that end within a group of rows, at its edges, and several groups back.
+func windowCalls(r *rand.Rand) (calls []call) {
+	for _, v := range [][3]int{ // T, Past, Window
+		{9, 0, 1}, {21, 0, 18}, {9, 0, 9}, {1, 150, 20}, {5, 127, 64}, {70, 61, 3}, {130, 0, 1}, {130, 0, 64},
+		{130, 0, 65}, {200, 0, 66},
+	} {
+		s := kernel.GroupedShape{B: 1, T: v[0], Past: v[1], H: 2, KV: 1, D: 2, Causal: true, Window: v[2]}
+		if calls = append(calls, groupedPasses(r, s, plain)...); s.T < 64 || s.Window == 1 {
+			calls = append(calls, groupedPasses(r, s, special)...)
 		}
 	}
 	return calls

@@ -1,6 +1,10 @@
 package ref
 
-import "shoal/kernel"
+import (
+	"math"
+
+	"shoal/kernel"
+)
 
 // Attention (Vaswani et al. 2017, arXiv 1706.03762), one head of one sequence at a time. q and y are T rows of D, k and
 // v Past+T. Row t sees positions 0..Past+t if causal, otherwise all positions.
@@ -8,9 +12,25 @@ import "shoal/kernel"
 // A causal row's chains over positions run past t to the end of t's group of attentionGroup rows, with weight +0 for
 // masked positions. This lets 64 rows form one fast matrix product while still skipping half the work. Likewise, the
 // backward pass's chains over rows begin at the start of their position's group.
+//
+// With a window, the chains of a whole group of rows begin at the last multiple of attentionGroup before what its first
+// row sees. Positions before a row's window have weight +0 too, and keep their lanes in the row's reductions.
 const attentionGroup = 64
 
-// keys returns how many positions the chains of row t run over.
+// firstSeen returns the first position that row t sees.
+func firstSeen(t int, s kernel.GroupedShape) int {
+	if s.Window == 0 {
+		return 0
+	}
+	return max(0, s.Past+t+1-s.Window)
+}
+
+// firstKey returns the position at which the chains of row t begin.
+func firstKey(t int, s kernel.GroupedShape) int {
+	return firstSeen(t-t%attentionGroup, s) / attentionGroup * attentionGroup
+}
+
+// keys returns the position before which the chains of row t end.
 func keys(t int, s kernel.GroupedShape) int {
 	if !s.Causal {
 		return s.Past + s.T
@@ -18,7 +38,7 @@ func keys(t int, s kernel.GroupedShape) int {
 	return s.Past + min(s.T, (t/attentionGroup+1)*attentionGroup)
 }
 
-// seen returns how many positions row t sees.
+// seen returns the position after the last one that row t sees.
 func seen(t int, s kernel.GroupedShape) int {
 	if s.Causal {
 		return s.Past + t + 1
@@ -59,10 +79,10 @@ func (o operands) head(b, h int, s kernel.GroupedShape) operands {
 	return operands{o.q.from(b*s.T, h*s.D), o.k.from(row, col), o.v.from(row, col)}
 }
 
-// scores returns scale * q.k for the positions that row t of a head sees, then +0 for the rest of the row's chains.
+// scores returns scale * q.k for the positions that row t of a head sees, and +0 for the others below keys.
 func (o operands) scores(t int, s kernel.GroupedShape) []float32 {
 	row := make([]float32, keys(t, s))
-	for j := range seen(t, s) {
+	for j := firstSeen(t, s); j < seen(t, s); j++ {
 		row[j] = dot(o.q.row(t, s.D), o.k.row(j, s.D)) * AttentionScale(s.D)
 	}
 	return row
@@ -100,14 +120,19 @@ func attend(y, stats []float32, all operands, s kernel.GroupedShape) {
 		b, h, t := i/s.T/s.H, i/s.T%s.H, i%s.T
 		in, yt := all.head(b, h, s), y[((b*s.T+t)*s.H+h)*s.D:][:s.D]
 		e, n := in.scores(t, s), seen(t, s)
+		first := firstSeen(t, s)
+		for j := range first {
+			e[j] = float32(math.Inf(-1))
+		}
 		m := laneMax(e[:n])
-		for j := range n {
+		for j := first; j < n; j++ {
 			e[j] = Exp(e[j] - m)
 		}
+		clear(e[:first])
 		l := laneSum(n, func(j int) float32 { return e[j] })
 		stats[2*i], stats[2*i+1] = m, l
 		clear(yt)
-		for j := range e {
+		for j := firstKey(t, s); j < len(e); j++ {
 			extend(yt, e[j], in.v.row(j, s.D))
 		}
 		for d := range yt {
@@ -143,10 +168,11 @@ func attendBackward(grads operands, dy, y []float32, all operands, stats []float
 		dyt, yt := dy[at:][:s.D], y[at:][:s.D]
 		m, inv := stats[2*i], 1/stats[2*i+1]
 		delta := laneSum(s.D, func(d int) float32 { return float32(dyt[d] * yt[d]) })
-		for j, score := range in.scores(t, s) {
+		scores := in.scores(t, s)
+		for j := firstKey(t, s); j < len(scores); j++ {
 			var p, ds float32
-			if j < seen(t, s) {
-				p = Exp(score-m) * inv
+			if j >= firstSeen(t, s) && j < seen(t, s) {
+				p = Exp(scores[j]-m) * inv
 				ds = float32(p*(dot(dyt, in.v.row(j, s.D))-delta)) * AttentionScale(s.D)
 			}
 			extend(grad.q.row(t, s.D), ds, in.k.row(j, s.D))

@@ -42,6 +42,17 @@ func (Ops) SumRows(dtable, dy kernel.Buffer, rows, cols, period int) {
 	SumRows(f32(dtable), f32(dy), rows, cols, period)
 }
 
+func (Ops) Mul(y, a, b kernel.Buffer) {
+	binary(f32(y), f32(a), f32(b), func(a, b float32) float32 { return a * b })
+}
+
+func (Ops) Scale(y, x kernel.Buffer, by float32) {
+	ys := f32(y)
+	for i, v := range f32(x) {
+		ys[i] = v * by
+	}
+}
+
 func (Ops) Add(y, a, b kernel.Buffer) {
 	ys, as, bs := f32(y), f32(a), f32(b)
 	for i := range ys {

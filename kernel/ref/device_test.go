@@ -18,7 +18,7 @@ func TestSuite(t *testing.T) {
 
 // The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
 func TestFingerprintIsPinned(t *testing.T) {
-	const want = "c120ffe81b8869bd"
+	const want = "81166a541279705e"
 	d := ref.New()
 	defer d.Close()
 	got, err := kernel.Fingerprint(d)

@@ -57,6 +57,8 @@ const (
 	fromBF16
 	dequantize
 	matMulCompact
+	mul
+	scale
 )
 
 var names = [...]string{
@@ -71,7 +73,7 @@ var names = [...]string{
 	crossEntropy: "cross_entropy", argmax: "argmax", sum: "sum", maxAbs: "max_abs",
 	quantize: "quantize", quantizeStochastic: "quantize_stochastic", addI32: "add_i32", sumSquares: "sum_squares",
 	adamW: "adam_w", toBF16: "to_bf16", fromBF16: "from_bf16", dequantize: "dequantize",
-	matMulCompact: "mat_mul_compact",
+	matMulCompact: "mat_mul_compact", mul: "mul", scale: "scale",
 }
 
 // opNames returns the function names in a form that JavaScript accepts.
@@ -155,6 +157,12 @@ func (o ops) SumRows(dtable, dy kernel.Buffer, rows, cols, period int) {
 
 func (o ops) Add(y, a, b kernel.Buffer) { o.queue.add(o.op(add, y.Len).buffers(y, a, b)) }
 
+func (o ops) Mul(y, a, b kernel.Buffer) { o.queue.add(o.op(mul, y.Len).buffers(y, a, b)) }
+
+func (o ops) Scale(y, x kernel.Buffer, by float32) {
+	o.queue.add(o.op(scale, y.Len).buffers(y, x).floats(by))
+}
+
 func (o ops) Zero(y kernel.Buffer) {
 	o.queue.add(o.op(zero, y.Len/2).buffers(y).ints(y.Mem.DType().Size()))
 }
@@ -229,12 +237,12 @@ func (o ops) AttentionBackward(dqkv, dy, y, qkv, stats kernel.Buffer, s kernel.A
 
 func (o ops) GroupedAttention(y, stats, q, k, v kernel.Buffer, s kernel.GroupedShape) {
 	o.queue.add(o.op(groupedAttention, y.Len*(s.Past+s.T/2)).buffers(y, stats, q, k, v).
-		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal))
+		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal).ints(s.Window))
 }
 
 func (o ops) GroupedAttentionBackward(dq, dk, dv, dy, y, q, k, v, stats kernel.Buffer, s kernel.GroupedShape) {
 	o.queue.add(o.op(groupedAttentionBackward, y.Len*s.T).buffers(dq, dk, dv, dy, y, q, k, v, stats).
-		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal))
+		ints(s.B, s.T, s.Past, s.H, s.KV, s.D).bool(s.Causal).ints(s.Window))
 }
 
 func (o ops) Embedding(y, table, ids kernel.Buffer, rows, cols int) {

@@ -2,6 +2,7 @@ package llama
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"shoal/model/internal/nn"
@@ -27,6 +28,49 @@ type Config struct {
 	Untied  bool // the head has a matrix of its own instead of sharing the embeddings
 	QKVBias bool // queries, keys and values have biases, as in Qwen2
 	QKNorm  bool // each head's queries and keys are normalized, as in Qwen3
+
+	Variant
+}
+
+// Variant holds what sets Llama's more distant relatives apart. The zero value of each field is Llama's.
+type Variant struct {
+	Window     int     // tokens that a token sees, itself included; default all
+	FullEvery  int     // every n-th block has no window, as in Gemma 3
+	LocalTheta float64 // if set, the other blocks have this RopeTheta, and no RopeScaling
+
+	NoRopeEvery int // every n-th block has no rotary embedding, as in SmolLM3
+
+	Fused   bool // q, k and v are one matrix, and so are gate and up, as in Phi-3
+	RopeDim int  // with Fused: how many of a head's values are rotated, an even number; default all
+
+	// Gemma adds a norm after the attention and after the MLP. All norms store their gain minus 1, and the MLP gates
+	// with GELU.
+	Gemma bool
+
+	// These multiply the embeddings, the attention scores (default 1/sqrt(HeadDim)), what each half of a block adds,
+	// and the logits.
+	EmbeddingScale, AttentionScale, ResidualScale, LogitScale float64
+}
+
+func (c Config) checkVariant() error {
+	if c.RopeDim != 0 && (!c.Fused || c.RopeDim%2 != 0) {
+		return fmt.Errorf("a head would rotate %d values: must be even, and needs fused matrices", c.RopeDim)
+	}
+	if c.Fused && (c.QKNorm || c.QKVBias) {
+		return errors.New("fused matrices can't be combined with qk_norm or qkv_bias")
+	}
+	return cmp.Or(
+		nn.InRange("window", c.Window, 0, 1<<24),
+		nn.InRange("full_every", c.FullEvery, 0, 1<<24),
+		nn.InRange("no_rope_every", c.NoRopeEvery, 0, 1<<24),
+		nn.InRange("rope_dim", c.RopeDim, 0, c.HeadDim),
+		nn.InRange("local_theta", cmp.Or(c.LocalTheta, 1), 1, 1e30),
+		nn.InRange("embedding_scale", c.EmbeddingScale, 0, 1e9),
+		nn.InRange("attention_scale", c.AttentionScale, 0, 1e9),
+		nn.InRange("residual_scale", c.ResidualScale, 0, 1e9),
+		nn.InRange("logit_scale", c.LogitScale, 0, 1e9),
+		c.RopeScaling.fits(cmp.Or(c.RopeDim, c.HeadDim)/2, c.Context),
+	)
 }
 
 func (c Config) withDefaults() Config {
@@ -58,7 +102,7 @@ func (c Config) validate() error {
 	); err != nil {
 		return err
 	}
-	return cmp.Or(c.checkHeads(), c.checkSize())
+	return cmp.Or(c.checkHeads(), c.checkSize(), c.checkVariant())
 }
 
 func (c Config) checkHeads() error {
@@ -85,8 +129,12 @@ func (c Config) checkSize() error {
 
 // String lists the settings that affect training, for model.Describe.
 func (c Config) String() string {
+	variant := ""
+	if c.Variant != (Variant{}) {
+		variant = fmt.Sprintf(" %+v", c.Variant)
+	}
 	return fmt.Sprintf("vocab %d context %d dim %d depth %d heads %d kv_heads %d head_dim %d hidden %d "+
 		"norm_eps %v rope_theta %v rope_scaling %v untied %v qkv_bias %v qk_norm %v",
 		c.Vocab, c.Context, c.Dim, c.Depth, c.Heads, c.KVHeads, c.HeadDim, c.Hidden,
-		c.NormEps, c.RopeTheta, c.RopeScaling, c.Untied, c.QKVBias, c.QKNorm)
+		c.NormEps, c.RopeTheta, c.RopeScaling, c.Untied, c.QKVBias, c.QKNorm) + variant
 }

@@ -47,7 +47,12 @@ func (m *Model) Sample() model.Spec {
 func (m *Model) Vocab() int { return m.cfg.Vocab }
 
 // Positions implements model.LanguageModel.
-func (m *Model) Positions() int { return m.cfg.Positions }
+func (m *Model) Positions() int {
+	if s := m.cfg.RopeScaling; s.Type == "longrope" {
+		return min(m.cfg.Positions, s.OriginalPositions)
+	}
+	return m.cfg.Positions
+}
 
 // Logits implements model.LanguageModel. p and x are the last stage's parameters and input.
 func (m *Model) Logits(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {

@@ -32,6 +32,13 @@ func TestGradients(t *testing.T) {
 		"one token":            func(c *llama.Config) { c.Context, c.Depth = 1, 2 },
 		"narrow heads, biases": func(c *llama.Config) { c.KVHeads, c.HeadDim, c.QKVBias, c.Untied = 1, 2, true, true },
 		"wide heads, norms":    func(c *llama.Config) { c.Dim, c.Heads, c.KVHeads, c.HeadDim, c.QKNorm = 3, 4, 2, 4, true },
+		"Gemma": func(c *llama.Config) {
+			c.Dim, c.Depth, c.QKNorm, c.Variant = 4, 2, true, llama.Variant{Gemma: true, Window: 2, FullEvery: 2, LocalTheta: 9}
+		},
+		"Phi": func(c *llama.Config) { c.KVHeads, c.Variant = 1, llama.Variant{Fused: true, RopeDim: 2} },
+		"Granite": func(c *llama.Config) {
+			c.Variant = llama.Variant{EmbeddingScale: 3, AttentionScale: 0.7, ResidualScale: 0.4, LogitScale: 0.5}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, err := small(change)
@@ -57,7 +64,7 @@ func TestConfigErrors(t *testing.T) {
 		"an embedding of":             func(c *llama.Config) { c.Dim, c.Vocab = 1<<11, 1<<20 },
 		"a block with":                func(c *llama.Config) { c.Dim = 1 << 15 },
 		"activations in a block":      func(c *llama.Config) { c.Context, c.Hidden = 1<<16, 1<<14 },
-		`type is "yarn"`:              scaled("yarn", 4, 0, 0, 0),
+		`type is "dynamic"`:           scaled("dynamic", 4, 0, 0, 0),
 		`type is ""`:                  scaled("", 4, 0, 0, 0),
 		"'s factor is 0":              scaled("linear", 0, 0, 0, 0),
 		"high_freq_factor is 1":       scaled("llama3", 8, 4, 1, 64),

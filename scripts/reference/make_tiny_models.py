@@ -37,9 +37,41 @@ LLAMA3: Config = {
     "high_freq_factor": 4.0,
     "original_max_position_embeddings": 64,
 }
+# Of a head's 8 frequencies, this keeps 1, interpolates 2 and divides 5.
+YARN: Config = {"factor": 4.0, "original_max_position_embeddings": 64, "beta_fast": 8.0}
+# A padding token would get no gradient.
+PHI: Config = LLAMA | {"model_type": "phi3", "pad_token_id": None}
+LONGROPE: Config = {
+    "partial_rotary_factor": 0.75,
+    "short_factor": [1.0, 1.1, 1.7],
+    "long_factor": [1.5, 4.0, 9.0],
+    "original_max_position_embeddings": 256,
+}
+# All windows are shorter than most samples.
+GEMMA: Config = {
+    "model_type": "gemma3_text",
+    "pad_token_id": None,
+    "num_hidden_layers": 3,
+    "hidden_size": 16,
+    "head_dim": 8,
+    "query_pre_attn_scalar": 12,
+    "sliding_window": 9,
+    "layer_types": ["sliding_attention", "full_attention", "sliding_attention"],
+    "rope_parameters": {
+        "full_attention": {"rope_type": "linear", "factor": 8.0, "rope_theta": 1000000.0},
+        "sliding_attention": {"rope_type": "default", "rope_theta": 100.0},
+    },
+}
+GRANITE: Config = {
+    "model_type": "granite",
+    "embedding_multiplier": 12.0,
+    "attention_multiplier": 0.125,
+    "residual_multiplier": 0.22,
+    "logits_scaling": 8.0,
+}
 
 
-def rope(kind: str, theta: float, **scaling: float) -> Config:
+def rope(kind: str, theta: float, **scaling: Any) -> Config:
     return {"rope_parameters": {"rope_type": kind, "rope_theta": theta, **scaling}}
 
 
@@ -50,6 +82,18 @@ MODELS: dict[str, Config] = {
     "llama-linear": NARROW | rope("linear", 10000.0, factor=3.0),
     "qwen2": LLAMA | rope("default", 1000.0) | {"model_type": "qwen2", "tie_word_embeddings": False},
     "qwen3": LLAMA | rope("default", 1000000.0) | {"model_type": "qwen3", "head_dim": 8},
+    "qwen3-yarn": NARROW | rope("yarn", 1000.0, **YARN) | {"model_type": "qwen3"},
+    "mistral": LLAMA | rope("default", 10000.0) | {"model_type": "mistral", "sliding_window": 11},
+    "gemma3": LLAMA | GEMMA,
+    "phi3": PHI | rope("default", 10000.0) | {"num_key_value_heads": 4, "sliding_window": 15},
+    "phi4": PHI
+    | rope("longrope", 10000.0, **LONGROPE)
+    | {"hidden_size": 16, "num_attention_heads": 2, "num_key_value_heads": 1}
+    | {"max_position_embeddings": 8192, "original_max_position_embeddings": 256},
+    "smollm3": LLAMA
+    | rope("default", 5000000.0)
+    | {"model_type": "smollm3", "pad_token_id": None, "no_rope_layer_interval": 2},
+    "granite": LLAMA | rope("default", 10000.0) | GRANITE,
     "vit": BLOCKS | {"model_type": "vit", "image_size": 12, "patch_size": 4, "num_labels": 10, "layer_norm_eps": 1e-3},
 }
 PREPROCESSOR = {

@@ -57,3 +57,7 @@ func find(t testing.TB, parts ...string) string {
 	t.Fatalf("%s is missing: run make long-reference", name)
 	return ""
 }
+
+// TinyModels are the language models in testdata/hf, which scripts/reference/make_tiny_models.py has written.
+var TinyModels = []string{"gpt2", "llama", "llama3", "llama-linear", "qwen2", "qwen3", "qwen3-yarn", "mistral",
+	"gemma3", "phi3", "phi4", "smollm3", "granite"}

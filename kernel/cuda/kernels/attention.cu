@@ -14,8 +14,8 @@ typedef Tile<8, 8, 4, 2> Square;
 typedef float Weights[8][4]; // a thread's part of a square
 
 // The last parameters of the kernels: the shape, the scale of the scores, and two row strides. ldq is that of q and
-// dq. ldk is that of k, v, dk and dv.
-#define SHAPE i32 b, i32 t, i32 h, i32 kv, i32 d, i32 causal, float scale, i64 ldq, i64 ldk
+// dq. ldk is that of k, v, dk and dv. Without a sliding window, window is the number of positions.
+#define SHAPE i32 b, i32 t, i32 h, i32 kv, i32 d, i32 causal, i32 window, float scale, i64 ldq, i64 ldk
 
 // Part describes a block's share of the work.
 struct Part {
@@ -27,6 +27,11 @@ struct Part {
 INLINE Part part(i32 sequences, i32 heads, i32 d) {
   i32 columns = (d + group - 1) / group, i = block_x() / (sequences * heads), head = block_x() % (sequences * heads);
   return {i / columns * group, i % columns * group, head % heads, head / heads};
+}
+
+// first_key returns where the chains begin for the group of rows whose first one is at this position.
+INLINE i32 first_key(i32 position, i32 window) {
+  return position < window ? 0 : (position + 1 - window) / group * group;
 }
 
 INLINE void clear(Weights &s) {
@@ -90,9 +95,10 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *q, const f
 #pragma unroll
   for (i32 i = 0; i < 8; i++) m[i] = from_bits(0xff800000); // -Inf
 #pragma unroll 1
-  for (i32 at = 0; at < keys; at += group) {
+  for (i32 at = first_key(past + first, window); at < keys; at += group) {
     dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
+      if (at + column + window <= past + first + row) return;
       if (at + column < (causal ? past + first + row + 1 : keys)) m[i] = greater(m[i], s[i][j] * scale);
     });
   }
@@ -103,10 +109,11 @@ KERNEL_BESIDE(3, 128, attention, float *y, float *stats, const float *q, const f
   }
   clear(sum);
 #pragma unroll 1
-  for (i32 at = 0; at < keys; at += group) {
+  for (i32 at = first_key(past + first, window); at < keys; at += group) {
     dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
       float e = exponential(s[i][j] * scale - maxima[row]);
+      if (at + column + window <= past + first + row) e = 0;
       if (at + column >= (causal ? past + first + row + 1 : keys)) e = at + column < keys ? 0.0f : -0.0f;
       s[i][j] = e;
       l[i] += e;
@@ -164,7 +171,7 @@ KERNEL_BESIDE(3, 128, attention_rows, float *dq, const float *dy, const float *d
   Weights s, sum;
   clear(sum);
 #pragma unroll 1
-  for (i32 at = 0; at < keys; at += group) {
+  for (i32 at = first_key(first, window); at < keys; at += group) {
     dots(s, shared, q, ldq, rows, k + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32) {
       s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
@@ -173,6 +180,7 @@ KERNEL_BESIDE(3, 128, attention_rows, float *dq, const float *dy, const float *d
     dots(s, shared, dy, c, rows, v + at * ldk, ldk, keys - at, d);
     each_weight([&](i32 i, i32 j, i32 row, i32 column) {
       s[i][j] = (weights[column * weights_ld + row] * (s[i][j] - numbers[row].z)) * scale;
+      if (at + column + window <= first + row) s[i][j] = 0;
       if (at + column >= (causal ? first + row + 1 : t)) s[i][j] = at + column < keys ? 0.0f : -0.0f;
     });
     store(weights, s);
@@ -202,12 +210,12 @@ KERNEL_BESIDE(2, 128, attention_positions, float *dk, float *dv, const float *dy
 #pragma unroll 1
   for (; sharing > 0; sharing--, q += d, dy += d, at_stats += t)
 #pragma unroll 1
-    for (i32 at = causal ? p.first : 0; at < t; at += group) {
+    for (i32 at = causal ? p.first : 0; at < t && first_key(at, window) <= p.first; at += group) {
       fetch(numbers, stats + (at_stats + at) * 2, delta + at_stats + at, t - at);
       dots(s, shared, k, ldk, positions, q + at * ldq, ldq, t - at, d);
       each_weight([&](i32 i, i32 j, i32 position, i32 row) {
         s[i][j] = exponential(s[i][j] * scale - numbers[row].x) * numbers[row].y;
-        if (causal && p.first + position > at + row) s[i][j] = 0;
+        if ((causal && p.first + position > at + row) || p.first + position + window <= at + row) s[i][j] = 0;
         if (at + row >= t) s[i][j] = -0.0f;
       });
       store(weights, s);
@@ -215,7 +223,7 @@ KERNEL_BESIDE(2, 128, attention_positions, float *dk, float *dv, const float *dy
       dots(s, shared, v, ldk, positions, dy + at * c, c, t - at, d);
       each_weight([&](i32 i, i32 j, i32 position, i32 row) {
         s[i][j] = (weights[row * weights_ld + position] * (s[i][j] - numbers[row].z)) * scale;
-        if (causal && p.first + position > at + row) s[i][j] = 0;
+        if ((causal && p.first + position > at + row) || p.first + position + window <= at + row) s[i][j] = 0;
         if (at + row >= t) s[i][j] = -0.0f;
       });
       store(weights, s);

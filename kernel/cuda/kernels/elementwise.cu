@@ -6,6 +6,14 @@ KERNEL(256, add, float *y, const float *a, const float *b, i64 n) {
   each(n, [=](i64 i) { return f32x2{a[i], b[i]}; }, [=](i64 i, f32x2 v) { y[i] = v.x + v.y; });
 }
 
+KERNEL(256, product, float *y, const float *a, const float *b, i64 n) {
+  each(n, [=](i64 i) { return f32x2{a[i], b[i]}; }, [=](i64 i, f32x2 v) { y[i] = v.x * v.y; });
+}
+
+KERNEL(256, scaled, float *y, const float *x, float by, i64 n) {
+  each(n, [=](i64 i) { return x[i]; }, [=](i64 i, float v) { y[i] = v * by; });
+}
+
 // GELU in its tanh form is x * sigmoid(2u), 2u = x (gelu_a + gelu_b x^2).
 static constexpr double gelu_a = 1.5957691216057308, gelu_b = 0.044715 * gelu_a, gelu_c = 3 * gelu_b;
 

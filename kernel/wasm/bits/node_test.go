@@ -196,7 +196,7 @@ func (o ops) run(op string, args ...any) {
 				word(x)
 			}
 		case kernel.GroupedShape:
-			for _, x := range []int{v.B, v.T, v.Past, v.H, v.KV, v.D, oneIf(v.Causal)} {
+			for _, x := range []int{v.B, v.T, v.Past, v.H, v.KV, v.D, oneIf(v.Causal), v.Window} {
 				word(x)
 			}
 		case kernel.AdamW:
@@ -255,6 +255,8 @@ func (o ops) SumRows(dtable, dy kernel.Buffer, rows, cols, period int) {
 }
 
 func (o ops) Add(y, a, b kernel.Buffer)            { o.run("add", y, a, b) }
+func (o ops) Mul(y, a, b kernel.Buffer)            { o.run("mul", y, a, b) }
+func (o ops) Scale(y, x kernel.Buffer, by float32) { o.run("scale", y, x, by) }
 func (o ops) Zero(y kernel.Buffer)                 { o.run("zero", y, y.Mem.DType().Size()) }
 func (o ops) Copy(dst, src kernel.Buffer)          { o.run("copy", dst, src, dst.Mem.DType().Size()) }
 func (o ops) GELU(y, x kernel.Buffer)              { o.run("gelu", y, x) }

@@ -28,7 +28,7 @@
 //	float32         its bit pattern
 //	uint64          low word, high word
 //	AttentionShape  B, T, H, D, Causal
-//	GroupedShape    B, T, Past, H, KV, D, Causal
+//	GroupedShape    B, T, Past, H, KV, D, Causal, Window
 //	AdamW           Scale, LR, Decay, Beta1, Beta2, Eps, C1, C2
 //
 //     Four methods accept several element types and take an extra word. For Zero and Copy, the last word is the
@@ -121,6 +121,19 @@ OP(mat_mul_compact) {
 }
 
 // ---- elements
+
+OP(mul) {
+	float *y = out(arg, 0);
+	const float *a = in(arg, 2), *b = in(arg, 4);
+	ELEMENTS(i, n, arg[1], { store(y + i, mul(load(a + i, n), load(b + i, n)), n); });
+}
+
+OP(scale) {
+	float *y = out(arg, 0);
+	const float *x = in(arg, 2);
+	V by = splat(scalar(arg, 4));
+	ELEMENTS(i, n, arg[1], { store(y + i, mul(load(x + i, n), by), n); });
+}
 
 OP(add) {
 	float *y = out(arg, 0);
@@ -490,33 +503,37 @@ OP(norm_backward) {
 enum { GROUP = 64 };
 
 typedef struct {
-	int b, t, past, heads, kv, d, causal;
+	int b, t, past, heads, kv, d, causal, window;
 	int ldq, ldk; // row strides: of q and dq, and of k, v, dk and dv
 } Attention;
 
 // joined reads an AttentionShape, whose q, k and v share their rows.
 INLINE Attention joined(const int32_t *s) {
-	return (Attention){s[0], s[1], 0, s[2], s[2], s[3], s[4], 3 * s[2] * s[3], 3 * s[2] * s[3]};
+	return (Attention){s[0], s[1], 0, s[2], s[2], s[3], s[4], 0, 3 * s[2] * s[3], 3 * s[2] * s[3]};
 }
 
 // separate reads a GroupedShape.
 INLINE Attention separate(const int32_t *s) {
-	return (Attention){s[0], s[1], s[2], s[3], s[4], s[5], s[6], s[3] * s[5], s[4] * s[5]};
+	return (Attention){s[0], s[1], s[2], s[3], s[4], s[5], s[6], s[7], s[3] * s[5], s[4] * s[5]};
 }
 
-// Piece is some rows of one group, and the number of positions that their chains cover.
+// Piece is some rows of one group, and the positions that their chains cover.
 typedef struct {
-	int rows, keys;
+	int rows, first, keys;
 } Piece;
+
+// early returns how many positions lie before the window of row t.
+INLINE int early(Attention a, int t) { return a.window && a.past + t >= a.window ? a.past + t + 1 - a.window : 0; }
 
 // piece_at returns the piece that starts at row t. It fits in the scratch area beyond PACK, with `floats` elements for
 // each score.
 INLINE Piece piece_at(Attention a, int t, int floats) {
 	int end = (t / GROUP + 1) * GROUP;
 	if (end > a.t) end = a.t;
-	int rows = end - t, keys = a.past + (a.causal ? end : a.t), fit = (own_bytes / 4 - PACK) / (floats * keys);
+	int first = early(a, t / GROUP * GROUP) / GROUP * GROUP, keys = a.past + (a.causal ? end : a.t) - first;
+	int rows = end - t, fit = (own_bytes / 4 - PACK) / (floats * keys);
 	if (fit < 1) __builtin_trap();
-	return (Piece){fit < rows ? fit : rows, keys};
+	return (Piece){fit < rows ? fit : rows, first, keys};
 }
 
 INLINE int seen(Attention a, int t) { return a.past + (a.causal ? t + 1 : a.t); }
@@ -542,13 +559,16 @@ INLINE void attend_head(Attention a, float *y, float *stats, const float *q, con
 	for (int t = 0; t < a.t;) {
 		Piece piece = piece_at(a, t, 1);
 		int rows = piece.rows, keys = piece.keys;
-		product(e, keys, (Operand){q + t * a.ldq, a.ldq, 1}, (Operand){k, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		int skip = piece.first * a.ldk;
+		product(e, keys, (Operand){q + t * a.ldq, a.ldq, 1}, (Operand){k + skip, a.ldk, 1}, rows, keys, a.d, 0, scratch());
 		for (int r = 0; r < rows; r++) {
-			int cols = seen(a, t + r);
+			int cols = seen(a, t + r) - piece.first, masked = early(a, t + r) - piece.first;
+			EACH_VECTOR(j, n, 0, masked, { store(e + r * keys + j, splat(-INFINITE), n); });
 			weigh(e + r * keys, stats + 2 * (t + r), scale, cols);
+			clear_row(e + r * keys, masked);
 			clear_row(e + r * keys + cols, keys - cols);
 		}
-		product(y + t * c, c, (Operand){e, keys, 1}, (Operand){v, 1, a.ldk}, rows, a.d, keys, 0, scratch());
+		product(y + t * c, c, (Operand){e, keys, 1}, (Operand){v + skip, 1, a.ldk}, rows, a.d, keys, 0, scratch());
 		for (int r = t; r < t + rows; r++) {
 			float *row = y + r * c;
 			V inverse = splat(1 / stats[2 * r + 1]);
@@ -613,19 +633,23 @@ INLINE void attend_head_backward(Attention a, Backward x, int more) {
 		int rows = piece.rows, keys = piece.keys;
 		float *p = scratch() + PACK, *ds = p + rows * keys;
 		const float *q = x.q + t * a.ldq, *dy = x.dy + t * c, *y = x.y + t * c;
-		product(p, keys, (Operand){q, a.ldq, 1}, (Operand){x.k, a.ldk, 1}, rows, keys, a.d, 0, scratch());
-		product(ds, keys, (Operand){dy, c, 1}, (Operand){x.v, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		int skip = piece.first * a.ldk, started = more ? keys : old - piece.first;
+		const float *k = x.k + skip, *v = x.v + skip;
+		product(p, keys, (Operand){q, a.ldq, 1}, (Operand){k, a.ldk, 1}, rows, keys, a.d, 0, scratch());
+		product(ds, keys, (Operand){dy, c, 1}, (Operand){v, a.ldk, 1}, rows, keys, a.d, 0, scratch());
 		for (int r = 0; r < rows; r++) {
-			int cols = seen(a, t + r);
+			int cols = seen(a, t + r) - piece.first, masked = early(a, t + r) - piece.first;
 			V delta = splat(dot_rows(dy + r * c, y + r * c, a.d));
 			weigh_backward(p + r * keys, ds + r * keys, x.stats + 2 * (t + r), delta, scale, cols);
+			clear_row(p + r * keys, masked);
+			clear_row(ds + r * keys, masked);
 			clear_row(p + r * keys + cols, keys - cols);
 			clear_row(ds + r * keys + cols, keys - cols);
 		}
-		product(x.dq + t * a.ldq, a.ldq, (Operand){ds, keys, 1}, (Operand){x.k, 1, a.ldk}, rows, a.d, keys, 0, scratch());
-		columns(a, x.dk, ds, q, a.ldq, rows, keys, more ? keys : old);
-		columns(a, x.dv, p, dy, c, rows, keys, more ? keys : old);
-		old = keys;
+		product(x.dq + t * a.ldq, a.ldq, (Operand){ds, keys, 1}, (Operand){k, 1, a.ldk}, rows, a.d, keys, 0, scratch());
+		columns(a, x.dk + skip, ds, q, a.ldq, rows, keys, started);
+		columns(a, x.dv + skip, p, dy, c, rows, keys, started);
+		old = piece.first + keys;
 		t += rows;
 	}
 }

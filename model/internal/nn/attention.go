@@ -8,17 +8,19 @@ import (
 // Attention computes Out(attention(QKV(x))). A token sees only its own sample.
 type Attention struct {
 	Heads, KVHeads, HeadDim int
-	Causal                  bool // a token sees only itself and those before it
+	Causal                  bool    // a token sees only itself and those before it
+	Window                  int     // if not 0, it sees only this many
+	QueryScale              float32 // if not 0, it multiplies the scores, on top of 1/sqrt(HeadDim)
 
-	// QKV is either three separate layers or one joint layer whose output rows hold q, k and v. A joint layer requires
-	// KVHeads = Heads, and can't be combined with QKNorms or Rotary.
+	// QKV is three separate layers, a Fused one, or one joint layer whose output rows hold q, k and v. A joint layer
+	// requires KVHeads = Heads, and can't be combined with QKNorms or Rotary.
 	QKV     Linears
 	QKNorms []Norm // none, or one for the heads of q and one for those of k
 	Rotary  *Rotary
 	Out     Linear
 }
 
-func (l Attention) joint() bool  { return len(l.QKV) == 1 }
+func (l Attention) joint() bool  { return len(l.QKV) == 1 && l.QKV[0].Fused == nil }
 func (l Attention) qWidth() int  { return l.Heads * l.HeadDim }
 func (l Attention) kvWidth() int { return l.KVHeads * l.HeadDim }
 
@@ -27,7 +29,8 @@ func (l Attention) jointShape(s Span) kernel.AttentionShape {
 }
 
 func (l Attention) shape(s Span, past int) kernel.GroupedShape {
-	return kernel.GroupedShape{B: s.B, T: s.T, Past: past, H: l.Heads, KV: l.KVHeads, D: l.HeadDim, Causal: l.Causal}
+	return kernel.GroupedShape{B: s.B, T: s.T, Past: past, H: l.Heads, KV: l.KVHeads, D: l.HeadDim, Causal: l.Causal,
+		Window: l.Window}
 }
 
 // attentionState is what attention keeps for its backward pass.
@@ -50,7 +53,7 @@ func (l Attention) state(alloc Alloc, rows int) attentionState {
 	return a
 }
 
-// split returns the outputs of three separate layers.
+// split returns the outputs of a QKV that is not joint.
 func (l Attention) split(qkv kernel.Buffer) (q, k, v kernel.Buffer) {
 	return l.QKV.part(qkv, 0), l.QKV.part(qkv, 1), l.QKV.part(qkv, 2)
 }
@@ -82,6 +85,7 @@ func (l Attention) forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer, 
 		}
 		q, k, v := l.operands(a)
 		l.rotate(c, q, k, false)
+		scale(c, q, l.QueryScale)
 		l.mix(c, a, q, k, v)
 	case c.Cache != nil:
 		q, k, v := l.unzip(c, a)
@@ -124,6 +128,7 @@ func (l Attention) mixBackward(c *model.Ctx, p, dp []kernel.Buffer, dqkv, dmixed
 		c.GroupedAttentionBackward(s.Of(dq, nq), s.Of(dk, nkv), s.Of(dv, nkv), s.Of(dmixed, nq), s.Of(a.mixed, nq),
 			s.Of(q, nq), s.Of(k, nkv), s.Of(v, nkv), s.Of(a.stats, 2*l.Heads), l.shape(s, 0))
 	})
+	scale(c, dq, l.QueryScale)
 	l.rotate(c, dq, dk, true)
 	for i, norm := range l.QKNorms {
 		norm.Backward(c, p, dp, l.QKV.part(dqkv, i), l.QKV.part(a.qkv, i), a.moments[i])

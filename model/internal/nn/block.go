@@ -9,8 +9,8 @@ import (
 
 // Block is one pre-norm transformer block:
 //
-//	x += Attention(Norm1(x))
-//	x += MLP(Norm2(x))
+//	x += Exit1(Attention(Norm1(x)))
+//	x += Exit2(MLP(Norm2(x)))
 //
 // It keeps the expensive activations (matrix products, attention). Unless Ctx.KeepAll is set, the backward pass
 // recomputes the two norms and the MLP's activation function.
@@ -20,6 +20,8 @@ type Block struct {
 	Attention Attention
 	Norm2     Norm
 	MLP       MLP
+
+	Exit1, Exit2 Exit
 }
 
 var _ model.Layer = Block{}
@@ -39,6 +41,8 @@ type blockState struct {
 	moments2  Moments
 	up        kernel.Buffer // the output of MLP.Up
 
+	exit1, exit2 exitState
+
 	normed1, normed2, activated kernel.Buffer // kept only with Ctx.KeepAll
 }
 
@@ -46,6 +50,7 @@ func (l Block) state(c *model.Ctx, alloc Alloc, x kernel.Buffer) blockState {
 	rows := x.Len / l.Norm1.Dim
 	s := blockState{rows: rows, moments1: l.Norm1.Moments(alloc, rows), attention: l.Attention.state(alloc, rows),
 		mid: alloc(x.Len), moments2: l.Norm2.Moments(alloc, rows), up: alloc(rows * l.MLP.Up.width())}
+	s.exit1, s.exit2 = l.Exit1.state(alloc, rows), l.Exit2.state(alloc, rows)
 	if c.KeepAll {
 		s.normed1, s.normed2, s.activated = alloc(x.Len), alloc(x.Len), alloc(rows*l.MLP.Down.In)
 	}
@@ -65,17 +70,19 @@ func (l Block) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.
 	}
 
 	l.Norm1.Forward(c, p, s.normed1, x, s.moments1)
-	l.Attention.forward(c, p, s.mid, s.normed1, &s.attention)
+	l.Attention.forward(c, p, s.exit1.input(s.mid), s.normed1, &s.attention)
+	l.Exit1.forward(c, p, s.mid, s.exit1)
 	c.Add(s.mid, s.mid, x)
 
 	l.Norm2.Forward(c, p, s.normed2, s.mid, s.moments2)
 	l.MLP.Up.forward(c, p, s.up, s.normed2)
-	if c.Again && !c.KeepAll {
+	if c.Again && !c.KeepAll && !l.Exit2.normed() {
 		return kernel.Buffer{}
 	}
 	l.MLP.activate(c, s.activated, s.up)
 	y := c.Out(x.Len)
-	l.MLP.Down.Forward(c, p, y, s.activated)
+	l.MLP.Down.Forward(c, p, s.exit2.input(y), s.activated)
+	l.Exit2.forward(c, p, y, s.exit2)
 	c.Add(y, y, s.mid)
 	return y
 }
@@ -101,7 +108,7 @@ func (l Block) mlpBackward(c *model.Ctx, p, dp []kernel.Buffer, dmid, dy, work k
 	if !c.KeepAll {
 		l.MLP.activate(c, s.activated, s.up)
 	}
-	l.MLP.Down.Backward(c, p, dp, work.Slice(0, s.activated.Len), dy, s.activated)
+	l.MLP.Down.Backward(c, p, dp, work.Slice(0, s.activated.Len), l.Exit2.backward(c, p, dp, dy, s.exit2), s.activated)
 	l.MLP.activateBackward(c, dup, s.up)
 	if !c.KeepAll {
 		l.Norm2.Forward(c, p, s.normed2, s.mid, s.moments2)
@@ -117,7 +124,7 @@ func (l Block) attentionBackward(c *model.Ctx, p, dp []kernel.Buffer, d, x, work
 	dqkv := work.Slice(0, a.qkv.Len)
 	dmixed, dnormed := work.Slice(dqkv.Len, a.mixed.Len), work.Slice(dqkv.Len, x.Len) // never needed together
 
-	l.Attention.Out.Backward(c, p, dp, dmixed, d, a.mixed)
+	l.Attention.Out.Backward(c, p, dp, dmixed, l.Exit1.backward(c, p, dp, d, s.exit1), a.mixed)
 	l.Attention.mixBackward(c, p, dp, dqkv, dmixed, a)
 	if !c.KeepAll {
 		l.Norm1.Forward(c, p, s.normed1, x, s.moments1)

@@ -13,6 +13,7 @@ type Linear struct {
 	NoBias  bool
 
 	Adapter Adapter
+	Fused   *Fused // nil unless the layer does the work of several
 
 	weight, bias int // indices into p and dp
 }
@@ -93,16 +94,33 @@ func (ls Linears) width() int {
 // part returns layer i's part of y.
 func (ls Linears) part(y kernel.Buffer, i int) kernel.Buffer {
 	rows := y.Len / ls.width()
+	if f := ls[0].Fused; f != nil {
+		return y.Slice(rows*f.starts[i], rows*(f.starts[i+1]-f.starts[i]))
+	}
 	return y.Slice(rows*ls[:i].width(), rows*ls[i].Out)
 }
 
 func (ls Linears) forward(c *model.Ctx, p []kernel.Buffer, y, x kernel.Buffer) {
+	if f := ls[0].Fused; f != nil {
+		whole := c.Out(y.Len)
+		defer c.Discard(whole)
+		ls[0].Forward(c, p, whole, x)
+		f.move(c, y, whole, false)
+		return
+	}
 	for i, l := range ls {
 		l.Forward(c, p, ls.part(y, i), x)
 	}
 }
 
 func (ls Linears) backward(c *model.Ctx, p, dp []kernel.Buffer, dx, dy, x kernel.Buffer) {
+	if f := ls[0].Fused; f != nil {
+		whole := c.Out(dy.Len)
+		defer c.Discard(whole)
+		f.move(c, whole, dy, true)
+		ls[0].Backward(c, p, dp, dx, whole, x)
+		return
+	}
 	for i, l := range ls {
 		l.backward(c, p, dp, dx, ls.part(dy, i), x, i > 0)
 	}

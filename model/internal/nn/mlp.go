@@ -15,11 +15,12 @@ const (
 	GELU    Activation = iota // approximated with tanh
 	GELUErf                   // exact
 	SwiGLU                    // silu(gate) * up
+	GeGLU                     // gelu(gate) * up
 )
 
 // MLP computes Down(Activation(Up(x))).
 type MLP struct {
-	Up         Linears // one layer, or gate and up for SwiGLU
+	Up         Linears // one output, or gate and up
 	Activation Activation
 	Down       Linear
 }
@@ -33,6 +34,9 @@ func (l MLP) activate(c *model.Ctx, y, x kernel.Buffer) {
 		c.GELUErf(y, x)
 	case SwiGLU:
 		c.SwiGLU(y, l.Up.part(x, 0), l.Up.part(x, 1))
+	case GeGLU:
+		c.GELU(y, l.Up.part(x, 0))
+		c.Mul(y, y, l.Up.part(x, 1))
 	}
 }
 
@@ -45,5 +49,11 @@ func (l MLP) activateBackward(c *model.Ctx, d, x kernel.Buffer) {
 		c.GELUErfBackward(d, x, dy)
 	case SwiGLU:
 		c.SwiGLUBackward(dy, l.Up.part(d, 1), l.Up.part(x, 0), l.Up.part(x, 1), dy)
+	case GeGLU:
+		gate, dup := l.Up.part(x, 0), l.Up.part(d, 1)
+		c.GELU(dup, gate)
+		c.Mul(dup, dup, dy)
+		c.Mul(dy, dy, l.Up.part(x, 1))
+		c.GELUBackward(dy, gate, dy)
 	}
 }

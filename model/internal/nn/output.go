@@ -10,6 +10,7 @@ type Output struct {
 	Vocab  int
 	Weight int // index of the head's matrix in p and dp
 	Norm   Norm
+	Scale  float32 // if not 0, it multiplies the logits
 }
 
 var _ model.FusedLayer = Output{}
@@ -28,6 +29,7 @@ func (l Output) Table(tokens int) int {
 func (l Output) normalize(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) (kernel.Buffer, Moments) {
 	h, m := c.Temp(x.Len), l.Norm.Moments(c.Temp, x.Len/l.Norm.Dim)
 	l.Norm.Forward(c, p, h, x, m)
+	scale(c, h, l.Scale)
 	return h, m
 }
 
@@ -56,6 +58,7 @@ func (l Output) Backward(c *model.Ctx, p, dp []kernel.Buffer, x, _ kernel.Buffer
 func (l Output) ForwardBackward(c *model.Ctx, p, dp []kernel.Buffer, x kernel.Buffer) (losses, dx kernel.Buffer) {
 	h, m := l.normalize(c, p, x)
 	losses, dx = l.head().Gradients(c, dp[l.Weight], p[l.Weight], h)
+	scale(c, dx, l.Scale)
 	l.Norm.Backward(c, p, dp, dx, x, m)
 	return losses, dx
 }

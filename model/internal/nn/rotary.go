@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"slices"
 	"sync"
 
 	"shoal/kernel"
@@ -11,22 +12,30 @@ import (
 // Rotary is a rotary position embedding (Su et al. 2021, arXiv 2104.09864). All blocks of a model share one.
 type Rotary struct {
 	freqs   []float32
+	idle    int     // pairs of a head, after the others, that are not rotated
+	gain    float32 // multiplies the rotated pairs
 	context int
 	start   func() []float32 // the table of the first context positions, which is all that training needs
 }
 
-// NewRotary returns the embedding for samples of up to context tokens. A head has two values per frequency.
-func NewRotary(freqs []float32, context int) *Rotary {
-	r := &Rotary{freqs: freqs, context: context}
+// NewRotary returns the embedding for samples of up to context tokens. A head has a pair of values for each frequency,
+// which are rotated and multiplied by gain, and may have more pairs that stay as they are.
+func NewRotary(freqs []float32, headDim, context int, gain float32) *Rotary {
+	r := &Rotary{freqs: freqs, idle: headDim/2 - len(freqs), gain: gain, context: context}
 	r.start = sync.OnceValue(func() []float32 { return r.compute(0, context) })
 	return r
 }
 
-func (r *Rotary) dim() int { return 2 * len(r.freqs) }
+func (r *Rotary) dim() int { return 2 * (len(r.freqs) + r.idle) }
 
 func (r *Rotary) compute(first, n int) []float32 {
 	table := make([]float32, n*r.dim())
-	ref.RoPETable(table, r.freqs, first)
+	ref.RoPETable(table, append(slices.Clone(r.freqs), make([]float32, r.idle)...), first)
+	for i := range table {
+		if i%(r.dim()/2) < len(r.freqs) {
+			table[i] *= r.gain
+		}
+	}
 	return table
 }
 

@@ -107,6 +107,9 @@ func attentionRow(x heads, s kernel.GroupedShape, b, h, t, seen int) (p []float6
 	q := x(b, h, t, 0)
 	for u := range p {
 		p[u] = dot(q, x(b, h, u, 1)) / math.Sqrt(float64(s.D))
+		if s.Window > 0 && u < seen-s.Window {
+			p[u] = math.Inf(-1)
+		}
 		hi = max(hi, p[u])
 	}
 	for _, e := range p {

@@ -71,7 +71,7 @@ func TestAgreesWithRef(t *testing.T) {
 				o.GroupedAttentionBackward(b[5], b[6], b[7], b[8], b[0], b[2], b[3], b[4], b[1], s)
 			}},
 		{"attention with a past", []buffer{f(48), f(48), f(48), f(40), f(40)}, func(o kernel.Ops, b []kernel.Buffer) {
-			s := kernel.GroupedShape{B: 2, T: 3, Past: 2, H: 4, KV: 2, D: 2, Causal: true}
+			s := kernel.GroupedShape{B: 2, T: 3, Past: 2, H: 4, KV: 2, D: 2, Causal: true, Window: 4}
 			o.GroupedAttention(b[0], b[1], b[2], b[3], b[4], s)
 		}},
 		{"RoPE", []buffer{f(r * 8), f(r * 8), f(g * 4)}, func(o kernel.Ops, b []kernel.Buffer) {
@@ -88,6 +88,10 @@ func TestAgreesWithRef(t *testing.T) {
 		{"GELUErf", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.GELUErf(b[0], b[1])
 			o.GELUErfBackward(b[2], b[1], b[2])
+		}},
+		{"Mul and Scale", []buffer{f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
+			o.Mul(b[0], b[1], b[2])
+			o.Scale(b[1], b[2], 0.22)
 		}},
 		{"SwiGLU", []buffer{f(r), f(r), f(r), f(r), f(r)}, func(o kernel.Ops, b []kernel.Buffer) {
 			o.SwiGLU(b[0], b[1], b[2])

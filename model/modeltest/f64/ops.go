@@ -48,6 +48,20 @@ func (ops) SumRows(dtable, dy kernel.Buffer, rows, cols, period int) {
 	}
 }
 
+func (ops) Mul(y, a, b kernel.Buffer) {
+	yy, aa, bb := floats(y), floats(a), floats(b)
+	for i := range yy {
+		yy[i] = aa[i] * bb[i]
+	}
+}
+
+func (ops) Scale(y, x kernel.Buffer, by float32) {
+	yy := floats(y)
+	for i, v := range floats(x) {
+		yy[i] = v * float64(by)
+	}
+}
+
 func (ops) Add(y, a, b kernel.Buffer) {
 	yy, aa, bb := floats(y), floats(a), floats(b)
 	for i := range yy {
