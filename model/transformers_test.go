@@ -128,14 +128,32 @@ func TestReferenceLogits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir, path := reftest.Model(t, name), filepath.Join(t.TempDir(), "logits.safetensors")
 			reftest.Python(t, "model_outputs.py", dir, path)
-			dev, f := newCPU(t), openTensors(t, path)
-			m, r := loadFolder(t, dev, dir)
-			got := golden.Floats(t, dev, golden.Logits(dev, m, r, readBatch(t, f, m)))
-			t.Logf("relative error: %.2g", golden.Near(t, "logits", got, tensor[float32](t, f, "logits"), 1e-4))
-			if lm, ok := m.(model.LanguageModel); ok {
-				compareCached(t, dev, lm, r, tensor[int32](t, f, "tokens"), got)
-			}
+			compareLogits(t, dir, path, 1e-4)
 		})
+	}
+}
+
+func TestReferenceTinyLogits(t *testing.T) {
+	var args []string
+	for _, name := range reftest.TinyModels {
+		dir, err := filepath.Abs(filepath.Join("../testdata/hf", name))
+		must(t, err)
+		args = append(args, dir, filepath.Join(t.TempDir(), "logits.safetensors"))
+	}
+	reftest.Python(t, "model_outputs.py", args...)
+	for i, name := range reftest.TinyModels {
+		t.Run(name, func(t *testing.T) { compareLogits(t, args[2*i], args[2*i+1], 1e-5) })
+	}
+}
+
+// compareLogits checks a folder against what model_outputs.py has written to path.
+func compareLogits(t *testing.T, dir, path string, tolerance float64) {
+	dev, f := newCPU(t), openTensors(t, path)
+	m, r := loadFolder(t, dev, dir)
+	got := golden.Floats(t, dev, golden.Logits(dev, m, r, readBatch(t, f, m)))
+	t.Logf("relative error: %.2g", golden.Near(t, "logits", got, tensor[float32](t, f, "logits"), tolerance))
+	if lm, ok := m.(model.LanguageModel); ok {
+		compareCached(t, dev, lm, r, tensor[int32](t, f, "tokens"), got)
 	}
 }
 

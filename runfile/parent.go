@@ -22,6 +22,14 @@ func (m Model) Resolved() Model {
 	return Model(family.Resolve(family.Shape(m)))
 }
 
+// Longest returns the most tokens that a language model can read at once.
+func (m Model) Longest() int {
+	if m.RopeScaling == "longrope" { // only its short factors are used
+		return min(cmp.Or(m.Positions, m.Context), m.RopePositions)
+	}
+	return cmp.Or(m.Positions, m.Context)
+}
+
 // inherited lists the keys that a model shares with its parent. The context and the classes depend on the data.
 func inherited(m *Model) []field {
 	return slices.DeleteFunc(slices.Concat(modelFields(m), ropeFields(m)), func(f field) bool {

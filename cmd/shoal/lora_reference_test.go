@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -52,8 +53,27 @@ func TestReferenceLoRADemoPowerCut(t *testing.T) {
 // that Shoal computes.
 func checkInPeft(t *testing.T, data, base, adapter, whole string) {
 	t.Helper()
-	loss := evalLoss(t, base, "--adapter", adapter, "--data", data, "--other-data")
-	results := json.NewDecoder(bytes.NewReader(reftest.Python(t, "use_folder.py", base+"+"+adapter, data, whole, data)))
+	checkAllInPeft(t, data, adapted{base, adapter, whole})
+}
+
+type adapted struct{ base, adapter, whole string }
+
+// checkAllInPeft starts Python only once.
+func checkAllInPeft(t *testing.T, data string, all ...adapted) {
+	t.Helper()
+	var args []string
+	for _, a := range all {
+		args = append(args, a.base+"+"+a.adapter, data, a.whole, data)
+	}
+	results := json.NewDecoder(bytes.NewReader(reftest.Python(t, "use_folder.py", args...)))
+	for _, a := range all {
+		t.Log(filepath.Base(a.base))
+		compareWithPeft(t, results, evalLoss(t, a.base, "--adapter", a.adapter, "--data", data, "--other-data"))
+	}
+}
+
+func compareWithPeft(t *testing.T, results *json.Decoder, loss float64) {
+	t.Helper()
 	for _, name := range []string{"the adapter in peft", "the merged model in transformers"} {
 		var theirs struct {
 			Loss     float64

@@ -54,7 +54,7 @@ func TestReferenceFoldersInTransformers(t *testing.T) {
 	var tiny []folderCase
 	chats := "chat:" + saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chatLine("hi", "Ahoy there."), 20))
 	others := "chat:" + saveAs(t, t.TempDir(), "b.jsonl", chatLine("hi", "Ahoy there.")+chatLine("who", "A small boat."))
-	for _, name := range []string{"gpt2", "llama", "llama3", "llama-linear", "qwen2", "qwen3"} {
+	for _, name := range reftest.TinyModels {
 		tiny = append(tiny, folderCase{name, tuningRun(t, downloaded(t, name), chats, 100, 2e-2), others})
 	}
 	vit := tuningRun(t, downloaded(t, "vit"), stripedImages(t, 10, 12), 10, 1e-2)

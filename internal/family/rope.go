@@ -111,7 +111,7 @@ func writeScaling(m Shape) (keys map[string]any) {
 			"beta_slow": Float(m.RopeLowFreq), "beta_fast": Float(m.RopeHighFreq)}
 	case "longrope":
 		keys = map[string]any{"type": "longrope", "short_factor": writeFactors(m.RopeShort),
-			"long_factor": writeFactors(m.RopeLong)}
+			"long_factor": writeFactors(m.RopeLong), "factor": Float(float64(m.Positions) / float64(m.RopePositions))}
 	}
 	if keys != nil && m.RopeGain != 0 {
 		keys["attention_factor"] = Float(m.RopeGain)

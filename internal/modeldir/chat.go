@@ -53,7 +53,7 @@ func (m *Model) Chat(ctx context.Context, w io.Writer, history []Message, s Samp
 		return a, errors.New("the model has no chat template: it can only continue a text")
 	}
 	messages := slices.Concat(history, []Message{{Role: "user", Content: s.Prompt}})
-	prompt, dropped, err := t.fit(messages, cmp.Or(m.run.Model.Positions, m.run.Model.Context), s.Tokens)
+	prompt, dropped, err := t.fit(messages, m.run.Model.Longest(), s.Tokens)
 	if err != nil {
 		return a, setting.Invalid("", err)
 	}

@@ -104,6 +104,9 @@ func describe(t *task.Task) object {
 	}
 	if family.LacksUsualTokens(family.Shape(m), t.Parent != nil) {
 		c["bos_token_id"], c["eos_token_id"] = nil, nil
+		if m.Llama() { // some assume a padding token beyond a small vocabulary
+			c["pad_token_id"] = nil
+		}
 	}
 	if family.TraitsOf(m.Type).Processor { // transformers takes the number of classes from the names
 		c["id2label"], c["label2id"] = labels(t.Classes, m.Classes)

@@ -92,7 +92,7 @@ func defaultRun(architecture runfile.Model) runfile.Run {
 	run.Model, run.Train.Microbatch, run.Precision.Params = architecture, 1, "fp32"
 	run.SetSource("images")
 	if architecture.Language() {
-		run.Model.Context = min(architecture.Positions, defaultContext)
+		run.Model.Context = min(architecture.Longest(), defaultContext)
 		run.SetSource("tokens")
 	}
 	return run

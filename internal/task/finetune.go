@@ -49,9 +49,9 @@ func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers
 	d.Set("model.from", parent.Path) // a folder's newest checkpoint may change
 	d.Inherit(parent.Model)
 	if d.Data().Source == "chat" {
-		d.Default("model.context", min(textContext, parent.Model.Positions)) // until the chats are measured
+		d.Default("model.context", min(textContext, parent.Model.Longest())) // until the chats are measured
 	} else {
-		d.Default("model.context", cmp.Or(parent.Model.Context, min(textContext, parent.Model.Positions)))
+		d.Default("model.context", cmp.Or(parent.Model.Context, min(textContext, parent.Model.Longest())))
 	}
 	d.Default("train.lr", tuningRate(fullRate, parent.Model.Dim))
 	d.Default("train.weight_decay", 0)
@@ -138,7 +138,7 @@ func fitToData(ctx context.Context, d *runfile.Draft, run runfile.Run, began *da
 	}
 	run.Train.EvalEvery, run.Train.Keep = 0, "last" // the data may be too short to hold out any samples
 	if measure {
-		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Positions), 1
+		run.Model.Context, run.Train.Microbatch = min(maxChatContext, run.Model.Longest()), 1
 	}
 	if measure && whole {
 		run.Model.Context, run.Data.Eval = run.Model.MaxContext(), allHeldOut

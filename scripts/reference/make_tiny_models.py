@@ -42,6 +42,7 @@ YARN: Config = {"factor": 4.0, "original_max_position_embeddings": 64, "beta_fas
 # A padding token would get no gradient.
 PHI: Config = LLAMA | {"model_type": "phi3", "pad_token_id": None}
 LONGROPE: Config = {
+    "factor": 32.0,
     "partial_rotary_factor": 0.75,
     "short_factor": [1.0, 1.1, 1.7],
     "long_factor": [1.5, 4.0, 9.0],

@@ -1,4 +1,4 @@
-"""Writes a random sample and the logits that transformers computes for it: model_outputs.py FOLDER OUT."""
+"""Writes a random sample and the logits that transformers computes for it: model_outputs.py FOLDER OUT ..."""
 
 import sys
 from pathlib import Path
@@ -33,4 +33,5 @@ def forward(model: PreTrainedModel, lengths: list[int]) -> Tensors:
 if __name__ == "__main__":
     torch.manual_seed(1)
     with torch.no_grad():
-        save_file(forward(load(Path(sys.argv[1])), [256]), sys.argv[2])
+        for folder, out in zip(sys.argv[1::2], sys.argv[2::2], strict=True):
+            save_file(forward(load(Path(folder)), [256]), out)
