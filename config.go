@@ -26,9 +26,12 @@ type Config struct {
 	// of data, as in "text:corpus.txt". The files' contents must be the same on every peer. If Files is empty, the
 	// starting peer uses the run file's data.path, and a joining peer fetches the data from the others.
 	Files string
-	// From is this machine's copy of the model that the run starts from: a model folder or a checkpoint. If it is empty,
-	// the starting peer uses the run file's model.from, and a joining peer fetches its part from the others.
+	// From is this machine's copy of the model that the run starts from: a checkpoint, or anything that FindModel takes.
+	// If it is empty, the starting peer uses the run file's model.from, and a joining peer fetches its part from the
+	// others.
 	From string
+	// Adapter goes with From, and takes the place of the run file's lora.from.
+	Adapter string
 	// Cache is the folder for what can be fetched or made again, or "none" to keep none of it for later runs. Empty means
 	// shoal/chunks under os.UserCacheDir.
 	Cache string
@@ -175,7 +178,8 @@ type Cluster struct {
 func (c *Config) session() *session.Config {
 	s := &session.Config{
 		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
-		From: c.From, Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers, ComputeOnly: c.ComputeOnly,
+		From: c.From, Adapter: c.Adapter, Find: c.find,
+		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers, ComputeOnly: c.ComputeOnly,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),

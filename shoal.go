@@ -55,9 +55,14 @@ func ParseRunFile(text []byte) (RunFile, error) {
 
 // FineTune prepares a draft whose model.from is set, and leaves any other alone. It takes the architecture from that
 // model, and replaces the defaults with those for a short fine-tuning run (see docs/run-file.md). It may read the data.
+// It replaces a name or an adapter in model.from by folders, as [FindModel] does.
 // Call it after setting all keys; the draft's Run method then reports any that contradict the model.
 func FineTune(ctx context.Context, d *runfile.Draft) error {
-	if err := task.FineTune(ctx, d, nil); err != nil {
+	err := findIn(ctx, d)
+	if err == nil {
+		err = task.FineTune(ctx, d, nil)
+	}
+	if err != nil {
 		return setting.Wrap(ctx, err)
 	}
 	return nil

@@ -139,9 +139,12 @@ func (c *Config) prepare(file string) error {
 		}
 	}
 	run.Data.Path = strings.Join(paths, "\n")
-	if run.Model.From != "" {
+	for _, from := range []*string{&run.Model.From, &run.LoRA.From} {
+		if *from == "" {
+			continue
+		}
 		var err error
-		if run.Model.From, err = filepath.Abs(run.Model.From); err != nil {
+		if *from, err = filepath.Abs(*from); err != nil {
 			return fmt.Errorf("testnet: %w", err)
 		}
 	}

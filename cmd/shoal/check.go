@@ -55,7 +55,8 @@ func (a *app) checkCommand() *cobra.Command {
 	f.IntVar(&from, "from", 0, "`step` of the checkpoint to begin at (default: the start of the run)")
 	f.IntVar(&to, "to", 0, "`step` of the checkpoint to end at (default: the newest)")
 	f.StringArrayVar(&files, "data", nil, dataUsage)
-	f.StringVar(&cfg.From, "parent", "", "`folder` of the model that the run started from, if any")
+	f.StringVar(&cfg.From, "parent", "", "`folder` or name of the model or adapter that the run started from, if any")
+	f.StringVar(&cfg.Adapter, "adapter", "", "`folder` or name of that adapter, if --parent is its base (default: none)")
 	f.IntVar(&cfg.Cores, "cores", 0, "`number` of cores to compute with (default: all)")
 	f.StringVar(&cfg.Device, "device", "", deviceUsage)
 	return cmd

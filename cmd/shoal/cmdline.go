@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"shoal/internal/locate"
 	"shoal/runfile"
 )
 
@@ -44,6 +45,8 @@ func absolute(path string) string {
 func fromAnywhere(flag, value string) string {
 	switch {
 	case !slices.Contains(pathFlags, flag) || value == noOut:
+		return value
+	case slices.Contains([]string{"from", "adapter", "parent"}, flag) && locate.IsName(value):
 		return value
 	case flag != "data":
 		return absolute(value)

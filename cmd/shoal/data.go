@@ -133,8 +133,8 @@ func (o *overrides) guessSource(d *runfile.Draft, paths []string) (kind string, 
 	return kind, nil
 }
 
-const needsParent = "start from a trained model with --from FOLDER; " +
-	"`hf download HuggingFaceTB/SmolLM2-135M-Instruct --local-dir smol` fetches a small one"
+const needsParent = "start from a trained model with --from FOLDER or its name on Hugging Face, " +
+	"as in --from HuggingFaceTB/SmolLM2-135M-Instruct"
 
 // expand expands a glob pattern, because shells don't do that after a prefix such as "text:".
 func expand(path string) []string {

@@ -33,7 +33,7 @@ var commandGroups = []group{
 // flagGroups serves all commands, so that a flag is under the same heading everywhere.
 var flagGroups = []group{
 	{"Model and data", []string{"run", "data", "columns", "skip-bad", "model", "from", "lora", "qlora", "adapter",
-		"other-data", "cache"}},
+		"full", "other-data", "cache"}},
 	{"Text", []string{"prompt", "system", "no-history", "tokens", "temperature", "top-k", "top-p"}},
 	{"Training", []string{"steps", "epochs", "batch", "context", "seed", "islands", "strategy", "reshard", "recompute",
 		"packing", "timeout"}},

@@ -71,7 +71,7 @@ func (a *app) joinCommand() *cobra.Command {
 	cmd.Flags().StringVar(&n.lan, "lan", "", "`name` of the run on the local network, instead of a link")
 	cmd.Flags().StringArrayVar(&files, "data", nil, dataUsage+" (default: fetch them from other members)")
 	cmd.Flags().StringVar(&from, "from", "",
-		"`folder` with a copy of the model that the run starts from (default: fetch it from other members)")
+		"`folder` or name of the model that the run starts from (default: fetch it from other members)")
 	cmd.Flags().StringVar(&cache, "cache", "", cacheUsage)
 	cmd.Flags().BoolVar(&computeOnly, "compute-only", false,
 		"in a run on islands, only compute, so that no round waits for this device or its line")

@@ -157,7 +157,7 @@ func TestAdapterMistakes(t *testing.T) {
 		"choose another":              {"merge", parent, tuned, "--out", parent},
 		"--dtype: \"int8\" is not":    {"merge", parent, tuned, "--out", out, "--dtype", "int8"},
 		"--out: give a folder":        {"merge", parent, tuned},
-		"shoal merge":                 {"init", "--from", tuned, "--data", logChats},
+		"shoal merge":                 {"train", logChats, "--from", tuned, "--full"},
 		"--from":                      {"init", "--lora", "--data", logChats},
 		"only a language model":       {"chat", downloaded(t, "vit"), "--adapter", tuned},
 		"leave out --lora":            {"init", "--lora", "--from", downloaded(t, "vit")},

@@ -15,6 +15,7 @@ import (
 	"shoal"
 	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
+	"shoal/internal/locate"
 	"shoal/internal/text"
 )
 
@@ -214,7 +215,7 @@ func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []
 	saved, _ := shoal.ParseRunFile([]byte(stored)) // resuming reports any error
 	base, data := "PATH-TO-THE-MODEL", []string{"PATH-TO-THE-DATA"}
 	if run != nil {
-		base, data = absolute(run.Model.From), run.Data.Paths()
+		base, data = locate.Name(absolute(run.Model.From)), run.Data.Paths()
 		for i := range data {
 			data[i] = absolute(data[i])
 		}
@@ -222,7 +223,9 @@ func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []
 		return nil
 	}
 	if saved.LoRA.On() && base != "" && !cmd.Flags().Changed("from") {
-		flags = []string{"--from", base}
+		if flags = []string{"--from", base}; run != nil && run.LoRA.From != "" && !cmd.Flags().Changed("adapter") {
+			flags = append(flags, "--adapter", locate.Name(absolute(run.LoRA.From)))
+		}
 	}
 	if saved.Data.Files() && !cmd.Flags().Changed("data") {
 		for _, path := range data {

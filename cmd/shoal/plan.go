@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/internal/locate"
+	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/text"
 	"shoal/report"
@@ -31,7 +33,7 @@ func (a *app) planCommand() *cobra.Command {
 		Long: "Predict what a run of equal peers needs before anyone joins. Memory and traffic\n" +
 			"come from formulas. The step time is measured by computing one peer's share on\n" +
 			"this machine for a few seconds; of a large model, only a part is computed. The\n" +
-			"model's folder needs no weights yet. Run it on an idle machine.",
+			"model's weights are neither needed nor fetched. Run it on an idle machine.",
 		Example: "  shoal plan run.yaml --peers 4 --link 100Mbit --latency 20ms\n" +
 			"  shoal plan run.yaml --peers 8 --memory 2GiB --cores 2\n" +
 			"  shoal plan run.yaml --peers 2 --here 2 --cores 1     # both on this machine\n" +
@@ -47,7 +49,7 @@ func (a *app) planCommand() *cobra.Command {
 	f.StringVar(&cfg.Kernel, "kernel", "", kernelUsage)
 	f.StringVar(&cfg.Device, "device", "", deviceUsage)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
-	o = &overrides{cmd: cmd}
+	o = &overrides{cmd: cmd, noWeights: true}
 	overrideData(o)
 	overrideFrom(o)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -63,6 +65,9 @@ func (a *app) planCommand() *cobra.Command {
 		p, err := shoal.MakePlan(cmd.Context(), cfg)
 		if err != nil {
 			return err
+		}
+		if from := cfg.RunFile.Model.From; locate.Name(from) != from && p.Obstacle == pretrained.ErrNoWeights.Error() {
+			p.Obstacle = "" // the run fetches them
 		}
 		if asJSON {
 			return a.printJSON(p)

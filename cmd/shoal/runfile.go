@@ -14,6 +14,8 @@ import (
 
 	"shoal"
 	"shoal/internal/family"
+	"shoal/internal/hub"
+	"shoal/internal/locate"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/internal/text"
@@ -36,7 +38,7 @@ func (a *app) initCommand() *cobra.Command {
 		Example: "  shoal init > run.yaml\n" +
 			"  shoal init --data my.txt > run.yaml\n" +
 			"  shoal init --data my.txt --link 20Mbit --peers 4 > homes.yaml\n" +
-			"  shoal init --from smol --data chat:examples/log.jsonl > tune.yaml\n" +
+			"  shoal init --from OWNER/NAME --data chat:examples/log.jsonl > tune.yaml\n" +
 			"  shoal init --from smol --data chat:examples/log.jsonl --lora > tune.yaml\n" +
 			"  shoal init --model gpt > run.yaml     # pass --data to up or testnet later",
 		Args: takes(0, ""),
@@ -67,7 +69,7 @@ func (a *app) initCommand() *cobra.Command {
 			if err := network.apply(a, o, r); err != nil {
 				return err
 			}
-			_, err = a.stdout.Write(runfile.Marshal(*r))
+			_, err = a.stdout.Write(runfile.Marshal(withNames(*r)))
 			return err
 		},
 	}
@@ -89,6 +91,7 @@ func makePathsAbsolute(r *shoal.RunFile) error {
 		paths[i] = absolute(path)
 	}
 	r.Data.Path, r.Model.From = strings.Join(paths, "\n"), absolute(r.Model.From)
+	r.LoRA.From = absolute(r.LoRA.From)
 	return nil
 }
 
@@ -135,6 +138,7 @@ func (a *app) readRunFile(path string) (*runfile.Draft, error) {
 		return nil, wrongInput{fmt.Errorf("run file %s: %w", path, err)}
 	}
 	d := runfile.Read(text)
+	from, adapter := d.From(), d.Adapter()
 	d.MapPaths(func(files string) string {
 		files, wrong := expandHome(files)
 		if wrong != nil {
@@ -145,6 +149,11 @@ func (a *app) readRunFile(path string) (*runfile.Draft, error) {
 		}
 		return filepath.Join(filepath.Dir(path), files)
 	})
+	for key, is := range map[string][2]string{"model.from": {from, d.From()}, "lora.from": {adapter, d.Adapter()}} {
+		if _, missing := os.Lstat(is[1]); missing != nil && hub.IsName(is[0]) { // a folder beside the file wins
+			d.Set(key, is[0])
+		}
+	}
 	return d, err
 }
 
@@ -194,8 +203,14 @@ type overrides struct {
 	from *string                // the same for --from
 	cmd  *cobra.Command
 
+	adapter     string
 	lora, qlora bool
 	records     recordFlags
+
+	noWeights   bool // the command never reads the parent's weights
+	onlyData    bool // it only looks at the samples
+	loraIfNamed bool // it trains adapters if the parent is given by name
+	named       bool // apply has found that the parent is
 
 	peers  int          // if positive, the command writes a new run file for this many peers; see task.Choose
 	survey *task.Survey // what apply has then found out about the data; may be nil
@@ -214,8 +229,10 @@ func override[T any](o *overrides, name, key, help string, register func(name st
 
 // overrideFrom adds the flags that set model.from and say how that model is fine-tuned.
 func overrideFrom(o *overrides) {
-	o.from = o.cmd.Flags().String("from", "", "`folder` of the model to start from, overriding model.from: "+
-		"a Hugging Face model, or a model or checkpoint that shoal wrote")
+	o.from = o.cmd.Flags().String("from", "", "`folder` or name on Hugging Face of what to start from, "+
+		"overriding model.from: a model, an adapter or a checkpoint")
+	o.cmd.Flags().StringVar(&o.adapter, "adapter", "",
+		"`folder` or name of an adapter to train further, if --from is its base (default: none)")
 	o.cmd.Flags().BoolVar(&o.lora, "lora", false, "train LoRA adapters and leave the model in --from as it is")
 	o.cmd.Flags().BoolVar(&o.qlora, "qlora", false, "like --lora, but keep the model in 4 bits")
 }
@@ -229,17 +246,24 @@ func overrideLength(o *overrides) {
 
 // applyLoRA applies --lora and --qlora.
 func (o *overrides) applyLoRA(d *runfile.Draft) error {
-	if !o.lora && !o.qlora {
+	asked := o.lora || o.qlora
+	if !asked && !(o.loraIfNamed && o.named) {
 		return nil
 	}
 	if d.From() == "" {
 		return wrongInput{task.ErrNoBase}
 	}
 	if parent, err := task.FindParent(d.From()); err == nil && !parent.Model.Language() { // FineTune reports any error
+		if !asked {
+			return nil
+		}
 		return wrongInput{fmt.Errorf("only a language model can have an adapter, and %s classifies images: "+
 			"leave out --lora and --qlora", d.From())}
 	}
-	if d.UseLoRA(); o.qlora {
+	if d.Adapter() == "" { // an adapter has its own rank
+		d.UseLoRA()
+	}
+	if o.qlora {
 		d.Set("lora.base", "nf4")
 	}
 	return nil
@@ -271,6 +295,12 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 			return nil, wrongInput{errors.New("--from: the folder's name is empty, give one or leave the flag out")}
 		}
 		d.Set("model.from", *o.from)
+	}
+	if o.adapter != "" {
+		d.Set("lora.from", o.adapter)
+	}
+	if err := o.findParent(path, d); err != nil {
+		return nil, err
 	}
 	if o.data != nil {
 		if err := o.setData(d); err != nil {
@@ -319,6 +349,9 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	if r.Model.Type == runfile.Custom {
 		return nil, wrongInput{errors.New("custom means that a Go program supplies the model and the data: " +
 			"start the run from that program, as examples/ownmodel does")}
+	}
+	if r.LoRA.On() && r.Model.From != "" {
+		locate.Remember(o.cmd.Context(), r.Model.From)
 	}
 	if r.Train.Epochs > 0 && (r.Data.Path != "" || !r.Data.Files()) { // the commands show and compare the steps
 		t, err := task.New(o.cmd.Context(), r, task.Inputs{DataOnly: true, Original: o.began()})

@@ -60,7 +60,7 @@ func (a *app) showCommand() *cobra.Command {
 			return p.print(a.stdout, samples)
 		},
 	}
-	o.cmd = cmd
+	o.cmd, o.onlyData = cmd, true
 	overrideFrom(o)
 	o.records.add(cmd)
 	cmd.Flags().IntVar(&samples, "samples", 3, "number of samples to print")

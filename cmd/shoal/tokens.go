@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"shoal/internal/locate"
 	"shoal/internal/pretrained"
 	"shoal/internal/text"
 	"shoal/internal/tokenizer"
@@ -19,16 +20,20 @@ import (
 
 func (a *app) tokensCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:        "tokens DIR",
+		Use:        "tokens MODEL",
 		SuggestFor: []string{"tokenize", "tokenizer", "encode"},
 		Short:      "Show the token ids that a model sees",
 		Long: "Print a JSON list of token ids for each line of standard input, using the\n" +
-			"tokenizer in the model folder DIR. Line endings are not part of the text.\n" +
+			"tokenizer of MODEL, a folder or name. Line endings are not part of the text.\n" +
 			"If the model expects a token before every text, the list begins with it.",
 		Example: "  shoal tokens smol < lines.txt",
 		Args:    takes(1, "a model's folder, and the text on standard input"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			folder, err := pretrained.Dir(args[0])
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := locate.Tokenizer(cmd.Context(), args[0], noticeOf(cmd))
+			if err != nil {
+				return wrongInput{err}
+			}
+			folder, err := pretrained.Dir(dir)
 			if err != nil {
 				return wrongInput{err}
 			}

@@ -29,6 +29,7 @@ func (a *app) trainCommand() *cobra.Command {
 	n := nodeFlags{pausesAll: true}
 	var peers int
 	var cache string
+	var full bool
 	var link bitRate
 	o := &overrides{}
 	cmd := &cobra.Command{
@@ -38,10 +39,12 @@ func (a *app) trainCommand() *cobra.Command {
 		Long: "Look at the files, choose a model and the number of steps, say how long it will\n" +
 			"take, train, and end at a prompt. The choices are saved as a run file, which you\n" +
 			"can edit and start with `shoal up`. Others can help through the printed link.\n" +
-			"Ctrl-C pauses the run for everybody, and the same command goes on from there.",
+			"Ctrl-C pauses the run for everybody, and the same command goes on from there.\n" +
+			"If --from is a name on Hugging Face, it uses LoRA, or QLoRA if memory is short.",
 		Example: "  shoal train my-notes.txt\n" +
 			"  shoal train my-texts/ --steps 10000\n" +
-			"  shoal train questions.xlsx --from smol --lora --out tuned/",
+			"  shoal train questions.xlsx --from HuggingFaceTB/SmolLM2-135M-Instruct\n" +
+			"  shoal train more.xlsx --from tuned/ --out tuned-more/",
 		Args: takesData,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := n.config(a)
@@ -54,6 +57,10 @@ func (a *app) trainCommand() *cobra.Command {
 			if link > 0 && peers < 2 {
 				return wrongInput{errors.New("--link chooses how peers share the work: say how many, as in --peers 2")}
 			}
+			if full && (o.lora || o.qlora || o.adapter != "") {
+				return wrongInput{errors.New("--full tunes every parameter: leave out --lora, --qlora and --adapter")}
+			}
+			o.loraIfNamed = !full && !cmd.Flags().Changed("lora") && !o.qlora
 			cfg.Peers, cfg.Cache, o.peers, o.data = peers, cache, peers, &args
 			return a.train(o, &n, cfg, link)
 		},
@@ -66,6 +73,7 @@ func (a *app) trainCommand() *cobra.Command {
 	f.StringVar(&cache, "cache", "", cacheUsage)
 	o.cmd = cmd
 	overrideFrom(o)
+	f.BoolVar(&full, "full", false, "tune every parameter; the default if --from is a model's folder")
 	o.records.add(cmd)
 	override(o, "steps", "train.steps", "number of steps (default: chosen for the data)", f.Int)
 	overrideLength(o)
@@ -96,6 +104,11 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 	header := trainHeader(o)
 	path, run, dir, step := goOnFrom(header, n.checkpoint)
 	if cfg.RunFile = run; run != nil {
+		parent := modelPaths{dir: run.Model.From, adapter: run.LoRA.From}
+		if err := parent.find(o.cmd); err != nil {
+			return err
+		}
+		run.Model.From, run.LoRA.From = parent.dir, parent.adapter
 		cfg.Checkpoint, cfg.Resume = dir, true
 		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, delete %s\n",
 			step, run.Train.Steps, text.Line(dir))
@@ -129,7 +142,8 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 // same command finds that file again. --peers is left out, because a run may go on with other peers.
 func trainHeader(o *overrides) string {
 	words := []string{"shoal", "train"}
-	for _, name := range []string{"from", "lora", "qlora", "steps", "epochs", "context", "seed", "columns", "skip-bad"} {
+	for _, name := range []string{"from", "adapter", "lora", "qlora", "full", "steps", "epochs", "context", "seed",
+		"columns", "skip-bad"} {
 		if f := o.cmd.Flags().Lookup(name); f.Changed {
 			words = append(words, "--"+name+"="+fromAnywhere(name, f.Value.String()))
 		}
@@ -164,7 +178,7 @@ func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string
 // chooseRun sets cfg.RunFile for a new run, says how long it will take, and returns the file in which it is stored.
 func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config, link bitRate) (path string, err error) {
 	ctx := o.cmd.Context()
-	r, err := chooseRecipe(ctx, o)
+	r, err := chooseRecipe(ctx, o, out, cfg.Memory)
 	if err != nil {
 		return "", err
 	}
@@ -184,10 +198,19 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config, li
 	return path, nil
 }
 
-func chooseRecipe(ctx context.Context, o *overrides) (*recipe.Recipe, error) {
+func chooseRecipe(ctx context.Context, o *overrides, out io.Writer, memory int64) (*recipe.Recipe, error) {
 	d := runfile.Read([]byte("{}"))
-	if _, err := o.apply("", d); err != nil {
+	run, err := o.apply("", d)
+	if err != nil {
 		return nil, err
+	}
+	if full, _ := o.cmd.Flags().GetBool("full"); full && run.LoRA.On() {
+		return nil, wrongInput{fmt.Errorf("--full: %s is an adapter: first %s", *o.from, setting.Merge)}
+	}
+	if o.loraIfNamed && o.named && run.LoRA.On() && !d.Has("lora.base") {
+		if err := chooseBase(ctx, out, d, memory); err != nil {
+			return nil, setting.Wrap(ctx, err)
+		}
 	}
 	r, err := recipe.Choose(ctx, d)
 	if _, ok := errors.AsType[*recipe.NeedsParentError](err); ok {
@@ -253,7 +276,7 @@ func roughly(d time.Duration) string {
 
 // saveRunFile writes r to the current folder. It never replaces a file, because the user may have edited it.
 func saveRunFile(header string, r *shoal.RunFile) (path string, err error) {
-	content, name := append([]byte(header), runfile.Marshal(*r)...), folderName(r.Name)
+	content, name := append([]byte(header), runfile.Marshal(withNames(*r))...), folderName(r.Name)
 	path = name + ".yaml"
 	for i := 2; ; i++ {
 		old, err := os.ReadFile(path)

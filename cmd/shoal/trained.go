@@ -27,17 +27,12 @@ type modelPaths struct {
 // find turns what the user has typed into folders. p.dir may be a folder, a name on Hugging Face, or an adapter. An
 // adapter moves to p.adapter, and p.dir becomes its base.
 func (p *modelPaths) find(cmd *cobra.Command) (err error) {
-	p.dir, p.adapter, err = findModel(cmd, p.dir, p.adapter, locate.Options{Converted: p.onlyComputes})
-	return err
-}
-
-// findModel is locate.Model for a command.
-func findModel(cmd *cobra.Command, model, adapter string, o locate.Options) (base, adapterDir string, err error) {
-	o.Notice = noticeOf(cmd)
-	if base, adapterDir, err = locate.Model(cmd.Context(), model, adapter, o); err != nil {
-		err = wrongInput{err}
+	p.dir, p.adapter, err = locate.Model(cmd.Context(), p.dir, p.adapter,
+		locate.Options{Converted: p.onlyComputes, Notice: noticeOf(cmd)})
+	if err != nil {
+		return wrongInput{err}
 	}
-	return base, adapterDir, err
+	return nil
 }
 
 func noticeOf(cmd *cobra.Command) func(string) {

@@ -49,7 +49,8 @@ func valid(name string) bool {
 // A Client talks to one hub, and fills one cache.
 type Client struct {
 	Cache  string            // the folder
-	Notice func(text string) // hears why the cache is used instead of the hub
+	Notice func(text string) // hears of waits, and why the cache is used instead of the hub
+	Insist bool              // ask the hub again after a failure, instead of taking what the cache has
 
 	endpoint, token string
 	offline         bool
@@ -155,19 +156,17 @@ func (s *Snapshot) list(ctx context.Context) error {
 		})
 	}
 	var err error
-	cached := s.commit != "" && exists(s.Dir())
+	cached := s.commit != "" && exists(s.Dir()) && !s.c.Insist
 	switch {
 	case s.c.offline:
-		err = errors.New("there is no such folder, and HF_HUB_OFFLINE forbids fetching what the cache lacks: unset it")
+		err = errors.New("there is no such folder, the cache lacks files, and HF_HUB_OFFLINE is set: unset it")
 	case cached: // nobody should wait for retries on a train
 		err = ask()
 	default:
 		err = s.c.retry(ctx, ask)
 	}
 	if err != nil && cached && ctx.Err() == nil {
-		if s.Unseen = err; !s.c.offline {
-			s.c.Notice(fmt.Sprintf("using the cached %s, since the hub didn't confirm it (%v)", s.repo, err))
-		}
+		s.Unseen = err
 		return nil
 	}
 	if err != nil {
@@ -208,6 +207,9 @@ func (s *Snapshot) Fetch(ctx context.Context, names ...string) error {
 // Keep records that the name now stands for this revision, for use without the hub. Call it after fetching, so that a
 // broken download doesn't hide the previous revision.
 func (s *Snapshot) Keep() {
+	if s.Unseen != nil && !s.c.offline {
+		s.c.Notice(fmt.Sprintf("using the cached %s, since the hub didn't confirm it (%v)", s.repo, s.Unseen))
+	}
 	ref := s.path("refs", s.revision)
 	if known, _ := os.ReadFile(ref); s.revision != s.commit && string(known) != s.commit {
 		_ = write(ref, s.commit) // a cache that others fill may be read-only

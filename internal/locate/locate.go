@@ -60,20 +60,33 @@ func Model(ctx context.Context, model, adapter string, o Options) (base, adapter
 	return base, adapterDir, err
 }
 
+// Tokenizer returns the folder that has the tokenizer of a model or an adapter.
+func Tokenizer(ctx context.Context, model string, notice func(string)) (string, error) {
+	f := finder{Options{NoWeights: true}, hub.FromEnv(notice)}
+	dir, err := f.folder(ctx, model)
+	if folder := os.DirFS(dir); err == nil && pretrained.IsAdapter(folder) &&
+		!pretrained.InAdapter(folder, pretrained.TokenizerFile) {
+		return f.baseOf(ctx, dir)
+	}
+	return dir, err
+}
+
 // Draft replaces model.from and lora.from by folders. If model.from is an adapter, that becomes lora.from.
 func Draft(ctx context.Context, d *runfile.Draft, o Options) error {
-	model, adapter := d.From(), d.Adapter()
-	if model == "" || pretrained.IsAdapter(os.DirFS(model)) {
-		model, adapter = cmp.Or(model, adapter), ""
-	}
-	base, adapter, err := Model(ctx, model, adapter, o)
-	if err != nil || base == "" {
+	model, err := finder{o, hub.FromEnv(o.Notice)}.folder(ctx, cmp.Or(d.From(), d.Adapter()))
+	if err != nil || model == "" {
 		return err
 	}
-	if pretrained.IsAdapter(os.DirFS(base)) && d.Adapter() != "" { // by name, and it overrides lora.from too
-		if base, adapter, err = Model(ctx, base, "", o); err != nil {
-			return err
-		}
+	adapter := d.Adapter()
+	if d.From() == "" || pretrained.IsAdapter(os.DirFS(model)) {
+		adapter = ""
+	}
+	base, adapter, err := Model(ctx, model, adapter, o)
+	if err != nil {
+		return err
+	}
+	if adapter == "" && d.Adapter() != "" {
+		return fmt.Errorf("%s holds no adapter: give the folder that has %s", d.Adapter(), pretrained.AdapterConfigFile)
 	}
 	if d.Set("model.from", base); adapter != "" {
 		d.Set("lora.from", adapter)
@@ -109,8 +122,10 @@ func (f finder) fetch(ctx context.Context, name string) (string, error) {
 	if err == nil {
 		err = f.fill(ctx, s)
 	}
-	if errors.Is(err, fs.ErrNotExist) && s.Unseen != nil {
-		err = fmt.Errorf("the cache has only a part of it: %w", s.Unseen)
+	if _, partial := errors.AsType[lacking](err); partial && s.Unseen != nil {
+		again := *f.hub
+		again.Insist = true
+		return finder{f.Options, &again}.fetch(ctx, name)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%.200s: %w", name, err)
@@ -184,7 +199,6 @@ func (f finder) fill(ctx context.Context, s *hub.Snapshot) error {
 type lacking string
 
 func (l lacking) Error() string { return string(l) }
-func (l lacking) Unwrap() error { return fs.ErrNotExist }
 
 func lacks(s *hub.Snapshot, name string) error {
 	cure := "choose a model in the format of transformers, with safetensors weights"

@@ -45,7 +45,7 @@ func Downloaded(t *task.Task, views []fsdp.View) (d Downloads, err error) {
 	common, width := t.Base.Size(), int64(4) // every peer needs the base, the tokenizer and the like
 	if t.ParentChunks != nil {
 		for _, f := range t.ParentChunks.Manifest().Files {
-			common += f.Size
+			common += f.Size // of an adapter that is trained further, at most
 		}
 	}
 	if declared := pretrained.DeclaredType(folder); declared == "bfloat16" || declared == "float16" {

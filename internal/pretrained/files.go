@@ -52,7 +52,7 @@ func Dir(dir string) (fs.FS, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
-	return nil, fmt.Errorf("there is no folder %s: %s", dir, setting.NameModel)
+	return nil, fmt.Errorf("there is no folder %s: give a model's folder; a name on Hugging Face is OWNER/NAME", dir)
 }
 
 // IsCommit reports whether a revision on Hugging Face is a commit's hash, rather than a branch or a tag.

@@ -18,11 +18,11 @@ import (
 
 // Config has the fields of shoal.Config, which documents them.
 type Config struct {
-	RunFile      *runfile.Run
-	Model        model.Model
-	Data, Eval   fsdp.Dataset
-	Files, Cache string
-	From         string
+	RunFile       *runfile.Run
+	Model         model.Model
+	Data, Eval    fsdp.Dataset
+	Files, Cache  string
+	From, Adapter string
 
 	Link, LAN, Identity   string
 	Via, Listen, Announce []string
@@ -60,6 +60,7 @@ type Config struct {
 
 	At    func(fsdp.Point)
 	Slow  float64
+	Find  task.Find
 	Hooks Hooks
 }
 
@@ -101,6 +102,7 @@ const onDisk = kind == "daemon"
 // Inputs returns the fields that a task is built from.
 func (c *Config) Inputs() task.Inputs {
 	in := task.Inputs{Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, From: c.From,
+		Adapter: c.Adapter, Find: c.Find,
 		OnNotice: c.OnNotice, Cache: cache.At(c.Cache), Progress: c.OnWork}
 	if onDisk {
 		in.Export = modeldir.Export

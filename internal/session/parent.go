@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,7 +27,8 @@ func (s *session) prepareParent() error {
 	if s.task.Origin == nil {
 		return nil
 	}
-	if modeldir.SameFolder(s.cfg.Out, s.cfg.From) || modeldir.SameFolder(s.cfg.Out, s.task.Run.Model.From) {
+	isOut := func(dir string) bool { return modeldir.SameFolder(s.cfg.Out, dir) }
+	if slices.ContainsFunc([]string{s.cfg.From, s.cfg.Adapter, s.task.Run.Model.From, s.task.Run.LoRA.From}, isOut) {
 		return setting.Invalid("out", fmt.Errorf("%s is the model that the run starts from: give another folder", s.cfg.Out))
 	}
 	s.notice("%s", s.task.ParentSummary())

@@ -78,6 +78,7 @@ func Run(ctx context.Context, cfg Config) (rep *report.Report, err error) {
 func (c *Config) joinInstead(l peer.Link) {
 	if run := c.RunFile; run != nil {
 		c.From, c.Files = cmp.Or(c.From, run.Model.From), cmp.Or(c.Files, localFiles(run))
+		c.Adapter = cmp.Or(c.Adapter, run.LoRA.From)
 	}
 	c.Link, c.RunFile, c.Resume, c.Via, c.LAN, c.Peers = l.String(), nil, false, nil, "", 1
 }

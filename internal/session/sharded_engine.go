@@ -92,7 +92,7 @@ func (m *sharded) configureSaving(ctx context.Context, cfg *fsdp.Config, late bo
 
 // startEngine creates the engine, and initializes this peer's ranges from the parent's weights. A peer that resumes or
 // joins late gets its state from a checkpoint or from other members, so it never downloads those weights. The first
-// step waits until all members have their weights. Adapters don't start from the parent; see loadBase.
+// step waits until all members have their weights. A new adapter starts from the seed; see loadBase.
 func (m *sharded) startEngine(ctx context.Context, cfg fsdp.Config) (*fsdp.Engine, error) {
 	s := m.s
 	if s.task.Seeded() && cfg.Resume == nil {

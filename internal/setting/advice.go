@@ -26,7 +26,6 @@ const (
 	OmitFiles      = "leave Config.Files empty"
 	JoinWithFiles  = "can join with Config.Files set to "
 	NameFrom       = "give its folder in model.from or Config.From"
-	NameModel      = "give a model's folder, such as one from FindModel"
 	Merge          = "merge it into its base model with Trained.Merge"
 	OpenAdapter    = "open it together with its base model, by OpenWithAdapter"
 	OfferMore      = "raise Config.Memory to keep all of it"

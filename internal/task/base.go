@@ -19,7 +19,11 @@ func (t *Task) LoadBase(ctx context.Context, memory int64) error {
 	}
 	o := base.Options{Room: t.baseRoom(memory), Cache: t.cache, Parent: t.Origin, InParts: t.Pipelined()}
 	ctx = work.With(ctx, t.progress)
-	if _, local := t.ParentChunks.(*data.Local); !local {
+	files := t.ParentChunks
+	if t.localBase != nil {
+		files = t.localBase
+	}
+	if _, local := files.(*data.Local); !local {
 		if t.Base.Find(ctx, t.sharedBase, o) {
 			return nil
 		}
@@ -27,7 +31,7 @@ func (t *Task) LoadBase(ctx context.Context, memory int64) error {
 			return t.fetchBase(ctx, o)
 		}
 	}
-	w, err := t.weightsIn(data.Folder(ctx, t.ParentChunks.Manifest(), t.ParentChunks))
+	w, err := t.weightsIn(data.Folder(ctx, files.Manifest(), files))
 	if err != nil {
 		return err
 	}

@@ -61,6 +61,8 @@ func (t *Task) ParentDiff(theirs *data.Parent) string {
 	switch {
 	case theirs == nil && t.Origin != nil:
 		return " (theirs started from scratch)"
+	case theirs != nil && theirs.HasAdapter() && t.Run.LoRA.From == "" && t.Run.Model.From != "":
+		return fmt.Sprintf(" (theirs started from the adapter %.200s)", theirs.Adapter)
 	case theirs != nil && (t.Origin == nil || theirs.Hash() != t.Origin.Hash()):
 		return fmt.Sprintf(" (theirs started from %.100s, with the hash %.12s)", theirs.Name, theirs.Hash())
 	}

@@ -53,6 +53,11 @@ func fineTune(ctx context.Context, d *runfile.Draft, began *data.Identity, peers
 	} else {
 		d.Default("model.context", cmp.Or(parent.Model.Context, min(textContext, parent.Model.Longest())))
 	}
+	if d.Adapter() != "" {
+		if err := inheritAdapter(d, parent); err != nil {
+			return nil, fmt.Errorf("%s: %w", d.Adapter(), err)
+		}
+	}
 	d.Default("train.lr", tuningRate(fullRate, parent.Model.Dim))
 	d.Default("train.weight_decay", 0)
 	// With bf16, the run would evaluate rounded parameters but export exact ones.

@@ -26,8 +26,8 @@ func (t *Task) WithoutIslands(batch int) *Task {
 	return &plain
 }
 
-// Seeded reports whether the first parameters come from the seed alone. Adapters don't start from the parent.
-func (t *Task) Seeded() bool { return t.Origin == nil || t.Run.LoRA.On() }
+// Seeded reports whether the first parameters come from the seed alone, as those of a new adapter do.
+func (t *Task) Seeded() bool { return t.Origin == nil || t.Run.LoRA.On() && !t.Origin.HasAdapter() }
 
 // WithInitial calls f with the source of the first parameters, which is nil if they come from the seed. The parent's
 // files must be on this machine.

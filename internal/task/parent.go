@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"shoal/internal/checkpoint"
@@ -95,7 +96,7 @@ func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
 	case in.joined != nil:
 		err = t.joinParent(ctx, in)
 	case t.Run.Model.From != "":
-		err = t.openLocalParent(ctx, t.Run.Model.From, in)
+		err = t.openLocalParent(ctx, t.Run.Model.From, t.Run.LoRA.From, in)
 	case t.Run.LoRA.On():
 		err = t.openCachedBase(ctx, in)
 	case in.Resume != "":
@@ -107,8 +108,9 @@ func (t *Task) openParent(ctx context.Context, in *Inputs) (err error) {
 	return err
 }
 
-// openLocalParent hashes the model at path. A checkpoint is exported first, so that peers only ever share folders.
-func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) error {
+// openLocalParent hashes the model at path, with its adapter if it has one. A checkpoint is exported first, so that
+// peers only ever share folders.
+func (t *Task) openLocalParent(ctx context.Context, path, adapter string, in *Inputs) error {
 	parent, err := FindParent(path)
 	if err != nil {
 		return err
@@ -137,12 +139,17 @@ func (t *Task) openLocalParent(ctx context.Context, path string, in *Inputs) err
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	files, err := data.OpenCachedModel(ctx, dir, names, t.cache)
+	names, dirOf := withAdapter(dir, names, adapter)
+	files, err := data.OpenModelIn(ctx, dirOf, names, t.cache)
 	if err != nil {
 		return err
 	}
 	t.ParentChunks, t.Origin = files, &data.Parent{Name: parent.Name, Revision: parent.commit,
 		Files: files.Manifest().Identity}
+	if adapter != "" {
+		name, commit := NameOfFolder(adapter)
+		t.Origin.Adapter = strings.TrimSuffix(name+"@"+commit, "@")
+	}
 	return nil
 }
 
@@ -189,16 +196,14 @@ func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 	case parent == nil:
 		return nil
 	case in.From != "" && parent.Files.Compare(parent.Served) == "":
-		if err := t.openLocalParent(ctx, in.From, in); err != nil {
+		if err := t.openCopy(ctx, &parent.Parent, in); err != nil {
 			return setting.Invalid("from", err)
 		}
-		if differs := parent.Compare(t.Origin); differs != "" {
-			return setting.Invalid("from", fmt.Errorf("%s is not the model that the run starts from: %s: %s to fetch it",
-				in.From, differs, setting.OmitFrom))
+	}
+	if t.ParentChunks == nil {
+		if in.Fetch == nil || parent.Served.Kind != data.ModelKind {
+			return errors.New("the model that the run starts from can't be fetched")
 		}
-	case in.Fetch == nil || parent.Served.Kind != data.ModelKind:
-		return errors.New("the model that the run starts from can't be fetched")
-	default:
 		files, err := in.Fetch(ctx, parent.Served)
 		if err != nil {
 			return err
@@ -206,6 +211,26 @@ func (t *Task) joinParent(ctx context.Context, in *Inputs) error {
 		t.ParentChunks = files
 	}
 	t.Origin = &parent.Parent
+	return nil
+}
+
+// openCopy opens a joining peer's own copy of the parent. If the run trains an adapter further, the base alone will do.
+func (t *Task) openCopy(ctx context.Context, parent *data.Parent, in *Inputs) error {
+	given := in.From
+	if err := in.find(ctx, parent); err != nil {
+		return err
+	}
+	if err := t.openLocalParent(ctx, in.From, in.Adapter, in); err != nil {
+		return err
+	}
+	switch differs := parent.Compare(t.Origin); {
+	case differs == "":
+	case parent.HasAdapter() && slices.Equal(parent.Weights(), t.Origin.Weights()):
+		t.localBase, t.ParentChunks = t.ParentChunks.(*data.Local), nil
+	default:
+		return fmt.Errorf("%s is not the model that the run starts from: %s: %s to fetch it",
+			given, differs, setting.OmitFrom)
+	}
 	return nil
 }
 
@@ -219,13 +244,20 @@ func (t *Task) checkWeights() error {
 		return fmt.Errorf("%s: %w", t.Run.Model.From, err)
 	}
 	t.newClassifier = w.NewClassifier
-	w.Close()
+	if w.Close(); t.Run.LoRA.From != "" {
+		if err := t.checkAdapter(); err != nil {
+			return fmt.Errorf("%s: %w", t.Run.LoRA.From, err)
+		}
+	}
 	return nil
 }
 
 // ParentSummary returns a line for the user that names the parent. The task must have a parent.
 func (t *Task) ParentSummary() string {
 	line := fmt.Sprintf("starting from %.100s (hash %.12s): %s", t.Origin.Name, t.Origin.Hash(), ModelInWords(t.Run))
+	if name, _, _ := strings.Cut(t.Origin.Adapter, "@"); name != "" {
+		line += fmt.Sprintf(", going on with the adapter %.100s", name)
+	}
 	if t.newClassifier {
 		line += fmt.Sprintf(", with a new classifier for %d classes", t.Run.Model.Classes)
 	}

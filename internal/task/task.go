@@ -59,6 +59,7 @@ type Task struct {
 	progress func(what string, done, total int64) // Inputs.Progress; never nil
 
 	Base       *base.Store    // the parent's weights in a LoRA run, and otherwise nil; empty until LoadBase
+	localBase  *data.Local    // its files, if this peer has only those, and fetches the rest of the parent
 	sharedBase *data.Identity // its image, if the other members offer that
 	fetch      Fetch          // gets it from them
 	baseChunks *attemptChunks // where Base reads it, if it is fetched
@@ -70,6 +71,11 @@ type Inputs struct {
 	Data, Eval  fsdp.Dataset
 	Files, From string
 	OnNotice    func(text string)
+
+	// Adapter is shoal.Config.Adapter.
+	Adapter string
+	// Find may be nil if From and Adapter are folders.
+	Find Find
 
 	// Cache keeps what is derived from the files. If it is nil, the context's is used, if there is one.
 	Cache *cache.Cache
@@ -95,10 +101,21 @@ type Inputs struct {
 	joined *description // the run that this peer joins; nil if it starts one
 }
 
+// Find turns the names of a model and its adapter into folders. A name gets the revision that began has, unless that is
+// nil.
+type Find func(ctx context.Context, model, adapter string, began *data.Parent) (base, adapterDir string, err error)
+
 // New builds the model and opens the data of a run. The data can be read until ctx ends.
 func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	if in.joined == nil && in.From != "" {
-		run.Model.From = in.From
+		var began *data.Parent
+		if in.Resume != "" {
+			began = checkpoint.OwnerOf(in.Resume).Parent
+		}
+		if err := in.find(ctx, began); err != nil {
+			return nil, err
+		}
+		run.Model.From, run.LoRA.From = in.From, cmp.Or(in.Adapter, run.LoRA.From)
 	}
 	if err := run.Validate(); err != nil {
 		return nil, err
@@ -132,6 +149,13 @@ func New(ctx context.Context, run runfile.Run, in Inputs) (_ *Task, err error) {
 	t.Fingerprint = t.hash(string(t.Run.Canonical()), t.Model)
 	t.resultHash = t.hash(strings.Join(t.Run.Result(), "\n"), own)
 	return t, nil
+}
+
+func (in *Inputs) find(ctx context.Context, began *data.Parent) (err error) {
+	if in.Find != nil {
+		in.From, in.Adapter, err = in.Find(ctx, in.From, in.Adapter, began)
+	}
+	return err
 }
 
 // hash returns a fingerprint of a run file's text, a model, and the task's data and parent.
@@ -222,7 +246,9 @@ func (t *Task) Close() {
 	if f := t.BaseFetcher(); f != nil {
 		f.Close()
 	}
-	t.Base.Close()
+	if t.Base.Close(); t.localBase != nil {
+		t.localBase.Close()
+	}
 	if t.exported != "" {
 		os.RemoveAll(t.exported)
 	}

@@ -23,17 +23,25 @@ func (t *Task) weightsIn(folder fs.FS) (*pretrained.Weights, error) {
 	return pretrained.Open(folder, t.network, pretrained.Options{Classes: t.Classes})
 }
 
-// OpenWeights opens the parent's weights, which can be read until ctx ends. If the weights come from other peers, it
-// prefetches the ranges that this member holds in view v, and calls progress as the bytes are read.
+// firstIn opens the first values of the parameters that the run trains.
+func (t *Task) firstIn(folder fs.FS) (*pretrained.Weights, error) {
+	if t.Run.LoRA.On() {
+		return pretrained.OpenAdapterWeights(folder, t.Model)
+	}
+	return t.weightsIn(folder)
+}
+
+// OpenWeights opens the parent's weights or its adapter, which can be read until ctx ends. If they come from other
+// peers, it prefetches the ranges that this member holds in view v, and calls progress as the bytes are read.
 func (t *Task) OpenWeights(ctx context.Context, v *fsdp.View,
 	progress func(done, total int64)) (*pretrained.Weights, error) {
 	m := t.ParentChunks.Manifest()
 	f, fetched := t.ParentChunks.(*dataserve.Fetcher)
-	if !fetched {
-		return t.weightsIn(data.Folder(ctx, m, t.ParentChunks))
+	if !fetched || v == nil {
+		return t.firstIn(data.Folder(ctx, m, t.ParentChunks))
 	}
 	d := &download{attemptChunks: &attemptChunks{Fetcher: f}, progress: progress}
-	w, err := t.weightsIn(data.Folder(ctx, m, d))
+	w, err := t.firstIn(data.Folder(ctx, m, d))
 	if err != nil {
 		return nil, err
 	}
