@@ -18,7 +18,8 @@ type Trained struct {
 	// Columns and SkipBad, if set, replace data.columns and data.skip_bad of the model's run in Evaluate.
 	Columns string
 	SkipBad bool
-	// DType is the number format in which Merge writes the weights: "fp32", the default, or "bf16".
+	// DType is the number format in which Merge writes the weights: "fp32", the default, or "bf16". For
+	// ExportGGUF it is "bf16", the default, or "q8_0".
 	DType string
 
 	model *modeldir.Model

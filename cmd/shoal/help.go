@@ -26,7 +26,7 @@ var commandGroups = []group{
 	{"Train", []string{"train", "show", "up", "run", "testnet", "init", "plan"}},
 	{"Join", []string{"join", "doctor", "relay"}},
 	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
-	{"Use a model", []string{"chat", "sample", "eval", "merge", "tokens"}},
+	{"Use a model", []string{"chat", "sample", "eval", "merge", "export", "tokens"}},
 	{"Tools", []string{"devices", "cache", "bench", "completion", "version"}},
 }
 

@@ -154,8 +154,10 @@ func resultIn(dir string, cfg *shoal.Config) modelPaths {
 	return modelPaths{dir: cfg.From, adapter: dir}
 }
 
-// printModel prints the model's folder and a command to try it. data is that command's --data value, or empty.
+// printModel prints the model's folder, a command to try it, and those that get it into ollama. data is the --data
+// value for trying it, or empty.
 func printModel(w io.Writer, paths modelPaths, data string) {
+	defer printOllama(w, paths)
 	dir := paths.dir
 	if paths.adapter != "" {
 		fmt.Fprintf(w, "adapter     %s\ntry it      %s\n", paths.adapter,

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -77,13 +78,23 @@ func Write(path string, text []byte, mode fs.FileMode) error {
 
 // WriteBeside writes a synced temporary file for Place. Its name is path, then ".part" and random letters.
 func WriteBeside(path string, text []byte, mode fs.FileMode) (temp string, err error) {
+	return StreamBeside(path, mode, func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	})
+}
+
+// StreamBeside is WriteBeside for content that doesn't fit in memory.
+func StreamBeside(path string, mode fs.FileMode, write func(io.Writer) error) (temp string, err error) {
 	temp = path + ".part" + rand.Text()
 	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return "", err
 	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, Sync(f), f.Close()); err != nil {
+	if err = write(f); err == nil {
+		err = Sync(f)
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(temp)
 		return "", err
 	}

@@ -24,7 +24,7 @@ func (w *Writer) backUp(dir string, old Config) error {
 			continue
 		}
 		switch {
-		case files[name] != nil && hasContent(path, files[name]):
+		case files[name] != nil && hasContent(path, files[name]), files[name] == nil && name == modelfileName:
 		case files[name] != nil, slices.Contains(weightFiles, name), name == pretrained.AdapterConfigFile, old.foreign(),
 			files[pretrained.TokenizerFile] != nil && !slices.Contains(vocabularies, name):
 			backup := backupPath(path)

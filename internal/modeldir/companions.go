@@ -1,6 +1,7 @@
 package modeldir
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"shoal/internal/family"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
+	"shoal/internal/text"
 	"shoal/model"
 )
 
@@ -20,6 +22,9 @@ type companions struct {
 	layout layout
 	config object            // lacks the run id and the state hash
 	files  map[string][]byte // the other files, with names from folderFiles
+
+	chats   bool       // the model has a chat template
+	trained *data.Chat // the chats that it has learned, or nil
 }
 
 // newCompanions takes the parent's files, if there is a parent, and adapts them to what the run trains.
@@ -32,10 +37,17 @@ func newCompanions(t *task.Task) (*companions, error) {
 	if len(model.BaseTensors(t.Model)) > 0 {
 		c.describeAdapter(t)
 	}
+	return c, nil
+}
+
+// complete adds the files that only the peer which saves the model needs, and the configuration.
+func (c *companions) complete(runID, stateHash string, notice func(string)) {
+	c.addModelfile(notice)
 	if len(c.files) > 0 {
 		c.config["shoal_files"] = slices.Sorted(maps.Keys(c.files))
 	}
-	return c, nil
+	c.config["shoal_run_id"], c.config["shoal_state_hash"] = runID, stateHash
+	c.files[c.layout.config] = c.config.encode()
 }
 
 func (c *companions) fill(t *task.Task) (err error) {
@@ -58,7 +70,31 @@ func (c *companions) fill(t *task.Task) (err error) {
 		return err
 	}
 	if id := t.Identity(); id != nil && id.Chat != nil {
-		return c.describeChat(id.Chat)
+		if err := c.describeChat(id.Chat); err != nil {
+			return err
+		}
+	}
+	return c.spreadTemplate()
+}
+
+// spreadTemplate puts the chat template where transformers 5 looks for it, and where older programs do.
+func (c *companions) spreadTemplate() error {
+	if source := c.files[pretrained.TemplateFile]; source != nil {
+		c.chats = true
+		return c.set(pretrained.TokenizerConfigFile, object{"chat_template": string(text.UTF8(source))})
+	}
+	for _, name := range []string{pretrained.TokenizerConfigFile, "chat_template.json"} {
+		o, _ := parseObject(c.files, name) // only who reads text needs these files, and is told if they are damaged
+		value, _ := o["chat_template"].(json.RawMessage)
+		var source string
+		switch json.Unmarshal(value, &source); {
+		case source != "":
+			c.files[pretrained.TemplateFile] = []byte(source)
+			return c.spreadTemplate()
+		case bytes.HasPrefix(value, []byte("[")): // several templates, which a file would hide
+			c.chats = true
+			return nil
+		}
 	}
 	return nil
 }
@@ -100,7 +136,7 @@ func (c *companions) describeChat(chat *data.Chat) error {
 	if err != nil {
 		return err
 	}
-	c.config["eos_token_id"] = chat.EndID
+	c.trained, c.config["eos_token_id"] = chat, chat.EndID
 	generation, tokenizer := object{"eos_token_id": chat.EndID}, object{"eos_token": chat.EndToken}
 	if ends = slices.DeleteFunc(ends, func(id int32) bool { return id == chat.EndID }); len(ends) > 0 {
 		generation["eos_token_id"] = slices.Insert(ends, 0, chat.EndID)

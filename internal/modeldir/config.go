@@ -20,13 +20,15 @@ import (
 // A layout names the two files that differ between the folders of a whole model and of an adapter.
 type layout struct{ weights, config string }
 
+const modelfileName = "Modelfile" // for ollama
+
 var (
 	wholeLayout   = layout{pretrained.WeightsFile, pretrained.ConfigFile}
 	adapterLayout = layout{pretrained.AdapterWeightsFile, pretrained.RecordFile}
 
 	// folderFiles lists the files of both layouts besides the weights. The two configurations come first.
 	folderFiles = slices.Concat([]string{adapterLayout.config}, pretrained.CompanionFiles,
-		[]string{pretrained.AdapterConfigFile})
+		[]string{pretrained.AdapterConfigFile, modelfileName})
 	weightFiles = []string{wholeLayout.weights, adapterLayout.weights}
 )
 

@@ -7,6 +7,8 @@
 //	check.go       checking a folder before training
 //	writer.go      writing the model at the end of a run
 //	export.go      writing the model of a checkpoint
+//	ollama.go      the Modelfile of a chat model
+//	gguf.go        writing a model for llama.cpp and ollama
 //	model.go       opening a folder and verifying its state hash
 //	adapter.go     opening it with an adapter; merge.go adds the adapter to the weights
 //	evaluate.go    evaluating the model

@@ -130,9 +130,8 @@ func (w *Writer) Finish(runID, stateHash string) error {
 	if w.err != nil {
 		return lost(w.err)
 	}
-	files, config := w.companions.files, w.companions.config
-	config["shoal_run_id"], config["shoal_state_hash"] = runID, stateHash
-	files[w.companions.layout.config] = config.encode()
+	w.companions.complete(runID, stateHash, w.notice)
+	files := w.companions.files
 	paths, err := w.write(files)
 	for err != nil {
 		if failed := w.move(err); failed != nil {
