@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"shoal/internal/locate"
+	"shoal/internal/pretrained"
 	"shoal/internal/text"
 	"shoal/report"
 )
@@ -24,17 +28,19 @@ func (a *app) exportCommand() *cobra.Command {
 		SuggestFor: []string{"convert", "gguf", "ollama", "quantize"},
 		Short:      "Write a model for ollama and llama.cpp",
 		Long: "Write a language model as one GGUF file, with a Modelfile for ollama. MODEL is a\n" +
-			"run's --out folder or a model from Hugging Face. A LoRA adapter is merged into\n" +
-			"its base on the way.",
+			"run's --out folder, an adapter, or a folder or name from Hugging Face. An\n" +
+			"adapter is merged into its base on the way.",
 		Example: "  shoal export tuned --gguf\n" +
 			"  shoal export tuned --gguf --dtype q8_0 --out small/\n" +
 			"  shoal export smol --adapter tuned --gguf",
-		Args: takes(1, "a model or an adapter"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !gguf {
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && !gguf { // before a model is fetched in vain
 				return wrongInput{errors.New("name the format: add --gguf, or use `shoal merge` for Hugging Face's")}
 			}
-			name := ollamaName(cmp.Or(paths.adapter, args[0]))
+			return takes(1, "a model or an adapter")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			name := paths.ollamaName()
 			t, err := paths.open()
 			if err != nil {
 				return err
@@ -74,9 +80,13 @@ const ggufSuffix = "-gguf"
 
 var notForOllama = regexp.MustCompile(`[^a-z0-9_.]+`)
 
-// ollamaName returns a name that ollama accepts for the model in a folder.
-func ollamaName(dir string) string {
-	name := notForOllama.ReplaceAllString(strings.ToLower(filepath.Base(absolute(dir))), "-")
+// ollamaName returns a name for the model that ollama accepts.
+func (p modelPaths) ollamaName() string {
+	name := cmp.Or(p.adapter, p.dir)
+	if onHub := locate.Name(name); onHub != name {
+		name, _, _ = strings.Cut(onHub, "@")
+	}
+	name = notForOllama.ReplaceAllString(strings.ToLower(filepath.Base(absolute(name))), "-")
 	return cmp.Or(strings.Trim(name[:min(len(name), 60)], "-._"), "model")
 }
 
@@ -86,6 +96,11 @@ func ollamaCommands(name, modelfile string) []string {
 
 // printOllama prints the commands that get a model into ollama. It prints nothing if they wouldn't work.
 func printOllama(w io.Writer, paths modelPaths) {
+	if paths.dir == "" { // this machine lacks the base's files, so it must be able to fetch them
+		if about, err := pretrained.ReadLineage(os.DirFS(paths.adapter)); err != nil || about.Revision == "" {
+			return
+		}
+	}
 	t, err := paths.open()
 	if err != nil {
 		return
@@ -94,11 +109,8 @@ func printOllama(w io.Writer, paths modelPaths) {
 	if t.CheckOllama() != nil {
 		return
 	}
-	export := []string{invoked(), "export", paths.dir, "--gguf"}
-	if paths.adapter != "" {
-		export = append(export, "--adapter", paths.adapter)
-	}
-	name := ollamaName(cmp.Or(paths.adapter, paths.dir))
+	export := slices.Concat([]string{invoked(), "export"}, paths.words(), []string{"--gguf"})
+	name := paths.ollamaName()
 	printCommands(w, "ollama", append([]string{commandLine(export...)},
 		ollamaCommands(name, filepath.Join(name+ggufSuffix, "Modelfile"))...)...)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +9,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
+	"shoal/internal/locate"
 	"shoal/internal/pretrained"
 	"shoal/internal/safetensors"
 )
@@ -154,6 +154,17 @@ func resultIn(dir string, cfg *shoal.Config) modelPaths {
 	return modelPaths{dir: cfg.From, adapter: dir}
 }
 
+// words returns the arguments that name the model in a command. An adapter finds a base that is in a cache.
+func (p modelPaths) words() []string {
+	switch {
+	case p.adapter == "":
+		return []string{p.dir}
+	case p.dir == "" || locate.Name(p.dir) != p.dir:
+		return []string{p.adapter}
+	}
+	return []string{p.dir, "--adapter", p.adapter}
+}
+
 // printModel prints the model's folder, a command to try it, and those that get it into ollama. data is the --data
 // value for trying it, or empty.
 func printModel(w io.Writer, paths modelPaths, data string) {
@@ -161,7 +172,7 @@ func printModel(w io.Writer, paths modelPaths, data string) {
 	dir := paths.dir
 	if paths.adapter != "" {
 		fmt.Fprintf(w, "adapter     %s\ntry it      %s\n", paths.adapter,
-			commandLine(invoked(), "chat", cmp.Or(dir, "BASE-FOLDER"), "--adapter", paths.adapter))
+			commandLine(append([]string{invoked(), "chat"}, paths.words()...)...))
 		return
 	}
 	t, err := shoal.OpenTrained(dir)

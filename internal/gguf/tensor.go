@@ -23,7 +23,7 @@ type Type string
 const (
 	BF16 Type = "bf16"
 	Q8   Type = "q8_0"
-	f32  Type = "fp32"
+	F32  Type = "fp32"
 )
 
 const q8Block = 32 // values that share a scale
@@ -34,7 +34,7 @@ var types = map[Type]struct {
 	values, bytes int // of one block
 	encode        func(b []byte, values []float32) []byte
 }{
-	f32:  {0, 0, 1, 4, appendF32},
+	F32:  {0, 0, 1, 4, appendF32},
 	BF16: {30, 32, 1, 2, appendBF16},
 	Q8:   {8, 7, q8Block, 2 + q8Block, appendQ8},
 }
@@ -111,7 +111,7 @@ const pieceSize = 1 << 18
 
 func (n *network) addConstant(name string, values []float32) {
 	n.file.tensors = append(n.file.tensors,
-		tensor{name: name, shape: []int{len(values)}, kind: f32, constant: values, piece: len(values)})
+		tensor{name: name, shape: []int{len(values)}, kind: F32, constant: values, piece: len(values)})
 }
 
 func (n *network) addTensors(params []model.Param, matrices Type) error {
@@ -124,7 +124,7 @@ func (n *network) addTensors(params []model.Param, matrices Type) error {
 		if layer == "" {
 			return cannot("tensor %s", p.Name)
 		}
-		t := tensor{name: layer + match[3], shape: p.Shape, kind: f32, param: p.Name, piece: pieceSize}
+		t := tensor{name: layer + match[3], shape: p.Shape, kind: F32, param: p.Name, piece: pieceSize}
 		if block != "" {
 			t.name = "blk." + block + "." + t.name
 		}

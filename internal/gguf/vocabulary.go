@@ -161,7 +161,7 @@ func (f *File) addVocabulary(m Model, size int) (err error) {
 	v.set("tokens", v.tokens)
 	v.set("token_type", v.kinds)
 	v.addRoles()
-	f.set("general.name", v.name())
+	v.addName()
 	if m.Template != "" {
 		f.set("tokenizer.chat_template", m.Template)
 	}
@@ -239,7 +239,8 @@ func (v *vocabulary) sentencePiece(effects []string, l layout) error {
 	case l.Model.IgnoreMerges && !v.Tokenizer.MergesReachAll():
 		return cannot("tokenizer over characters with ignore_merges")
 	}
-	scores := slices.Repeat([]float32{-float32(len(v.merges) + 1)}, len(v.tokens))
+	unmerged := -float32(len(v.merges) + 1)
+	scores := slices.Repeat([]float32{unmerged}, len(v.tokens))
 	for rank, m := range slices.Backward(v.merges) {
 		scores[m.Result] = -float32(rank + 1)
 	}
@@ -253,6 +254,11 @@ func (v *vocabulary) sentencePiece(effects []string, l layout) error {
 			v.kinds[id] = unknownToken
 		case v.kinds[id] == addedToken && strings.Contains(token, space): // Gemma's indents must be printed as spaces
 			v.kinds[id] = normalToken
+			// Spelled with real spaces, a token is out of the merges' reach.
+			if plain := strings.ReplaceAll(token, space, " "); scores[id] == unmerged && token != space &&
+				!slices.Contains(v.tokens, plain) {
+				v.tokens[id] = plain
+			}
 		}
 	}
 	for b := 0; bytes < 256 && b < 256; b++ { // llama.cpp takes a character's own token if that of its byte is missing
@@ -302,17 +308,19 @@ func (v *vocabulary) addRoles() {
 
 var phi3Name = regexp.MustCompile(`(?i)(phi)-?(3)`)
 
-// name returns general.name. The format can't say that a token swallows the white space after it. llama.cpp assumes it
-// of a model whose name has "phi3" in it, and fails if that model lacks one of Phi-3's tokens.
-func (v *vocabulary) name() string {
-	name := phi3Name.ReplaceAllString(v.Name, "$1 $2")
-	for _, token := range []string{"<unk>", "<s>", "</s>", "<|endoftext|>"} {
-		if !slices.Contains(v.tokens, token) {
-			return name
-		}
-	}
-	if slices.ContainsFunc(v.Tokenizer.Added(), func(t tokenizer.Added) bool { return t.RStrip && t.Special }) {
+// addName sets general.name. The format can't say that a token swallows the white space next to it. But llama.cpp
+// assumes it of a model whose name has "phi3" in it, and fails if that model lacks one of Phi-3's tokens.
+func (v *vocabulary) addName() {
+	name, added := phi3Name.ReplaceAllString(v.Name, "$1 $2"), v.Tokenizer.Added()
+	strips := slices.IndexFunc(added, func(t tokenizer.Added) bool { return t.LStrip || t.RStrip })
+	lacks := func(token string) bool { return !slices.Contains(v.tokens, token) }
+	switch {
+	case strips < 0:
+	case added[strips].RStrip && !slices.ContainsFunc([]string{"<unk>", "<s>", "</s>", "<|endoftext|>"}, lacks):
 		name += " (phi3)"
+	default:
+		v.file.Notes = append(v.file.Notes, fmt.Sprintf("llama.cpp keeps white space next to tokens such as %.40q, "+
+			"which the model's tokenizer drops: begin no message with a space", added[strips].Content))
 	}
-	return name
+	v.file.set("general.name", name)
 }

@@ -169,6 +169,8 @@ func findEdits(prompt Prompt, role string) (actions []string) {
 	}
 	if loses(pad+mark, pad+mark) {
 		actions = append(actions, fmt.Sprintf(trimLeft, blanks))
+	} else if loses("\n\n\n"+mark, "\n\n\n"+mark) {
+		actions = append(actions, fmt.Sprintf(trimLeft, `"\n"`))
 	}
 	if loses(mark+pad, mark+pad) {
 		actions = append(actions, trimRight)
