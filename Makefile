@@ -130,7 +130,7 @@ REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
 LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library $(RACES) $(LIES) \
-	$(PROCESSES) long-page long-reference $(REAL_RUNS)
+	$(PROCESSES) long-page long-gguf long-reference $(REAL_RUNS)
 .PHONY: check test long install-needs warm-up side-by-side waiting computing $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
@@ -317,7 +317,7 @@ FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux ru
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux
 FILES_long-routers  := forgetful_linux
 FILES_long-tabs     := browser islands islands_linux
-FILES_long-runs     := $(filter-out $(foreach part,$(PROCESSES),$(FILES_$(part))), \
+FILES_long-runs     := $(filter-out export $(foreach part,$(PROCESSES),$(FILES_$(part))), \
 	$(patsubst cmd/shoal/%_test.go,%,$(wildcard cmd/shoal/*_test.go)))
 FLAGS_long-seeds    := -parallel 12 # they mostly wait
 $(PROCESSES): wasm
@@ -326,6 +326,11 @@ $(PROCESSES): wasm
 
 long-page: wasm build
 	$(call step,a tab's memory and a long pause,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
+
+long-gguf:
+	$(call step,exported models in llama.cpp,$(GOTEST) -v -run '^Test(Tokens)?InLlamaCpp$$' ./internal/modeldir -llama)
+	$(call step,exported models in ollama,run=$(call tests,.,cmd/shoal/export_test.go) && \
+		$(GOTEST) -v -run "$$run" ./cmd/shoal -long)
 
 # One package at a time, because each real model takes gigabytes of memory.
 REFERENCE := SHOAL_REFERENCE=1 $(GOTEST) -count=1 -p 1 -v

@@ -86,6 +86,10 @@ cure() {
 		echo "run the tests as root"
 	elif [ "$1" = page ]; then
 		echo "run make wasm"
+	elif [ "$1" = ollama ]; then
+		echo "install it (conda-forge: micromamba install 'ollama=*=cpu*')"
+	elif [ "$1" = llama-tokenize ]; then
+		echo "install llama.cpp (conda-forge: micromamba install 'llama.cpp=*=cpu*')"
 	else
 		echo "no package brings that; use another machine, or a privileged container"
 	fi

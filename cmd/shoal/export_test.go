@@ -167,7 +167,9 @@ func TestInOllama(t *testing.T) {
 	address, ollama := startOllama(t)
 	chats := "chat:" + saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chatLine("hi", "the sea", "and?", "one ship"), 20))
 	for _, c := range [][2]string{
-		{"gpt2", "granite"}, {"llama3", "smollm3"}, {"llama", "mistral-v1"}, {"qwen2", "smollm3"}, {"qwen3", "smollm3"},
+		{"gpt2", "granite"}, {"llama3", "smollm3"}, {"llama", "mistral-v1"}, {"qwen2", "smollm3"}, {"qwen3", "granite"},
+		{"mistral", "mistral-v3"}, {"mistral", "tekken"}, {"gemma3", "gemma3"}, {"phi3", "phi3"}, {"phi4", "phi4"},
+		{"smollm3", "smollm3"}, {"granite", "granite"},
 	} {
 		t.Run(c[0]+" with the tokenizer of "+c[1], func(t *testing.T) {
 			shape, err := pretrained.Architecture(os.DirFS("../../testdata/hf/" + c[0]))
@@ -175,6 +177,12 @@ func TestInOllama(t *testing.T) {
 				t.Fatal(err)
 			}
 			shape.Vocab, shape.Context = 512, 128
+			if shape.Window > 0 { // ollama's context would be too short for the chat
+				shape.Window = 128
+			}
+			if shape.FullEvery > 0 || shape.NoRopeEvery > 0 { // as in the real models, which ollama assumes
+				shape.Depth, shape.FullEvery, shape.NoRopeEvery = 6, 3*shape.FullEvery, 2*shape.NoRopeEvery
+			}
 			parent := tasktest.Parent(t, shape, task.BuildModel)
 			for name, content := range folderContents(t, "../../testdata/tokenizers/"+c[1]) {
 				saveAs(t, parent, name, content)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
 	"shoal/internal/jsonobj"
 )
@@ -101,7 +100,7 @@ func (n *network) blocks() {
 func (n *network) llama() {
 	n.blocks()
 	window := jsonobj.Get(n.config, "sliding_window", 0)
-	if window > 0 && window < n.positions && jsonobj.Get(n.config, "use_sliding_window", true) {
+	if window > 0 && window < n.positions {
 		n.note("llama.cpp and ollama have no sliding window for this model, so its context is %d tokens instead of %d",
 			window, n.positions)
 		n.positions, n.file.Context = window, min(window, cmp.Or(n.file.Context, window))
@@ -144,14 +143,7 @@ func (n *network) gemma3() {
 	n.set("rope.local.freq_base", local) // ollama's name
 
 	const usual = 6 // every sixth block sees the whole context
-	layers := jsonobj.Get(n.config, "layer_types", []string{})
-	period := cmp.Or(1+slices.Index(layers, "full_attention"), max(usual, n.depth+1))
-	for i, layer := range layers {
-		if (layer == "full_attention") != ((i+1)%period == 0) {
-			n.refuse("layer_types that don't repeat")
-		}
-	}
-	if period != usual {
+	if period := n.size("sliding_window_pattern"); period != usual && min(period, usual) <= n.depth {
 		n.set("attention.sliding_window_pattern", period)
 		n.note("ollama assumes full attention in every sixth block, which this model lacks: run it with llama.cpp")
 	}

@@ -99,6 +99,7 @@ func TestRefusals(t *testing.T) {
 		`model_type "bert"`: tiny(keys{"model_type": "bert"}, "granite"),
 		`rope_type "llama3" for qwen2`: tiny(keys{"model_type": "qwen2", "rope_scaling": keys{"rope_type": "llama3"}},
 			"granite"),
+		"beta_fast":        tiny(keys{"rope_scaling": keys{"rope_type": "yarn", "beta_fast": 8}}, "granite"),
 		"head_dim":         tiny(keys{"model_type": "qwen2", "head_dim": 8}, "granite"),
 		"no_rope_layers":   tiny(keys{"model_type": "smollm3", "no_rope_layers": []int{0}}, "granite"),
 		"add_prefix_space": tiny(nil, "granite", `"add_prefix_space":false`, `"add_prefix_space":true`),

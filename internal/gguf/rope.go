@@ -13,9 +13,6 @@ import (
 func (n *network) rope() {
 	theta := n.number("rope_theta")
 	turned := int(float64(n.headDim) * jsonobj.Positive(n.config, "partial_rotary_factor", 1.0))
-	if turned != n.headDim && n.name != "phi3" {
-		n.refuse("partial_rotary_factor for %s", n.name)
-	}
 	n.set("rope.freq_base", theta)
 	n.set("rope.dimension_count", turned)
 
@@ -55,9 +52,8 @@ func llama3Divisors(scaling *jsonobj.Object, theta float64, turned, original int
 }
 
 func (n *network) yarn(scaling *jsonobj.Object, original int) {
-	if jsonobj.Get(scaling, "beta_fast", 32.0) != 32 || jsonobj.Get(scaling, "beta_slow", 1.0) != 1 ||
-		!jsonobj.Get(scaling, "truncate", true) {
-		n.refuse("YaRN with other than the usual beta_fast, beta_slow and truncate")
+	if jsonobj.Get(scaling, "beta_fast", 32.0) != 32 || jsonobj.Get(scaling, "beta_slow", 1.0) != 1 {
+		n.refuse("YaRN whose beta_fast and beta_slow aren't 32 and 1")
 	}
 	factor := jsonobj.Positive(scaling, "factor", 0.0)
 	n.set("rope.scaling.type", "yarn")

@@ -267,6 +267,8 @@ func (v *vocabulary) sentencePiece(effects []string, l layout) error {
 			return cannot("tokenizer over characters without the token %s", name)
 		}
 	}
+	v.mergeRuns("\n", scores)
+	v.mergeRuns("\t", scores)
 	v.set("model", "llama")
 	v.set("pre", "default")
 	v.set("scores", scores)
@@ -276,6 +278,27 @@ func (v *vocabulary) sentencePiece(effects []string, l layout) error {
 	})
 	v.set("add_space_prefix", slices.Contains(effects, prependAlways) || slices.Contains(effects, prependFirst) && !opened)
 	return nil
+}
+
+// mergeRuns makes ordinary tokens of Gemma's added ones for 1 to n equal characters. ollama looks for added tokens in
+// the order of their ids, and would never find any but the shortest. Merging the longest first has the right result.
+func (v *vocabulary) mergeRuns(char string, scores []float32) {
+	var runs []int
+	longest := 0
+	for id, token := range v.tokens {
+		if !strings.Contains(token, char) {
+			continue
+		}
+		if v.kinds[id] != addedToken || strings.Trim(token, char) != "" { // the character has other merges too
+			return
+		}
+		runs, longest = append(runs, id), max(longest, len(token))
+	}
+	if len(runs) == longest { // each is made from the one before
+		for _, id := range runs {
+			v.kinds[id], scores[id] = normalToken, float32(len(v.tokens[id]))
+		}
+	}
 }
 
 var byteName = regexp.MustCompile(`^<0x[0-9A-F]{2}>$`)

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"shoal/internal/family"
 	"shoal/internal/gguf"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
@@ -76,7 +77,16 @@ func languageFolders(t *testing.T) map[string]string {
 		from, dir := filepath.Dir(config), t.TempDir()
 		m, err := pretrained.Architecture(os.DirFS(from))
 		check(t, err)
-		if m.Language() {
+		switch m.Context = 64; {
+		case m.Type == "smollm3": // llama.cpp has only the usual values of these settings
+			m.Depth, m.NoRopeEvery = 5, 4
+			folders[filepath.Base(from)] = tasktest.Parent(t, m, task.BuildModel)
+		case m.RopeScaling == "yarn":
+			m.RopeHighFreq = 32
+			folders[filepath.Base(from)] = tasktest.Parent(t, m, task.BuildModel)
+			m.RopeGain = 1.5
+			folders[filepath.Base(from)+" with attention_factor"] = tasktest.Parent(t, m, task.BuildModel)
+		case m.Language():
 			check(t, os.CopyFS(dir, os.DirFS(from)))
 			check(t, os.CopyFS(dir, os.DirFS("../../testdata/hf/tokenizer")))
 			folders[filepath.Base(from)] = dir
@@ -87,8 +97,12 @@ func languageFolders(t *testing.T) map[string]string {
 
 // A new family fails here until package gguf knows it.
 func TestEveryFamilyExports(t *testing.T) {
-	for name, dir := range languageFolders(t) {
-		t.Run(name, func(t *testing.T) { exported(t, dir, gguf.BF16) })
+	for _, name := range family.Types() {
+		if family.TraitsOf(name).Language {
+			run, _ := tinyRun(t, name)
+			run.Model.Vocab = 320
+			exported(t, tasktest.Parent(t, run.Model.Resolved(), task.BuildModel), gguf.BF16)
+		}
 	}
 }
 
