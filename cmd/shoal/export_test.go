@@ -103,7 +103,8 @@ func TestSavedTemplate(t *testing.T) {
 
 func TestExportMistakes(t *testing.T) {
 	llama, numbered, vit := downloaded(t, "llama"), downloaded(t, "llama"), downloaded(t, "vit")
-	saveAs(t, numbered, "chat_template.jinja", "{% for m in messages %}{{ loop.index }}{{ m.content }}<|im_end|>{% endfor %}")
+	saveAs(t, numbered, "chat_template.jinja",
+		"{% for m in messages %}{{ loop.index }}{{ m.content }}<|im_end|>{% endfor %}")
 	t.Chdir(t.TempDir())
 	for want, args := range map[string][]string{
 		"add --gguf":        {llama},
@@ -123,7 +124,7 @@ func TestExportMistakes(t *testing.T) {
 	}
 }
 
-// startOllama starts a server of the test's own on loopback. It returns its address, and a function that runs a command.
+// startOllama starts the test's own server on loopback. It returns its address, and a function that runs a command.
 func startOllama(t *testing.T) (address string, ollama func(args ...string) string) {
 	program, home := need.Program(t, "ollama"), t.TempDir()
 	command := func(host string, args ...string) *exec.Cmd {
@@ -219,7 +220,8 @@ func compareChat(t *testing.T, address, dir string) {
 		Tokens  int `json:"prompt_eval_count"`
 		Error   string
 	}
-	if json.NewDecoder(response.Body).Decode(&got); strings.TrimSpace(got.Message.Content) != "one ship" || got.Tokens != len(ids) {
+	json.NewDecoder(response.Body).Decode(&got)
+	if strings.TrimSpace(got.Message.Content) != "one ship" || got.Tokens != len(ids) {
 		t.Errorf("got %+v, but the prompt has %d tokens", got, len(ids))
 	}
 }
