@@ -258,6 +258,11 @@ func TestAdapterIsTrainedFurther(t *testing.T) {
 	if got := hashesTogether(t, savingPeer(t, run), friend, withBase); slices.Compact(got)[0] != want || got[1] != "" {
 		t.Errorf("three peers have %v, and one has %s", got, want)
 	}
+	pipeline := *run
+	pipeline.Mesh.Strategy, pipeline.Mesh.Backups = "pipeline", 0
+	if got := hashesTogether(t, savingPeer(t, &pipeline), savingPeer(t, nil)); got[1] != want {
+		t.Errorf("a pipeline has %v, and one peer has %s", got, want)
+	}
 	islands := *run
 	islands.SetIslands(2)
 	if got := hashesTogether(t, savingPeer(t, &islands), savingPeer(t, nil)); got[1] != upAlone(t, &islands).StateHash {

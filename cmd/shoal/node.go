@@ -13,6 +13,8 @@ import (
 
 	"shoal"
 	"shoal/internal/checkpoint"
+	"shoal/internal/locate"
+	"shoal/internal/pretrained"
 	"shoal/peer"
 )
 
@@ -201,6 +203,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	comparePlan(r, n.plan)
 	failed := err
 	if err = errors.Join(err, a.finish(r, n.report, n.json)); kept.dir != "" || failed == nil && cfg.Out != "" {
+		if locate.IsName(cfg.From) || pretrained.IsAdapter(os.DirFS(cfg.From)) { // not the base's folder
+			cfg.From = ""
+		}
 		n.model = resultIn(cmp.Or(kept.dir, cfg.Out), &cfg)
 		printModel(a.progressTo(n.json), n.model, dataFlag(&cfg))
 	}
