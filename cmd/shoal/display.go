@@ -18,18 +18,22 @@ const (
 	terminalPause = 50 * time.Millisecond
 )
 
-// display shows a run's progress. On a terminal it redraws one live line in place. In a pipe it prints a new line every
-// few seconds. Its methods may be called from any goroutine.
+// display shows a run's progress. On a terminal it redraws one live line in place, below the pinned lines. In a pipe it
+// prints a new line every few seconds. Its methods may be called from any goroutine.
 type display struct {
 	w     io.Writer
 	width func() int // terminal width, or 0 in a pipe
 	now   func() time.Time
-	early *display // shows the work while the link is due in a pipe; may be nil
+	alone func() bool // nobody else writes to the terminal, so lines may be taken back; nil means that they may not
+	early *display    // shows the work while the link is due in a pipe; may be nil
 
 	mu       sync.Mutex
 	held     func()    // a call of Wait that is postponed until the link is shown, or nil
 	notices  []string  // not yet shown
 	linkDue  bool      // the link is still to come; in a pipe it must be the first line
+	pinned   []string  // stay between the permanent lines and the live line
+	live     string    // the live line
+	lobby    func()    // waiting, while the run waits for peers; it comes back after an evaluation
 	drawn    int       // length of the live line, or 0 if there is none
 	waiting  func()    // redraws the line with the waiting time; nil when not waiting
 	since    time.Time // when the waiting began
@@ -47,6 +51,7 @@ type display struct {
 
 func newDisplay(w io.Writer) *display {
 	d := &display{w: w, width: func() int { return terminal(w) }, now: time.Now, stop: make(chan struct{})}
+	d.alone = func() bool { return ownsTerminal(w) }
 	d.done.Go(d.tick)
 	return d
 }
@@ -61,6 +66,8 @@ func (d *display) Close() {
 	}
 	d.waiting, d.bars, d.linkDue = nil, nil, false
 	d.endLive()
+	d.unpin()
+	d.pinned = nil
 	d.showNotices()
 	d.mu.Unlock()
 	d.done.Wait()
@@ -89,7 +96,45 @@ func (d *display) Line(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.endLive()
-	fmt.Fprintf(d.w, format+"\n", args...)
+	d.print(fmt.Sprintf(format, args...))
+}
+
+// Pin prints lines that stay on a terminal's screen until Close, in place of those that were pinned before.
+func (d *display) Pin(lines []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.eraseBar(); d.drawn > 0 { // it comes back below
+		d.draw("")
+		fmt.Fprint(d.w, "\r")
+	}
+	d.unpin()
+	d.pinned = lines
+	fmt.Fprintln(d.w, strings.Join(lines, "\n"))
+	if d.waiting != nil {
+		d.waiting()
+	}
+}
+
+// unpin erases the pinned lines and the live line, and reports whether it could.
+func (d *display) unpin() bool {
+	width, rows := d.width(), 0
+	if width == 0 || len(d.pinned) == 0 || d.alone == nil || !d.alone() {
+		d.pinned = nil // they scroll away from now on
+		return false
+	}
+	for _, line := range d.pinned {
+		rows += max(1, (utf8.RuneCountInString(line)+width-1)/width)
+	}
+	fmt.Fprintf(d.w, "\r\x1b[%dA\x1b[J", rows)
+	d.drawn, d.barDrawn = 0, false
+	return true
+}
+
+// print prints a permanent line above the pinned ones. They are drawn again only here, and not with the live line,
+// because that would end the selection of a user who is copying the link.
+func (d *display) print(line string) {
+	d.unpin()
+	fmt.Fprintln(d.w, strings.Join(append([]string{line}, d.pinned...), "\n"))
 }
 
 // Notice prints a message for the user.
@@ -110,16 +155,15 @@ func (d *display) showNotices() {
 	}
 	for _, line := range d.notices {
 		d.endLive()
-		fmt.Fprintln(d.w, text.Line(line))
+		d.print(text.Line(line))
 	}
 	d.notices = nil
 }
 
-// Link prints the link and the other ways to join, followed by any output that was held back.
-func (d *display) Link(link string, otherWays ...string) {
-	d.Line("%s", link)
-	for _, w := range otherWays {
-		d.Line("%s", w)
+// Link prints the lines about the link, followed by any output that was held back.
+func (d *display) Link(lines ...string) {
+	for _, line := range lines {
+		d.Line("%s", line)
 	}
 	d.mu.Lock()
 	held := d.held
@@ -155,7 +199,11 @@ func (d *display) Wait(have, want int) {
 		fmt.Fprintln(d.w, text())
 		return
 	}
-	d.waiting = func() { d.draw(text()) }
+	d.waiting, d.lobby = func() { d.draw(text()) }, nil
+	if have < want {
+		d.waiting = func() { d.draw(fmt.Sprintf("%s for %d more to join", text(), want-have)) }
+		d.lobby = d.waiting
+	}
 	d.waiting()
 }
 
@@ -174,6 +222,9 @@ func (d *display) Progress(p shoal.Progress) {
 	if d.eraseBar(); p.Eval != nil {
 		d.shown = p.Phase
 		d.replaceLive(evalLine(p))
+		if d.waiting = d.lobby; d.lobby != nil { // islands evaluate while they wait for peers
+			d.waiting()
+		}
 		return
 	}
 	if text := phases[p.Phase]; text != "" {
@@ -184,7 +235,7 @@ func (d *display) Progress(p shoal.Progress) {
 		return
 	}
 	d.shown = p.Phase
-	d.waiting = nil
+	d.waiting, d.lobby = nil, nil
 	d.rate.add(p)
 	pause, show := pipePause, func(text string) { fmt.Fprintln(d.w, text) }
 	if d.width() > 0 {
@@ -199,7 +250,7 @@ func (d *display) Progress(p shoal.Progress) {
 // phase starts a line for a phase without steps. On a terminal the line shows the elapsed time. A phase that recurs
 // between steps is shown on the live line and leaves no line behind.
 func (d *display) phase(text string, recurs bool) {
-	if !recurs {
+	if !recurs && d.lobby == nil {
 		d.endLive()
 	}
 	if d.width() == 0 {
@@ -231,13 +282,18 @@ func (d *display) draw(text string) {
 	}
 	n := utf8.RuneCountInString(text)
 	fmt.Fprint(d.w, "\r", text, strings.Repeat(" ", max(0, min(d.drawn, d.width()-1)-n)))
-	d.drawn, d.barDrawn = n, false
+	d.live, d.drawn, d.barDrawn = text, n, false
 }
 
 // endLive leaves the live line where it is and goes to the next one. A bar leaves no line.
 func (d *display) endLive() {
-	if d.eraseBar(); d.drawn > 0 {
-		fmt.Fprintln(d.w)
-		d.drawn = 0
+	if d.eraseBar(); d.drawn == 0 {
+		return
 	}
+	rest := []string{""}
+	if d.unpin() {
+		rest = append([]string{d.live}, d.pinned...)
+	}
+	fmt.Fprintln(d.w, strings.Join(rest, "\n"))
+	d.drawn = 0
 }

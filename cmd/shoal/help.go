@@ -24,7 +24,7 @@ type group struct {
 
 var commandGroups = []group{
 	{"Train", []string{"train", "show", "up", "run", "testnet", "init", "plan"}},
-	{"Join", []string{"join", "doctor", "relay"}},
+	{"Join", []string{"invite", "join", "doctor", "relay"}},
 	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
 	{"Use a model", []string{"chat", "sample", "eval", "merge", "export", "tokens"}},
 	{"Tools", []string{"devices", "cache", "bench", "completion", "version"}},

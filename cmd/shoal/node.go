@@ -139,6 +139,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	d := newDisplay(a.progressTo(n.json))
 	defer d.Close()
+	if a.verbose && isTerminal(a.stderr) { // the log's lines come between those of the display
+		d.alone = nil
+	}
 	tracked, err := n.track.open(ctx, d, cfg.RunFile == nil)
 	if err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 type observers struct {
 	live atomic.Pointer[shoal.Live] // nil until this peer has joined; set before any of list is called
 	list []func(*shoal.Live)
+
+	invitation *invitation // nil if this peer shows no links
 }
 
 // newObservers takes over cfg.OnLive. A function that is already there becomes the first observer.

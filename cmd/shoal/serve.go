@@ -40,7 +40,7 @@ func observe(cfg *shoal.Config, obs *observers, metricsAt string) (end func(), e
 		if exporter != nil {
 			exporter.Run(l.Status)
 		}
-		s, err := localapi.Serve(liveWithFlags{l})
+		s, err := localapi.Serve(inviting{liveWithFlags{l}, obs.invitation})
 		if err != nil {
 			notice(fmt.Sprintf("`shoal status` won't find this process: %v", err))
 			return

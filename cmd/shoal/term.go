@@ -26,6 +26,12 @@ func terminal(w io.Writer) int {
 	return columns(f.Fd())
 }
 
+// ownsTerminal reports whether w is a terminal on which this process may move the cursor.
+func ownsTerminal(w io.Writer) bool {
+	f, ok := w.(interface{ Fd() uintptr })
+	return ok && movesCursor(f.Fd())
+}
+
 // isTerminal reports whether a reader or writer is a terminal, even a dumb one.
 func isTerminal(stream any) bool {
 	f, ok := stream.(interface{ Fd() uintptr })

@@ -18,3 +18,10 @@ func columns(fd uintptr) int {
 	}
 	return knownWidth(int(size.Col))
 }
+
+// movesCursor is false in a background job, where the rows above the cursor may be the shell's.
+func movesCursor(fd uintptr) bool {
+	front, err := unix.IoctlGetInt(int(fd), unix.TIOCGPGRP)
+	own, _ := unix.Getpgid(0)         // never fails for this process
+	return err != nil || front == own // an error means that this terminal has no jobs of ours
+}

@@ -18,3 +18,10 @@ func columns(fd uintptr) int {
 	}
 	return knownWidth(int(info.Window.Right-info.Window.Left) + 1)
 }
+
+// movesCursor turns the console's escape codes on, and reports whether it has them.
+func movesCursor(fd uintptr) bool {
+	var mode uint32
+	return windows.GetConsoleMode(windows.Handle(fd), &mode) == nil &&
+		windows.SetConsoleMode(windows.Handle(fd), mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) == nil
+}

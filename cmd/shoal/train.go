@@ -125,7 +125,10 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 	if run == nil {
 		n.tellAfresh(out, cfg.RunFile, path)
 	}
-	fmt.Fprintf(out, "run file    %s\n\nothers can help with `shoal join` and the link below:\n", text.Line(path))
+	fmt.Fprintf(out, "run file    %s\n\n", text.Line(path))
+	if terminal(out) == 0 {
+		fmt.Fprintln(out, "others can help with `shoal join` and the link below:")
+	}
 	err := a.node(ctx, n, cfg)
 	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 && namedByDefault(dir, run) {
 		os.RemoveAll(dir) // nobody has asked for that folder

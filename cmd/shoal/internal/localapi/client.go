@@ -57,22 +57,27 @@ func others(list []Process) string {
 
 // Status returns the status of the process's run.
 func (p *Process) Status(ctx context.Context) (status.Status, error) {
-	return p.ask(ctx, http.MethodGet, statusPath)
+	return ask[status.Status](ctx, p, http.MethodGet, statusPath)
+}
+
+// Invitation returns the ways to join the run through the process.
+func (p *Process) Invitation(ctx context.Context) (Invitation, error) {
+	return ask[Invitation](ctx, p, http.MethodGet, invitePath)
 }
 
 // Recover tells the process to recover its run and returns the new status.
 func (p *Process) Recover(ctx context.Context) (status.Status, error) {
-	return p.ask(ctx, http.MethodPost, recoverPath)
+	return ask[status.Status](ctx, p, http.MethodPost, recoverPath)
 }
 
 // Pause tells the process to pause its run. It doesn't wait for that.
 func (p *Process) Pause(ctx context.Context) (status.Status, error) {
-	return p.ask(ctx, http.MethodPost, pausePath)
+	return ask[status.Status](ctx, p, http.MethodPost, pausePath)
 }
 
 // Readmit tells the process to lift the ban on a peer.
 func (p *Process) Readmit(ctx context.Context, peer string) error {
-	_, err := p.ask(ctx, http.MethodPost, readmitPath+url.PathEscape(peer))
+	_, err := ask[status.Status](ctx, p, http.MethodPost, readmitPath+url.PathEscape(peer))
 	return err
 }
 
@@ -80,7 +85,7 @@ func (p *Process) Readmit(ctx context.Context, peer string) error {
 var transport = &http.Transport{Proxy: nil, DisableKeepAlives: true}
 
 // ask sends one request. The address comes from a file, so ask checks that it is local before sending the token.
-func (p *Process) ask(ctx context.Context, method, path string) (st status.Status, err error) {
+func ask[T any](ctx context.Context, p *Process, method, path string) (st T, err error) {
 	if host, _, err := net.SplitHostPort(p.Address); err != nil || !net.ParseIP(host).IsLoopback() {
 		return st, fmt.Errorf("process %d: %.60q is not an address of this machine", p.PID, p.Address)
 	}

@@ -28,6 +28,24 @@ type Source interface {
 	Pause(dirs ...string)
 }
 
+// Inviter is a Source through which others can join.
+type Inviter interface {
+	Invitation() (Invitation, error)
+}
+
+// Invitation holds what all the links that lead through one peer are made from. It is as secret as the run.
+type Invitation struct {
+	Link       string   `json:"link"`       // the members'
+	Short      string   `json:"short"`      // CODE@HOST:PORT, or empty
+	LAN        string   `json:"lan"`        // the run's name on the local network, or empty
+	Pages      []string `json:"pages"`      // the page's addresses, without a code
+	Volunteers string   `json:"volunteers"` // trust.volunteers of the run file
+}
+
+// ErrNoInvitation is the answer of a peer through which nobody can join.
+var ErrNoInvitation = errors.New("nobody can join through this peer, which only computes or is not in a run yet: " +
+	"ask on a member's machine")
+
 // Dir returns the folder that holds one file per process. The folder may not exist.
 func Dir() (string, error) {
 	base, err := os.UserCacheDir()

@@ -16,6 +16,7 @@ import (
 const (
 	statusPath  = "/status"
 	recoverPath = "/recover"
+	invitePath  = "/invite"
 	pausePath   = "/pause"
 	readmitPath = "/readmit/" // followed by the peer id
 
@@ -124,6 +125,17 @@ func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+statusPath, func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, http.StatusOK, s.source.Status())
+	})
+	mux.HandleFunc("GET "+invitePath, func(w http.ResponseWriter, _ *http.Request) {
+		in, err := Invitation{}, ErrNoInvitation
+		if source, ok := s.source.(Inviter); ok {
+			in, err = source.Invitation()
+		}
+		if err != nil {
+			answer(w, http.StatusConflict, failure{err.Error()})
+			return
+		}
+		answer(w, http.StatusOK, in)
 	})
 	done := func(w http.ResponseWriter, err error) {
 		if err != nil {
