@@ -64,6 +64,15 @@ type Config struct {
 	// NewLinks ends the links of earlier starts. The bans stay.
 	NewLinks bool
 
+	// Name is what others see this device as, in at most 40 characters. Watchers see it too. It may be empty.
+	Name string
+	// Previews makes the peer that starts the run ask the model a few questions, before training and at evaluations. The
+	// answers are in every member's Status and Report. They take at most 2% of the time; see docs/status.md.
+	Previews bool
+	// Prompts are those questions, or picture files for a vision model: at most 8. Watchers see them and their answers.
+	// Without any, they come from the held-out data. Setting them implies Previews.
+	Prompts []string
+
 	// Device is "cpu", "cuda", or a particular GPU such as "cuda:1". Empty or "auto" selects a GPU that has enough
 	// memory and matches the CPU's results bit for bit. If there is no such GPU, it selects the CPU.
 	Device string
@@ -180,6 +189,7 @@ func (c *Config) session() *session.Config {
 		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
 		From: c.From, Adapter: c.Adapter, Find: c.find,
 		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers, ComputeOnly: c.ComputeOnly,
+		Name: c.Name, Previews: c.Previews || len(c.Prompts) > 0, Prompts: c.Prompts,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),

@@ -11,6 +11,7 @@ type Islands struct {
 // Device is one device's part in a run on islands.
 type Device struct {
 	Peer     string `json:"peer"`
+	Name     string `json:"name,omitempty"`
 	Kind     string `json:"kind"`     // "daemon" or "browser"
 	Role     string `json:"role"`     // "site", "worker" (a member that only computes) or "volunteer"
 	Islands  int    `json:"islands"`  // its results that counted, or confirmed another device's

@@ -21,6 +21,8 @@ const Version = 1
 type Report struct {
 	Version           int               `json:"version"`
 	Name              string            `json:"name"` // the name in the run file
+	About             string            `json:"about,omitempty"`
+	By                string            `json:"by,omitempty"`
 	RunID             string            `json:"run_id"`
 	Strategy          string            `json:"strategy"`
 	Reduce            string            `json:"reduce"` // precision.reduce of the run file
@@ -50,6 +52,9 @@ type Report struct {
 	Plan             *Plan   `json:"plan"`   // nil if the view changed, since the formulas assume one view
 	Faults           []Fault `json:"faults"` // faults injected by testnet, in order
 	Soak             *Soak   `json:"soak"`   // nil unless the run was a soak test
+
+	Previews     *Previews     `json:"previews,omitempty"`     // nil if the run made none
+	Contributors []Contributor `json:"contributors,omitempty"` // everybody who took part, the largest share first
 }
 
 // Warning explains why the state hash may not be reproducible: a peer was broken, or the precision settings make the
@@ -100,6 +105,7 @@ type Parent struct {
 type Peer struct {
 	Rank       int    `json:"rank"`
 	PeerID     string `json:"peer_id"`
+	Name       string `json:"name,omitempty"`
 	Kind       string `json:"kind"`
 	Backend    string `json:"backend"`
 	StandingBy bool   `json:"standing_by"` // it was too slow to hold a shard at the end

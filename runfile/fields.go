@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"shoal/fsdp"
 	"shoal/internal/family"
@@ -22,6 +23,7 @@ type field struct {
 	choices  []string    // the allowed values, if the key is an enumeration
 	off      bool        // the key does not apply to this model type or data source
 	local    bool        // the value is specific to this machine and not part of the run
+	remark   bool        // the value is for people, and not part of the run
 	unquoted bool        // the value is a string, but true and false are written unquoted
 	words    bool        // the value is a set of words, which may be written as a list
 	implicit bool        // the value is left out of the canonical form; see addedLater
@@ -29,7 +31,9 @@ type field struct {
 
 // fields lists the keys of r in the order of the documentation.
 func fields(r *Run) []field {
-	return slices.Concat([]field{name("name", &r.Name, "name of the run")},
+	return slices.Concat([]field{name("name", &r.Name, "name of the run"),
+		remark("about", &r.About, 200, "what the run is for, shown on its page and in its report; not part of the run"),
+		remark("by", &r.By, 60, "who asks for help, shown there too; not part of the run")},
 		modelFields(&r.Model), ropeFields(&r.Model), loraFields(r), dataFields(&r.Data), trainFields(&r.Train),
 		islandFields(&r.Train), otherFields(r))
 }
@@ -241,6 +245,14 @@ func name(key string, p *string, help string) field {
 		ok: func() bool {
 			return len(*p) >= 1 && len(*p) <= MaxName && strings.Trim(*p,
 				"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_") == ""
+		}}
+}
+
+func remark(key string, p *string, most int, help string) field {
+	return field{key: key, value: p, help: help, remark: true,
+		allowed: fmt.Sprintf("one line of at most %d characters, without control characters", most),
+		ok: func() bool {
+			return utf8.ValidString(*p) && utf8.RuneCountInString(*p) <= most && !strings.ContainsFunc(*p, isControl)
 		}}
 }
 

@@ -10,6 +10,8 @@ import (
 // not apply to the model type or data source must be zero.
 type Run struct {
 	Name       string     `yaml:"name"`
+	About      string     `yaml:"about"` // what the run is for; it changes neither the run's id nor its result
+	By         string     `yaml:"by"`    // who asks for help; likewise
 	Model      Model      `yaml:"model"`
 	Data       Data       `yaml:"data"`
 	Train      Train      `yaml:"train"`

@@ -11,7 +11,7 @@ import (
 )
 
 // Canonical returns a stable encoding of r, from which the run id is derived. Equal runs have equal encodings, however
-// their files are formatted. Model.From and Data.Path are not included.
+// their files are formatted. Local paths, About and By are not included.
 func (r Run) Canonical() []byte {
 	var b bytes.Buffer
 	b.WriteString("shoal run file 1\n")
@@ -24,7 +24,7 @@ func (r Run) Canonical() []byte {
 // lines returns "key=value" for each key of the canonical form.
 func (r Run) lines() (lines []string) {
 	for _, f := range fields(&r) {
-		if !f.off && !f.local && !f.implicit {
+		if !f.off && !f.local && !f.remark && !f.implicit {
 			lines = append(lines, f.key+"="+f.text())
 		}
 	}
@@ -46,7 +46,7 @@ func Marshal(r Run) []byte {
 	b.WriteString("# A Shoal run file. `shoal init` shows the defaults; docs/run-file.md explains each key.\n\n")
 	section := ""
 	for _, f := range fields(&r) {
-		if f.off || f.local && f.zero() {
+		if f.off || f.local && f.zero() || f.remark && f.text() == "" {
 			continue
 		}
 		at, key, inner := strings.Cut(f.key, ".")

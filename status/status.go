@@ -10,6 +10,8 @@ type Status struct {
 	Version  int    `json:"version"` // see the constant Version
 	RunID    string `json:"run_id"`
 	Name     string `json:"name"`     // the run's name
+	About    string `json:"about"`    // what the run is for, in its owner's words; may be empty
+	By       string `json:"by"`       // who asks for help; may be empty
 	Strategy string `json:"strategy"` // mesh.strategy in the run file
 	PID      int    `json:"pid"`      // this peer's process id
 	Peer     string `json:"peer"`     // this peer's id
@@ -24,6 +26,11 @@ type Status struct {
 
 	Eval     *report.StepEval `json:"eval"`      // the latest evaluation of train.eval_every; nil before the first
 	BestEval *report.StepEval `json:"best_eval"` // the one with the lowest loss; nil until a loss is finite
+	// HeldOut is the curve of those evaluations: pairs of step and loss, thinned out evenly to at most 200.
+	HeldOut [][2]report.Number `json:"held_out"`
+
+	Previews     *report.Previews     `json:"previews"`     // nil if the run makes none; see WithoutData
+	Contributors []report.Contributor `json:"contributors"` // everybody who took part, the largest share first
 
 	Generation uint64 `json:"generation"` // the log's generation: how often the run was recovered
 	View       uint64 `json:"view"`       // number of the current view
@@ -52,6 +59,15 @@ type Status struct {
 	Streams     int       `json:"streams"`     // open streams
 	Connections int       `json:"connections"` // open connections
 	Relaying    Relaying  `json:"relaying"`
+}
+
+// WithoutData returns s for somebody who may not read the run's data, such as a watcher.
+func (s Status) WithoutData() Status {
+	if p := s.Previews; p != nil && p.Private {
+		s.Previews = &report.Previews{Private: true, Items: []report.Preview{},
+			Note: "the examples come from the run's data, so only those who help can see them"}
+	}
+	return s
 }
 
 // Islands describes the current round of a run on islands. The run's members are its sites.
@@ -85,6 +101,7 @@ type Relaying struct {
 type Member struct {
 	ID       uint64 `json:"id"` // id in the log; a restarted process gets a new one
 	Peer     string `json:"peer"`
+	Name     string `json:"name"` // what it calls itself; may be empty
 	Kind     string `json:"kind"` // "daemon" or "browser"
 	Rank     int    `json:"rank"` // -1 if it is not in the view
 	Voter    bool   `json:"voter"`

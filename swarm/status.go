@@ -31,6 +31,7 @@ type Status struct {
 type MemberStatus struct {
 	ID        uint64
 	Peer      string
+	Name      string
 	Kind      string // "daemon", ...
 	Rank      int    // -1: not in the view
 	Voter     bool
@@ -73,7 +74,7 @@ func (n *Node) readLog(s *Status) {
 	fills := place.Missing(v.Place, c.Wanted())
 	for _, m := range c.Members() {
 		rank := slices.IndexFunc(v.Members, func(o Member) bool { return o.ID == m.ID })
-		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data,
+		ms := MemberStatus{ID: m.ID, Peer: m.Peer, Name: m.Offer.Name, Kind: m.Offer.Kind, Rank: rank, Data: m.Offer.Data,
 			Voter: slices.Contains(c.Voters(), m.ID), Lost: c.Lost(m.ID)}
 		if rank >= 0 {
 			ms.Standby = c.StandsBy(m.ID)

@@ -35,6 +35,7 @@ type nodeFlags struct {
 	pausesAll        bool // an interrupt pauses the run for everybody
 	metrics          string
 	track            trackFlags
+	story            storyFlags
 	page             string
 	json             bool
 	child            bool
@@ -93,6 +94,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 	f.StringVar(&n.metrics, "metrics", "",
 		"`address` to serve Prometheus metrics on, as in 127.0.0.1:9464 (default: none)")
 	n.track.add(cmd)
+	n.story.add(cmd)
 	f.StringVar(&n.page, "page", n.page, "`address` to serve the join page for browsers on, or none")
 	f.BoolVar(&n.json, "json", false, "print the report as JSON on stdout and everything else on stderr")
 	f.BoolVar(&n.child, "child", false, "run under testnet: print events on stdout, exit when stdin closes")
@@ -111,6 +113,7 @@ func (n *nodeFlags) config(a *app) (shoal.Config, error) {
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
 		Via: n.via, LAN: n.lan, Slow: n.slow, Relay: string(n.relay), Carry: float64(n.carry.bitRate),
 		SaveEvery: n.saveEvery, NewLinks: n.newLinks, Log: a.log,
+		Name: n.story.name, Previews: n.story.previews(n.child), Prompts: n.story.chosen(),
 	}, nil
 }
 

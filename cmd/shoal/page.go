@@ -115,6 +115,6 @@ func forVolunteer(a shoal.About) shoal.About {
 
 // withoutLink returns what a watcher may know.
 func withoutLink(a shoal.About) shoal.About {
-	a.Link = ""
+	a.Link, a.Status = "", a.Status.WithoutData()
 	return a
 }

@@ -244,6 +244,13 @@ func overrideLength(o *overrides) {
 	override(o, "context", "model.context", "the most `tokens` in a sample; longer chats are cut or left out", f.Int)
 }
 
+// overrideStory adds the flags that tell people about the run.
+func overrideStory(o *overrides) {
+	f := o.cmd.Flags()
+	override(o, "about", "about", "one `line` that says what the run is for, on its page and in its report", f.String)
+	override(o, "by", "by", "`who` asks for help, on the run's page and in its report", f.String)
+}
+
 // applyLoRA applies --lora and --qlora.
 func (o *overrides) applyLoRA(d *runfile.Draft) error {
 	asked := o.lora || o.qlora
@@ -276,6 +283,7 @@ func addOverrides(cmd *cobra.Command) *overrides {
 	overrideFrom(o)
 	override(o, "steps", "train.steps", "override train.steps; also caps train.warmup", f.Int)
 	overrideLength(o)
+	overrideStory(o)
 	override(o, "batch", "train.batch", "override train.batch; also caps train.microbatch", f.Int)
 	override(o, "islands", "train.islands", "override train.islands: `slices` of each batch that train separately", f.Int)
 	override(o, "seed", "train.seed", "override train.seed", f.Uint64)

@@ -77,6 +77,7 @@ func (a *app) trainCommand() *cobra.Command {
 	o.records.add(cmd)
 	override(o, "steps", "train.steps", "number of steps (default: chosen for the data)", f.Int)
 	overrideLength(o)
+	overrideStory(o)
 	override(o, "seed", "train.seed", "random seed (default: 1)", f.Uint64)
 	return cmd
 }

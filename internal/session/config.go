@@ -37,6 +37,10 @@ type Config struct {
 	Wait                  time.Duration
 	AwaitResume           bool
 
+	Name     string
+	Previews bool
+	Prompts  []string
+
 	Device, Kernel string
 	Memory         int64
 	Cores          int

@@ -18,7 +18,8 @@ import (
 // startLive creates this peer's Live and passes it to Config.OnLive. A later session takes the same Live over.
 func (s *session) startLive() {
 	base := status.Status{RunID: s.runID, Name: text.Line(s.task.Run.Name), Strategy: s.task.Run.Mesh.Strategy,
-		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil}
+		Peer: s.host.Self(), Steps: s.task.Run.Train.Steps, Files: s.task.Chunks != nil,
+		About: text.Line(s.task.Run.About), By: text.Line(s.task.Run.By)}
 	first := s.live == nil
 	if s.outSince = (time.Time{}); first {
 		s.live = newLive(base, s.host.Counts, s.traffic, s.relaying)

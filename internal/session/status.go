@@ -161,7 +161,7 @@ func (l *Live) Status() status.Status {
 	s.SamplesPerSecond = l.rate()
 	l.mu.Unlock()
 	// Empty lists must be [] in JSON, not null.
-	s.Banned = []status.Ban{}
+	s.Banned, s.HeldOut, s.Contributors = []status.Ban{}, [][2]report.Number{}, []report.Contributor{}
 	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{}
 	if l.counts != nil { // nil in the zero Live
 		s.Streams, s.Connections = l.counts()
@@ -195,7 +195,7 @@ func addMesh(s *status.Status, m swarm.Status) {
 		s.Members = append(s.Members, status.Member{
 			ID: p.ID, Peer: text.Line(p.Peer), Kind: text.Line(p.Kind), Rank: p.Rank, Voter: p.Voter, Data: p.Data,
 			Owned: p.Owns * task.BytesPerParameter, BackedUp: p.Holds * task.BytesPerParameter, ToFill: p.FillsLeft,
-			Micros: p.Work, Standby: p.Standby})
+			Micros: p.Work, Standby: p.Standby, Name: text.Name(p.Name)})
 	}
 	status.Sort(s.Members)
 	for _, b := range m.Bans {

@@ -25,6 +25,20 @@ func Line(s string) string {
 	return s
 }
 
+// MaxName is the maximum length of a device's name, in characters.
+const MaxName = 40
+
+// Name is Line for the name that a device gives itself.
+func Name(s string) string { return Cut(Line(s), MaxName) }
+
+// Cut shortens s to at most n characters. If it has to, the last of them is "…".
+func Cut(s string, n int) string {
+	if r := []rune(s); len(r) > n {
+		return string(r[:n-1]) + "…"
+	}
+	return s
+}
+
 func visible(r rune) rune {
 	switch {
 	case unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp):

@@ -125,6 +125,7 @@ type Offer struct {
 	Heir        Heir   `cbor:"11,keyasint,omitempty"` // see Heir
 	Rate        int64  `cbor:"12,keyasint,omitempty"` // encryption speed in bytes per second; 0: not measured
 	Speed       int64  `cbor:"13,keyasint,omitempty"` // millions of operations per second; 0: not measured
+	Name        string `cbor:"14,keyasint,omitempty"` // what its user calls it
 }
 
 // Heir says whether a member will keep the final parameters if no member with Offer.Out is left.
@@ -221,7 +222,7 @@ func (m *Control) check() error {
 	}
 	texts := append([]string{m.Run, m.Secret, m.Peer, m.Reason, m.Phase, m.Protocol, m.Saved}, m.Addrs...)
 	if o := m.Offer; o != nil {
-		texts = append(texts, o.Kind, o.Backend, o.Fingerprint, o.ModelHash, o.Version)
+		texts = append(texts, o.Kind, o.Backend, o.Fingerprint, o.ModelHash, o.Version, o.Name)
 	}
 	for _, t := range texts {
 		if len(t) > MaxText {
