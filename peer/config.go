@@ -32,6 +32,11 @@ type Config struct {
 	// belong to the host's run.
 	Public bool
 
+	// Page is the address of a web server, as in https://example.org, that serves the page for browsers and passes their
+	// WebSockets on to this relay. Guests with the token add it to their addresses (see Link.Page). Browsers without the
+	// token then get no circuit at all.
+	Page string
+
 	// Carry limits what the host carries for others, in bytes per second. If it is negative, every circuit has the
 	// limits for strangers: 128 KiB each way and 2 minutes. Default: no limit, but once the host carries as much as it
 	// sends of its own, peers prefer any other carrier.

@@ -18,6 +18,7 @@ type daemon struct {
 	relay  relayService
 	router atomic.Pointer[router] // nil unless the router grants port mappings
 	mapped chan struct{}          // closed when the router has answered, or won't be asked
+	named  sync.Map               // the ids of the peers that the user or a link named as meeting points
 
 	mu     sync.Mutex
 	points map[peer.ID][]ma.Multiaddr // the meeting points that the user or a link named

@@ -344,6 +344,7 @@ func (h *Host) reachOne(ctx context.Context, t *target) error {
 	if t.id == h.host.ID() {
 		return fmt.Errorf("%s is this peer's own address", t.text)
 	}
+	h.daemon.named.Store(t.id, true)
 	ctx = network.WithForceDirectDial(ctx, "shoal")
 	if err := h.host.Connect(ctx, peer.AddrInfo{ID: t.id, Addrs: t.addrs}); err != nil {
 		return dialError(ctx, t.id, t.addrs, err)

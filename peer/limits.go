@@ -12,7 +12,7 @@ import (
 // windows].
 const (
 	connsPerPeer   = 8         // both sides may dial at once, over several addresses, and only one is kept in use
-	streamsPerPeer = 160       // per direction; a member needs ten, plus one per peer that it reaches through this one
+	streamsPerPeer = 352       // per direction; a member needs ten, plus one per circuit (see circuitsPerPeer)
 	memoryPerPeer  = 128 << 20 // bytes; growing windows take up to half, because yamux reserves at low priority
 	memoryTotal    = 2 << 30   // bytes, all peers together
 	spareConns     = 16        // for peers that are refused after the handshake

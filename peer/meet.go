@@ -94,6 +94,7 @@ func (h *Host) keepMeeting(t *target, sameID bool) {
 		return
 	}
 	h.daemon.wanted[t.text] = true
+	h.daemon.named.Store(t.id, true) // before anything else dials it
 	h.background(func() {
 		for again := meetAgain; h.ctx.Err() == nil; pause(h.ctx, again) {
 			if !sameID {
@@ -158,7 +159,7 @@ func (h *Host) meetingPoints() []peer.AddrInfo {
 		addrs := h.daemon.points[id]
 		h.daemon.mu.Unlock()
 		if addrs != nil {
-			named = append(named, peer.AddrInfo{ID: id, Addrs: recertified(addrs, theirs)})
+			named = append(named, peer.AddrInfo{ID: id, Addrs: h.withPage(id, recertified(addrs, theirs))})
 			continue
 		}
 		remote := c.RemoteMultiaddr()

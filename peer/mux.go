@@ -3,6 +3,7 @@ package peer
 import (
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -44,11 +45,13 @@ func newMuxer() *yamux.Transport {
 // based on the handshake's round-trip time. If that is unknown, yamux grows the windows as usual.
 
 // pathMuxer is newMuxer with windows sized for each connection's round-trip time.
-type pathMuxer struct{}
+type pathMuxer struct {
+	named *sync.Map // see daemon.named
+}
 
 var _ network.Multiplexer = pathMuxer{}
 
-func (pathMuxer) NewConn(c net.Conn, server bool, scope network.PeerScope) (network.MuxedConn, error) {
+func (p pathMuxer) NewConn(c net.Conn, server bool, scope network.PeerScope) (network.MuxedConn, error) {
 	m := newMuxer()
 	b, ok := c.(*batchedSecureConn)
 	if !ok {
@@ -57,7 +60,9 @@ func (pathMuxer) NewConn(c net.Conn, server bool, scope network.PeerScope) (netw
 	if b.raw.roundTrip > 0 {
 		m.InitialStreamWindowSize = windowFor(b.raw.roundTrip)
 		m.MaxStreamWindowSize = m.InitialStreamWindowSize
-		m.MaxIncomingStreams = streamsWith(m.InitialStreamWindowSize)
+		if _, named := p.named.Load(b.RemotePeer()); !named { // a meeting point opens a stream for each circuit
+			m.MaxIncomingStreams = streamsWith(m.InitialStreamWindowSize)
+		}
 	}
 	conn, err := m.NewConn(c, server, scope)
 	if err != nil {

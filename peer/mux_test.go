@@ -27,7 +27,7 @@ func TestWindowFor(t *testing.T) {
 }
 
 func TestStreamsWith(t *testing.T) {
-	for window, want := range map[uint32]uint32{initialWindow: streamsPerPeer, 4 << 20: 64, maxWindow: 48} {
+	for window, want := range map[uint32]uint32{initialWindow: 256, 4 << 20: 64, maxWindow: 48} {
 		if got := streamsWith(window); got != want {
 			t.Errorf("with windows of %d bytes: %d streams, want %d", window, got, want)
 		}

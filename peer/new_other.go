@@ -43,7 +43,7 @@ func newLibp2p(id *identity, s settings) (host.Host, error) {
 		libp2p.WithFxOption(fx.NopLogger), // silence the setup log; New returns any error
 		libp2p.Security(libp2ptls.ID, newCoalescingTLS),
 		libp2p.Security(noise.ID, noise.New),
-		libp2p.Muxer(yamux.ID, pathMuxer{}),
+		libp2p.Muxer(yamux.ID, pathMuxer{named: &s.daemon.named}),
 		// A local machine may be busy, so it gets the same timeout as a remote one.
 		libp2p.SwarmOpts(swarm.WithDialRanker(s.good.rankDials), swarm.WithDialTimeoutLocal(addrTimeout)),
 		libp2p.WithDialTimeout(addrTimeout),

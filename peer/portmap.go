@@ -14,7 +14,7 @@ import (
 )
 
 // mapPorts asks the router to forward the ports that this host listens on, by UPnP or NAT-PMP. The router forgets them
-// a minute after the host has gone.
+// a minute after the host has gone, unless it grants only permanent UPnP mappings. Close removes those.
 func (h *Host) mapPorts() {
 	defer close(h.daemon.mapped)
 	if !slices.ContainsFunc(h.listening(), behindRouter) {

@@ -22,7 +22,13 @@ const pmpTimeout = 750 * time.Millisecond // two tries
 type pmpRouter struct {
 	host     *Host
 	client   *natpmp.Client
-	mappings sync.Map // netip.AddrPort by mappedPort; zero while the router grants nothing
+	mappings sync.Map // lease by mappedPort
+}
+
+// lease is the outer address that the router has granted last. It outlives a renewal that fails.
+type lease struct {
+	outer netip.AddrPort
+	until time.Time
 }
 
 type mappedPort struct {
@@ -46,7 +52,7 @@ func findPMP(h *Host) (*pmpRouter, error) {
 
 func (r *pmpRouter) AddMapping(ctx context.Context, protocol string, port int) error {
 	key := mappedPort{protocol, port}
-	if _, had := r.mappings.LoadOrStore(key, netip.AddrPort{}); had {
+	if _, had := r.mappings.LoadOrStore(key, lease{}); had {
 		return nil
 	}
 	err := r.renew(key)
@@ -59,9 +65,7 @@ func (r *pmpRouter) AddMapping(ctx context.Context, protocol string, port int) e
 }
 
 func (r *pmpRouter) renew(key mappedPort) error {
-	var outer netip.AddrPort
-	defer func() { r.mappings.Store(key, outer) }()
-	wanted := key.port
+	wanted, asked := key.port, time.Now()
 	if before, ok := r.GetMapping(key.protocol, key.port); ok {
 		wanted = int(before.Port())
 	}
@@ -71,13 +75,14 @@ func (r *pmpRouter) renew(key mappedPort) error {
 	}
 	ip, err := r.client.GetExternalAddress()
 	if err == nil {
-		outer = netip.AddrPortFrom(netip.AddrFrom4(ip.ExternalIPAddress), granted.MappedExternalPort)
+		r.mappings.Store(key, lease{netip.AddrPortFrom(netip.AddrFrom4(ip.ExternalIPAddress), granted.MappedExternalPort),
+			asked.Add(time.Duration(granted.PortMappingLifetimeInSeconds) * time.Second)})
 	}
 	return err
 }
 
 func (r *pmpRouter) GetMapping(protocol string, port int) (netip.AddrPort, bool) {
 	value, _ := r.mappings.Load(mappedPort{protocol, port})
-	outer, _ := value.(netip.AddrPort)
-	return outer, outer.Port() != 0
+	l, _ := value.(lease)
+	return l.outer, l.outer.Port() != 0 && time.Now().Before(l.until)
 }

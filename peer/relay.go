@@ -22,7 +22,7 @@ import (
 
 const (
 	relayBuffer     = 64 << 10 // bytes that a circuit copies at a time, in each direction
-	circuitsPerPeer = 64       // one for each of 32 members, plus room for redials
+	circuitsPerPeer = 320      // for a site's 256 volunteers and 32 members, plus room for redials
 
 	usualUplink = 20e6 / 8 // bytes per second; assumed until the line has been measured
 )
@@ -31,6 +31,7 @@ const (
 type relayService struct {
 	host   *Host
 	public bool          // see Config.Public
+	page   string        // see Config.Page
 	carry  float64       // see Config.Carry
 	limit  *rate.Limiter // nil: no limit
 
@@ -53,7 +54,7 @@ type guest struct {
 // decides who gets a circuit, and metered how much it carries.
 func (h *Host) startRelay(s settings) error {
 	r := &h.daemon.relay
-	r.host, r.public, r.carry, r.guests = h, s.Public, s.Carry, map[peer.ID]guest{}
+	r.host, r.public, r.page, r.carry, r.guests = h, s.Public, s.Page, s.Carry, map[peer.ID]guest{}
 	if s.Carry > 0 {
 		r.limit = newLimiter(s.Carry)
 	}
@@ -154,7 +155,11 @@ func (r *relayService) answerCheckIn(ctx context.Context, c network.Conn, q chec
 	}
 	r.mu.Unlock()
 	a := checkInAnswer{Carries: r.carries(id), Seen: remoteIP(c)}
-	if q.Knock != 0 && (g.passed || r.public) { // only the guest's own address, so that nobody can aim this at others
+	if a.Carries {
+		a.Page = r.page
+	}
+	// Only the guest's own address, so that nobody can aim this at others. A WebSocket may have a proxy's address.
+	if q.Knock != 0 && (g.passed || r.public) && kindOf(c.RemoteMultiaddr()) != kindWS {
 		a.Open = knock(ctx, netip.AddrPortFrom(a.Seen, q.Knock).String(), knockTimeout) == Accepted
 	}
 	a.Now = time.Now()
@@ -185,7 +190,18 @@ func (r *relayService) answerProbe(ctx context.Context, c network.Conn, q probeR
 }
 
 // introduces reports whether two peers may have a circuit. A member doesn't serve two strangers.
-func (r *relayService) introduces(a, b peer.ID) bool { return r.public || r.known(a) || r.known(b) }
+func (r *relayService) introduces(a, b peer.ID) bool {
+	if r.page != "" && (r.isTab(a) || r.isTab(b)) { // it can't punch holes, so an introduction is of no use
+		return r.carries(a) && r.carries(b)
+	}
+	return r.public || r.known(a) || r.known(b)
+}
+
+// isTab reports whether a peer is connected in a browser's way.
+func (r *relayService) isTab(id peer.ID) bool {
+	c := r.host.direct(id)
+	return c != nil && slices.Contains([]kind{kindWS, kindWebTransport}, kindOf(c.RemoteMultiaddr()))
+}
 
 func (r *relayService) disconnected(n network.Network, c network.Conn) {
 	r.mu.Lock()

@@ -38,6 +38,7 @@ type checkInAnswer struct {
 	Seen    netip.Addr `json:"seen"`    // the guest's IP address
 	Open    bool       `json:"open"`    // the port in Knock accepts connections
 	Now     time.Time  `json:"now"`
+	Page    string     `json:"page,omitempty"` // the relay's Config.Page, if it carries for the guest
 }
 
 // pass proves to one relay that a guest knows a secret: a run's secret, or the relay's token. It is useless to anyone
@@ -63,6 +64,7 @@ type reservation struct {
 	mu      sync.Mutex
 	err     error // why it isn't held
 	carries bool
+	page    string
 }
 
 // Use tells the host which run it belongs to. From then on it shows relays that it knows the link's secrets, carries
@@ -119,7 +121,7 @@ func (h *Host) keep(ctx context.Context, r *reservation) {
 	for retry, first := reserveSoon, true; ; first = false {
 		expires, answer, err := h.askForReservation(ctx, r.conn)
 		r.mu.Lock()
-		r.err, r.carries = err, answer.Carries
+		r.err, r.carries, r.page = err, answer.Carries, answer.Page
 		r.mu.Unlock()
 		if first {
 			close(r.asked)
