@@ -28,7 +28,6 @@ import (
 	"shoal/peer"
 	"shoal/report"
 	"shoal/testnet"
-	"shoal/wasm/web"
 )
 
 // needBrowser skips the test if Chromium is missing.
@@ -385,18 +384,11 @@ func TestTabMemory(t *testing.T) {
 }
 
 // `up` serves the page and prints its URL with the link as the fragment. Only clients with the secret can see the run.
-// If the browser peer is not embedded, the program explains how to build it.
+// That holds also if the browser peer is not embedded.
 func TestPage(t *testing.T) {
 	skipShort(t)
 	file := writeRun(t, smallRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
-	if !web.Built() {
-		up.refused(t, "make wasm")
-		quiet := startProgram(t, "up", file, "--listen", "127.0.0.1:0")
-		quiet.says(t, "make wasm")
-		quiet.line(t, "step ")
-		return
-	}
 	link := up.line(t, "shoal:")
 	_, address, _ := strings.Cut(up.says(t, "in a browser: "), "in a browser: ")
 	url, fragment, _ := strings.Cut(address, "#")

@@ -28,7 +28,7 @@ func TestFoldersAreCheckedFirst(t *testing.T) {
 	} {
 		flag := args[len(args)-2]
 		code, stdout, stderr := command(t, args...)
-		if code != exitWrongInput || !silent(stdout) || !strings.HasPrefix(stderr, "shoal: "+flag+": ") ||
+		if code != exitWrongInput || stdout != "" || !strings.HasPrefix(stderr, "shoal: "+flag+": ") ||
 			strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}
@@ -47,7 +47,7 @@ func TestPlaceForModelIsCheckedFirst(t *testing.T) {
 		{"testnet", "--run", file, "--peers", "1", "--report", filepath.Join(top, "r", "s"), "--out", taken},
 	} {
 		code, stdout, stderr := command(t, args...)
-		if code == exitOK || !silent(stdout) || !strings.Contains(stderr, "model.safetensors is not a file") ||
+		if code == exitOK || stdout != "" || !strings.Contains(stderr, "model.safetensors is not a file") ||
 			strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}

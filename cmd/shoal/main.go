@@ -72,6 +72,7 @@ type app struct {
 	verbose        bool
 	log            *slog.Logger // nil unless verbose
 	bars           *display     // shows long work on stderr, unless a run's display does
+	atExit         []func()     // run after the command
 }
 
 // printJSON prints a command's result as indented JSON.
@@ -94,6 +95,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetArgs(args)
 	err := root.ExecuteContext(work.With(ctx, a.bars.Work))
 	a.bars.Close()
+	for _, f := range a.atExit {
+		defer f() // after any error is printed
+	}
 	if err == nil || errors.Is(err, errReaderGone) {
 		return exitOK
 	}

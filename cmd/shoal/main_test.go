@@ -9,14 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cmd/shoal/internal/page"
 	"shoal/runfile"
 )
-
-// silent reports whether stdout is empty, apart from the notice that `up` prints until `make wasm` has been run.
-func silent(stdout string) bool {
-	return stdout == "" || stdout == "there is no page for browsers: "+page.ErrNotBuilt.Error()+"\n"
-}
 
 func TestWrongUsage(t *testing.T) {
 	dir := t.TempDir()
@@ -164,7 +158,7 @@ func TestWrongUsage(t *testing.T) {
 			if code != exitWrongInput {
 				t.Errorf("exit code %d, want %d", code, exitWrongInput)
 			}
-			if !silent(stdout.String()) {
+			if stdout.Len() > 0 {
 				t.Errorf("stdout got %q", stdout.String())
 			}
 			line := stderr.String()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"shoal"
-	"shoal/internal/testing/need"
 )
 
 func lastWord(line string) string { return line[strings.LastIndex(line, " ")+1:] }
@@ -107,9 +106,7 @@ func TestPageAddressLasts(t *testing.T) {
 	t.Parallel()
 	l, file, dir := newLAN(t, 1), writeRun(t, smallRun(100_000)), t.TempDir()
 	other := l.start(0, "up", file, "--peers=2")
-	if !strings.HasPrefix(other.line(t, "or in a browser: ", "there is no page"), "or in") {
-		need.Skip(t, "page", "the program was built without it")
-	}
+	other.line(t, "or in a browser: ")
 	up := l.start(0, "up", file, "--checkpoint", dir, slowly)
 	addresses := []string{up.line(t, "or in a browser: "), up.line(t, "to watch only: ")}
 	up.line(t, "step ")

@@ -37,6 +37,8 @@ type nodeFlags struct {
 	track            trackFlags
 	story            storyFlags
 	page             string
+	publicAbout      bool
+	site             *pageSite // set by servePage
 	json             bool
 	child            bool
 	heir             string
@@ -79,6 +81,8 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 			"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
 	}
 	if cmd.Name() == "up" || cmd.Name() == "train" {
+		f.BoolVar(&n.publicAbout, "public-about", false,
+			"show the run's about text in previews of the page's links; anybody can then read it, without a link")
 		f.BoolVar(&n.newLinks, "new-links", false, "when the run resumes, end all its earlier links and print new ones")
 	}
 	f.StringVar(&n.identity, "identity", "",
@@ -162,9 +166,8 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if err != nil {
 		return err
 	}
-	if invite.site = site; site != nil {
-		defer site.Close()
-	}
+	invite.site = site
+	defer a.closePage(ctx, n)
 	stopServing, err := observe(&cfg, obs, n.metrics)
 	if err != nil {
 		return err
@@ -190,6 +193,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
 	r, err := shoal.Run(running, cfg)
 	end()
+	n.site.End(r, err)
 	folders.tidy(cfg.Checkpoint, r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
@@ -214,9 +218,6 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		}
 		n.model = resultIn(cmp.Or(kept.dir, cfg.Out), &cfg)
 		printModel(a.progressTo(n.json), n.model, dataFlag(&cfg))
-	}
-	if site != nil {
-		site.Linger(ctx) // let open pages see that the run is over
 	}
 	return err
 }

@@ -1,7 +1,8 @@
 package main
 
 import (
-	"errors"
+	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -19,48 +20,91 @@ import (
 // noPage is the value of --page that turns the page off.
 const noPage = "none"
 
-// servePage serves the join page for browsers at the --page address. The page shows the run as soon as this peer has
-// joined it. The server is nil if there is no page.
+// buildsPeer is false in tests, where hundreds of processes run in the checkout.
+var buildsPeer = true
+
+// pageSite is a run's page. Its state is kept even without a server, because a relay may serve that.
+type pageSite struct {
+	page.Run
+	server    *page.Server // nil if there is none
+	stopBuild func()
+}
+
+// servePage serves the page for browsers at the --page address. The page shows the run as soon as this peer has joined
+// it. The server is nil if there is no page. Call closePage at the end.
 func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, error) {
+	site := &pageSite{stopBuild: func() {}}
+	n.site = site
+	obs.add(func(l *shoal.Live) { site.Follow(l.About) })
 	if n.page == noPage {
 		return nil, nil
 	}
-	wrong := func(err error) error {
-		return wrongInput{fmt.Errorf("--page: %w: "+
+	h, err := page.NewHandler(page.Config{})
+	if err == nil {
+		site.server, err = serveAsBefore(cfg, h, n.page)
+	}
+	if err != nil {
+		return nil, wrongInput{fmt.Errorf("--page: %w: "+
 			"give an address of this machine with a free port, as in :4780, or none", err)}
 	}
-	h, err := page.NewHandler(page.Config{})
-	if errors.Is(err, page.ErrNotBuilt) && n.page == "" {
-		cfg.OnNotice(fmt.Sprintf("there is no page for browsers: %v", err))
-		return nil, nil
+	if address, remote := forPhone(site.server.Addresses()); remote {
+		site.SetAddress(address)
 	}
-	if err != nil {
-		return nil, wrong(err)
-	}
-	s, err := serveAsBefore(cfg, h, n.page)
-	if err != nil {
-		return nil, wrong(err)
+	if buildsPeer {
+		if site.stopBuild, err = h.BuildPeer(cfg.OnNotice); err != nil {
+			cfg.OnNotice(fmt.Sprintf("browsers can watch but not join: %v", err))
+		}
 	}
 	linked := cfg.OnOwnLink // prints the page's address, so it comes last
 	cfg.OnOwnLink = func(link string) {
 		live := obs.live.Load()
 		if l, err := peer.ParseLink(link); err == nil { // always true for this peer's own link
 			if cfg.Links != "" { // fails if the run's links don't last
-				os.WriteFile(pagePortFile(cfg, l.Run), []byte(s.Port()), 0o600)
+				os.WriteFile(pagePortFile(cfg, l.Run), []byte(site.server.Port()), 0o600)
 			}
-			h.Run(func() any { return live.About() }, l.Secret, l.Code())
+			h.Show(&site.Run, l, l.For(peer.Watcher))
 			if _, admitted := trustOf(live); admitted {
-				volunteer := l.For(peer.Volunteer)
-				h.Run(func() any { return forVolunteer(live.About()) }, volunteer.Secret, volunteer.Code())
+				h.Show(&site.Run, l.For(peer.Volunteer))
 			}
-			watcher := l.For(peer.Watcher)
-			h.Run(func() any { return withoutLink(live.About()) }, watcher.Secret, watcher.Code())
+			if n.publicAbout {
+				h.Publish(live.Status().About)
+			}
 		}
 		if linked != nil {
 			linked(link)
 		}
 	}
-	return s, nil
+	return site.server, nil
+}
+
+// closePage lets open pages see how the run has ended, and stops the server. If members may still want to save the
+// model, it stays until the program exits, so that it doesn't keep the user from trying the model.
+func (a *app) closePage(ctx context.Context, n *nodeFlags) {
+	site, s := n.site, n.site.server
+	if site.stopBuild(); s == nil {
+		return
+	}
+	if dir := cmp.Or(n.model.adapter, n.model.dir); dir != "" {
+		s.OfferModel(dir, folderName(filepath.Base(absolute(dir))))
+	}
+	if site.Ended() {
+		if ctx.Err() != nil { // the interrupt that paused the run
+			extendDeadline(ctx)
+		}
+		s.Linger(context.WithoutCancel(ctx))
+	}
+	if !s.ModelWanted() {
+		s.Close()
+		return
+	}
+	a.atExit = append(a.atExit, func() {
+		if ctx.Err() == nil && s.ModelWanted() {
+			fmt.Fprintf(a.stderr, "a member's page is open, so it stays for up to %.0f minutes to let them save the model "+
+				"(Ctrl-C ends that)\n", page.SaveTime.Minutes())
+			s.AwaitSaves(ctx)
+		}
+		s.Close()
+	})
 }
 
 // pagePortFile returns the file with the port of a run's page. It is kept and removed with the run's links.
@@ -101,20 +145,4 @@ func pageHost(listen []string) string {
 		return "127.0.0.1"
 	}
 	return ""
-}
-
-// forVolunteer returns what a volunteer may know. It derives the link each time, because the certificates change.
-func forVolunteer(a shoal.About) shoal.About {
-	l, err := peer.ParseLink(a.Link)
-	if err != nil {
-		return withoutLink(a)
-	}
-	a.Link = l.For(peer.Volunteer).String()
-	return a
-}
-
-// withoutLink returns what a watcher may know.
-func withoutLink(a shoal.About) shoal.About {
-	a.Link, a.Status = "", a.Status.WithoutData()
-	return a
 }

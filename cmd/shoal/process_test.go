@@ -33,6 +33,7 @@ import (
 
 // TestMain lets the test binary act as the shoal program, so that tests can start it as a process.
 func TestMain(m *testing.M) {
+	buildsPeer = false
 	if os.Getenv(asProgram) != "" {
 		main()
 	}

@@ -13,15 +13,11 @@ import (
 	"shoal/cmd/shoal/internal/page"
 	"shoal/peer"
 	"shoal/runfile"
-	"shoal/wasm/web"
 )
 
 // upOnIslands starts a run that waits for a second device. It returns the members' link and the whole invitation.
 func upOnIslands(t *testing.T, volunteers string) (member peer.Link, pageURL, invitation string) {
 	t.Helper()
-	if !web.Built() {
-		t.Skip("there is no page without `make wasm`")
-	}
 	r, err := runfile.Parse([]byte("model: {type: vit, dim: 16, depth: 1, heads: 2}\n" +
 		"data: {source: digits, samples: 200, eval: 10}\ntrain: {steps: 100, batch: 16, islands: 2, inner: 5}\n" +
 		"trust: {volunteers: " + volunteers + "}\n"))

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"shoal/wasm/web"
@@ -147,6 +148,22 @@ func clear(out, name string) error {
 		}
 	}
 	return nil
+}
+
+// Possible reports whether this process runs in Shoal's source, with Go installed. It starts no program.
+func Possible() bool {
+	if _, err := exec.LookPath("go"); err != nil {
+		return false
+	}
+	dir, _ := os.Getwd() // if that fails, only "." is tried
+	for ; ; dir = filepath.Dir(dir) {
+		if text, err := os.ReadFile(filepath.Join(dir, "go.mod")); err == nil {
+			return slices.Contains(strings.Split(strings.ReplaceAll(string(text), "\r", ""), "\n"), "module shoal")
+		}
+		if dir == filepath.Dir(dir) {
+			return false
+		}
+	}
 }
 
 // source returns the module's folder.

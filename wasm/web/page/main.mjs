@@ -1,7 +1,8 @@
 // The volunteer's page. It polls the daemon about the run, and starts the peer in a worker (../peer.mjs). This file
 // only handles the display, and nothing in it may take longer than a frame.
 
-import { readLink, pageKey, BadLink } from './link.mjs';
+import { readLink, BadLink } from './link.mjs';
+import { fetchState } from './source.mjs';
 import {
   states,
   inRun,
@@ -36,7 +37,6 @@ import {
 
 const MiB = 2 ** 20;
 const askEvery = 3000; // milliseconds between polls while this device is not in the run
-const askAtMost = 10000; // timeout of a poll, in milliseconds
 const nearEnd = 0.02; // with this fraction of the steps left, a run may end before the next poll
 const leaveWithin = 15000; // milliseconds for handing over; then the worker is ended
 const paintEvery = 250; // milliseconds between redraws of the curve
@@ -52,7 +52,6 @@ const chart = lossChart($('chart'));
 const ring = peerRing($('ring'));
 
 let link = null; // {text, run, secret}
-let key = ''; // sent to the server instead of the secret
 let state = 'asking',
   reason = '',
   notice = '';
@@ -86,22 +85,15 @@ function nothing() {
 
 async function ask() {
   clearTimeout(ask.timer);
-  const late = AbortSignal.timeout ? AbortSignal.timeout(askAtMost) : undefined;
   try {
-    const answer = await fetch(new URL('run.json', document.baseURI), {
-      headers: { Authorization: `Shoal ${key}` },
-      cache: 'no-store',
-      credentials: 'omit',
-      redirect: 'error',
-      signal: late,
-    });
+    const answer = await fetchState(link);
     if (answer.status === 401 && !inRun(state)) return become('wronglink');
     if (answer.status === 503 && !joined) {
       become('soon');
       return again();
     }
-    if (!answer.ok) throw new Error(`the daemon that serves this page answers with error ${answer.status}`);
-    const got = await answer.json();
+    if (!answer.state) throw new Error(`the daemon that serves this page answers with error ${answer.status}`);
+    const got = answer.state;
     info = got;
     answered = performance.now();
     lost = false;
@@ -687,7 +679,6 @@ async function begin() {
     return become('badlink', e.message);
   }
   if (!link) return become('nolink');
-  key = await pageKey(link.secret);
   ask();
   for (const name of ['local-network', 'local-network-access']) {
     // older browsers use the second name

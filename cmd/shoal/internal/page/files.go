@@ -8,11 +8,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"html"
 	"io/fs"
 	"mime"
 	"path"
 	"strings"
 
+	"shoal/internal/text"
 	kernel "shoal/kernel/wasm"
 	"shoal/wasm/web"
 )
@@ -20,6 +22,33 @@ import (
 // ErrNotBuilt says that the browser's peer is not embedded in this program.
 var ErrNotBuilt = errors.New("this program was built without the browser's peer: " +
 	"run `make wasm` in its source and build it again")
+
+// fileSet is all that is served without a secret.
+type fileSet struct {
+	byPath map[string]*file
+	peer   bool // the browser's peer is among them
+}
+
+// peerBytes returns what a browser with that Accept-Encoding downloads when it joins, besides the page.
+func (s *fileSet) peerBytes(accepted string) (n int) {
+	for name, f := range s.byPath {
+		if strings.HasPrefix(name, "/dist/") || strings.HasPrefix(name, "/kernel/web/") ||
+			name == "/kernel/kernels-relaxed.wasm" || name == "/kernel/kernels-relaxed-unshared.wasm" {
+			_, body := f.best(accepted)
+			n += len(body)
+		}
+	}
+	return n
+}
+
+// titled returns the page with this title in the previews of its links.
+func (s *fileSet) titled(title string) (*file, error) {
+	const usual = `<meta property="og:title" content="A Shoal run">`
+	tag := `<meta property="og:title" content="` + html.EscapeString(text.Line(title)) + `">`
+	files := map[string]*file{}
+	err := add(files, "index.html", bytes.Replace(s.byPath["/"].coded[""], []byte(usual), []byte(tag), 1))
+	return files["index.html"], err
+}
 
 // file is a file to serve, in plain and compressed forms.
 type file struct {
@@ -40,17 +69,13 @@ const smallest = 256
 // codings lists the content codings that the build produces and their file extensions, best first.
 var codings = []struct{ name, ending string }{{"br", ".br"}, {"gzip", ".gz"}}
 
-// load returns all files, keyed by URL path.
-func load(c Config) (map[string]*file, error) {
+func load(c Config) (*fileSet, error) {
 	dist := c.Dist
 	if dist == nil {
 		var err error
 		if dist, err = fs.Sub(web.Files, "dist"); err != nil {
 			return nil, err
 		}
-	}
-	if _, err := fs.Stat(dist, web.Script); err != nil {
-		return nil, ErrNotBuilt
 	}
 	files := map[string]*file{}
 	for _, part := range []struct {
@@ -78,12 +103,8 @@ func load(c Config) (map[string]*file, error) {
 			return nil, fmt.Errorf("page: %w", err)
 		}
 	}
-	index := files["/page/index.html"]
-	if index == nil {
-		return nil, ErrNotBuilt
-	}
-	files["/"] = index
-	return files, nil
+	files["/"] = files["/page/index.html"]
+	return &fileSet{files, files["/dist/"+web.Script] != nil}, nil
 }
 
 // add adds a file. NAME.br and NAME.gz become compressed forms of NAME.

@@ -11,8 +11,8 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -21,7 +21,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"shoal/peer"
 )
 
 const (
@@ -29,11 +32,15 @@ const (
 	readTime   = time.Minute
 	writeTime  = 5 * time.Minute // for a slow download of the peer
 	idleTime   = time.Minute
-	closeTime  = time.Second     // for responses in flight when the server closes
-	lingerTime = 4 * time.Second // a page polls every 3 s; see askEvery in wasm/web/page/main.mjs
-	maxHeader  = 16 << 10        // bytes
-	maxAnswers = 64              // concurrent requests
+	closeTime  = time.Second      // for responses in flight when the server closes
+	lingerTime = 4 * time.Second  // a page polls every 3 s; see askEvery in wasm/web/page/main.mjs
+	openTime   = 15 * time.Second // a page that has not polled for this long is closed; one that computes polls less
+	maxHeader  = 16 << 10         // bytes
+	maxAnswers = 64               // concurrent requests
 )
+
+// SaveTime is how long the page stays after a run, for members who want to save the model.
+const SaveTime = 10 * time.Minute
 
 // policy allows only the page's own scripts and workers, and connections to peers at any address.
 const policy = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; worker-src 'self' blob:; " +
@@ -48,44 +55,81 @@ type Config struct {
 
 // Handler serves the page. Its methods may be called from any goroutine.
 type Handler struct {
-	files   map[string]*file
-	answers chan struct{} // semaphore for requests in flight
+	files    atomic.Pointer[fileSet]
+	answers  chan struct{} // semaphore for requests in flight
+	building atomic.Bool
+	visited  chan struct{} // gets a value when a page asks for the peer
+	model    atomic.Pointer[download]
+	saving   atomic.Int32 // downloads of the model in flight
 
-	mu    sync.Mutex
-	about map[string]func() any // by Authorization header; empty until the run exists
-	told  time.Time             // when run.json was last served
+	mu     sync.Mutex
+	run    *Run
+	roles  map[string]peer.Role // by Authorization header; empty until the run exists
+	title  string               // for the previews of links; empty for the usual one
+	told   time.Time            // when run.json was last served
+	wanted time.Time            // the same, to a member's page that has not saved the model
 }
 
-// NewHandler returns a Handler, or ErrNotBuilt.
+// NewHandler returns a Handler. See CanJoin for a program without the browser's peer.
 func NewHandler(c Config) (*Handler, error) {
 	files, err := load(c)
 	if err != nil {
 		return nil, err
 	}
-	return &Handler{files: files, about: map[string]func() any{}, answers: make(chan struct{}, maxAnswers)}, nil
+	h := &Handler{roles: map[string]peer.Role{}, answers: make(chan struct{}, maxAnswers),
+		visited: make(chan struct{}, 1)}
+	h.files.Store(files)
+	return h, nil
 }
 
-// Run starts serving the result of about as /run.json, to clients that know one of the secrets.
-func (h *Handler) Run(about func() any, secrets ...string) {
+// Show starts serving a run as /run.json, to those who have the secret or the code of one of the links.
+func (h *Handler) Show(run *Run, links ...peer.Link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, secret := range secrets {
-		h.about[Authorization(secret)] = about
+	h.run = run
+	for _, l := range links {
+		h.roles[Authorization(l.Secret)], h.roles[Authorization(l.Code())] = l.Role, l.Role
 	}
 }
 
-// Linger gives open pages time to see that the run is over. It waits for lingerTime or until ctx ends. If no page has
+// Publish makes title the headline in the previews of the page's links. Anybody can read it, without a secret.
+func (h *Handler) Publish(title string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.title = title
+}
+
+// Linger gives open pages time to see that the run has ended. It waits for lingerTime or until ctx ends. If no page has
 // polled recently, it returns at once.
 func (h *Handler) Linger(ctx context.Context) {
 	h.mu.Lock()
 	told := h.told
 	h.mu.Unlock()
-	if told.IsZero() || time.Since(told) > lingerTime {
+	if told.IsZero() || time.Since(told) > openTime {
 		return
 	}
 	select {
 	case <-time.After(lingerTime):
 	case <-ctx.Done():
+	}
+}
+
+// ModelWanted reports whether the model is being saved, or on offer to a member's page that is open.
+func (h *Handler) ModelWanted() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.saving.Load() > 0 || h.model.Load() != nil && !h.wanted.IsZero() && time.Since(h.wanted) <= openTime
+}
+
+// AwaitSaves waits as long as ModelWanted, or until ctx ends. After SaveTime it waits only for downloads in flight.
+func (h *Handler) AwaitSaves(ctx context.Context) {
+	until := time.Now().Add(SaveTime)
+	for h.ModelWanted() && (time.Now().Before(until) || h.saving.Load() > 0) {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -96,6 +140,29 @@ func Authorization(secret string) string {
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.guard(w, r, func() {
+		h.mu.Lock()
+		title := h.title
+		h.mu.Unlock()
+		switch model := h.model.Load(); {
+		case r.URL.Path == "/run.json":
+			h.tell(w, r)
+		case model != nil && subtle.ConstantTimeCompare([]byte(r.URL.Path), []byte("/"+model.URL)) == 1:
+			h.serveModel(w, r, model)
+		default:
+			h.serveFile(w, r, title)
+		}
+	})
+}
+
+// ServeFiles serves only what needs no secret and is the same for all runs: the page at /, its scripts, the browser's
+// peer and /program.json. title, unless it is empty, is the headline in the previews of the page's links.
+func (h *Handler) ServeFiles(w http.ResponseWriter, r *http.Request, title string) {
+	h.guard(w, r, func() { h.serveFile(w, r, title) })
+}
+
+// guard sets the headers of all responses, and calls serve unless the request is refused.
+func (h *Handler) guard(w http.ResponseWriter, r *http.Request, serve func()) {
 	head := w.Header()
 	head.Set("Content-Security-Policy", policy)
 	head.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -116,14 +183,29 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
-	if r.URL.Path == "/run.json" {
-		h.tell(w, r)
+	serve()
+}
+
+func (h *Handler) serveFile(w http.ResponseWriter, r *http.Request, title string) {
+	building := h.building.Load() // before the files, which a build stores before it ends
+	files := h.files.Load()
+	f := files.byPath[r.URL.Path]
+	switch {
+	case r.URL.Path == "/program.json":
+		select {
+		case h.visited <- struct{}{}:
+		default:
+		}
+		serveJSON(w, r, http.StatusOK, fmt.Appendf(nil, `{"ready":%t,"building":%t,"bytes":%d}`+"\n",
+			files.peer, building && !files.peer, files.peerBytes(r.Header.Get("Accept-Encoding"))))
 		return
-	}
-	f := h.files[r.URL.Path]
-	if f == nil {
+	case f == nil:
 		http.Error(w, "there is nothing at this address", http.StatusNotFound)
 		return
+	case r.URL.Path == "/" && title != "":
+		if titled, err := files.titled(title); err == nil {
+			f = titled
+		}
 	}
 	f.serve(w, r)
 }
@@ -131,38 +213,43 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // tell serves run.json.
 func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 	h.mu.Lock()
-	started := len(h.about) > 0
-	var about func() any
-	for key, f := range h.about {
+	run, role, known := h.run, peer.Watcher, false
+	for key, its := range h.roles {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte(key)) == 1 {
-			about = f
+			role, known, h.told = its, true, time.Now()
 		}
 	}
+	if role == peer.Member && r.URL.Query().Has("unsaved") {
+		h.wanted = time.Now()
+	}
 	h.mu.Unlock()
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("Content-Type", "application/json")
-	code, what := http.StatusOK, any(nil)
-	switch {
-	case !started:
-		code, what = http.StatusServiceUnavailable, failure{"the run has not started yet"}
-	case about == nil:
-		code, what = http.StatusUnauthorized, failure{"you need the run's link to see this"}
-	default:
-		h.mu.Lock()
-		h.told = time.Now()
-		h.mu.Unlock()
-		what = about()
+	if run != nil && !known {
+		serveJSON(w, r, http.StatusUnauthorized, []byte(`{"error":"you need the run's link to see this"}`+"\n"))
+		return
 	}
-	text, err := json.Marshal(what)
-	if err != nil {
-		code, text = http.StatusInternalServerError, []byte(`{"error":"the run's state can't be encoded as JSON"}`)
+	if run != nil {
+		if state := run.encode(role, h.model.Load()); state != nil {
+			serveJSON(w, r, http.StatusOK, state)
+			return
+		}
 	}
-	w.WriteHeader(code)
-	w.Write(append(text, '\n')) // fails only if the client is gone
+	serveJSON(w, r, http.StatusServiceUnavailable, []byte(`{"error":"the run has not started yet"}`+"\n"))
 }
 
-type failure struct {
-	Error string `json:"error"`
+// serveJSON compresses, because a page on mobile data asks every few seconds. Writes fail only if the client is gone.
+func serveJSON(w http.ResponseWriter, r *http.Request, code int, text []byte) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Content-Type", "application/json")
+	if len(text) < smallest || !accepts(r.Header.Get("Accept-Encoding"), "gzip") {
+		w.WriteHeader(code)
+		w.Write(text)
+		return
+	}
+	w.Header().Set("Content-Encoding", "gzip")
+	w.WriteHeader(code)
+	z := gzip.NewWriter(w)
+	z.Write(text)
+	z.Close()
 }
 
 // serve sends the file in the best coding that the browser accepts.

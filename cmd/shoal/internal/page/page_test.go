@@ -5,8 +5,6 @@ package page
 import (
 	"bytes"
 	"compress/gzip"
-	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -14,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-	"testing/synctest"
-	"time"
 )
 
 var wasm = []byte("\x00asm" + strings.Repeat("peer", 1000))
@@ -73,10 +69,18 @@ func body(t *testing.T, r *http.Response) string {
 	return string(b)
 }
 
+// Without the browser's peer, the page is still there for watching.
 func TestNotBuilt(t *testing.T) {
-	if _, err := NewHandler(Config{Dist: fstest.MapFS{}}); !errors.Is(err, ErrNotBuilt) ||
-		!strings.Contains(err.Error(), "make wasm") {
-		t.Errorf("without a built peer: %v", err)
+	h, err := NewHandler(Config{Dist: fstest.MapFS{}})
+	if err != nil || h.CanJoin() || get(h, "GET", "/").StatusCode != http.StatusOK {
+		t.Fatalf("without a built peer: %v", err)
+	}
+	if got := body(t, get(h, "GET", "/program.json")); !strings.HasPrefix(got, `{"ready":false,"building":false,`) {
+		t.Errorf("program.json: %s", got)
+	}
+	t.Chdir(t.TempDir())
+	if _, err := h.BuildPeer(nil); !errors.Is(err, ErrNotBuilt) {
+		t.Errorf("outside a checkout: %v", err)
 	}
 }
 
@@ -161,62 +165,6 @@ func TestCaching(t *testing.T) {
 			t.Errorf("with the tag %s: %d", other, again.StatusCode)
 		}
 	}
-}
-
-func TestRun(t *testing.T) {
-	h := handler(t)
-	if r := get(h, "GET", "/run.json", "Authorization", Authorization("")); r.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("before the run: %d", r.StatusCode)
-	}
-	asked := 0
-	h.Run(func() any { asked++; return map[string]int{"asked": asked} }, "secret")
-	for _, wrong := range []string{"", "Shoal", "Shoal " + strings.Repeat("0", 64), "secret", Authorization("other")} {
-		r := get(h, "GET", "/run.json", "Authorization", wrong)
-		if text := body(t, r); r.StatusCode != http.StatusUnauthorized || strings.Contains(text, "asked") || asked > 0 {
-			t.Errorf("%q: %d %s", wrong, r.StatusCode, text)
-		}
-	}
-	r := get(h, "GET", "/run.json", "Authorization", Authorization("secret"))
-	var got map[string]int
-	if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got["asked"] != 1 ||
-		r.Header.Get("Cache-Control") != "no-store" {
-		t.Errorf("%d, %v, %v", r.StatusCode, got, err)
-	}
-}
-
-// After the run, the server waits for one more poll, but only if a page is watching.
-func TestLinger(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h, err := NewHandler(Config{Dist: built(t)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		h.Run(func() any { return "over" }, "word")
-		look := func(secret string) {
-			r := httptest.NewRequest("GET", "/run.json", nil)
-			r.Header.Set("Authorization", Authorization(secret))
-			h.ServeHTTP(httptest.NewRecorder(), r)
-		}
-		lingers := func(ctx context.Context, what string, want time.Duration) {
-			t.Helper()
-			begun := time.Now()
-			if h.Linger(ctx); time.Since(begun) != want {
-				t.Errorf("%s: it lingers for %v, want %v", what, time.Since(begun), want)
-			}
-		}
-		lingers(t.Context(), "nobody has looked", 0)
-		look("another word")
-		lingers(t.Context(), "a stranger has looked", 0)
-		look("word")
-		lingers(t.Context(), "a page looks", lingerTime)
-		look("word")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		lingers(ctx, "a page looks, and the user ends it", time.Second)
-		lingers(ctx, "the user has ended it", 0)
-		<-time.After(lingerTime)
-		lingers(t.Context(), "a page has looked long ago", 0)
-	})
 }
 
 // Requests beyond the limit are told to retry.

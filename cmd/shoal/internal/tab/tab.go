@@ -72,6 +72,9 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
+	if !h.CanJoin() {
+		return page.ErrNotBuilt
+	}
 	input, words := io.Pipe()
 	t := &tab{Config: c, input: input, ended: make(chan error, 1)}
 	mux := http.NewServeMux()

@@ -1,0 +1,28 @@
+// Where the page gets the run's state from. Nothing else in the page asks a server about the run.
+
+import { pageKey } from './link.mjs';
+
+const askAtMost = 10000; // timeout of a request, in milliseconds
+
+/** Fetches a path relative to the page. It throws a TypeError or a TimeoutError if there is no answer. */
+export function request(path, headers = {}) {
+  return fetch(new URL(path, document.baseURI), {
+    headers,
+    cache: 'no-store',
+    credentials: 'omit',
+    redirect: 'error',
+    signal: AbortSignal.timeout?.(askAtMost),
+  });
+}
+
+/**
+ * Returns {status, state} for the invitation that readLink has read. state is run.json (see docs/browser.md) if status
+ * is 200. 401 means that the invitation is unknown, and 503 that the run has not started. It throws as request does.
+ * unsaved tells the server that this page may still want to save the model.
+ */
+export async function fetchState(link, { unsaved = false } = {}) {
+  const answer = await request(`run.json${unsaved ? '?unsaved' : ''}`, {
+    Authorization: `Shoal ${await pageKey(link.secret)}`,
+  });
+  return { status: answer.status, state: answer.ok ? await answer.json() : null };
+}
