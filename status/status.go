@@ -48,6 +48,7 @@ type Status struct {
 	Phase   string   `json:"phase"`   // what this peer is doing
 	Unit    int      `json:"unit"`    // the unit that Phase refers to, or -1
 	Waiting []string `json:"waiting"` // ids of the peers that this one waits for
+	Missing int      `json:"missing"` // how many more peers must join before the first step
 	Stuck   string   `json:"stuck"`   // why the run can't continue; empty if it can
 	Stalled string   `json:"stalled"` // what is delaying an unusually slow step; otherwise empty
 	Faults  []Fault  `json:"faults"`  // recent removals, oldest first

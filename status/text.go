@@ -51,8 +51,10 @@ func (s *Status) Write(w io.Writer) error {
 	if s.Eval != nil {
 		paragraph(&b, "held out", s.heldOut())
 	}
-	paragraph(&b, "view", s.mesh())
-	paragraph(&b, "survives", s.Survival())
+	if s.Missing == 0 || s.InView() > 0 { // sharded steps get their first view when all peers are there
+		paragraph(&b, "view", s.mesh())
+		paragraph(&b, "survives", s.Survival())
+	}
 	if text := s.Data(); text != "" && s.InView() > 1 {
 		paragraph(&b, "data", text)
 	}
@@ -70,7 +72,10 @@ func (s *Status) Write(w io.Writer) error {
 	if text := s.carries(); text != "" {
 		paragraph(&b, "carries", text)
 	}
-	if text := s.waitsFor(); text != "" && !s.copied() {
+	if s.Missing > 0 {
+		paragraph(&b, "now", fmt.Sprintf("waiting for %d more peer%s to join; `shoal invite` shows the links",
+			s.Missing, plural(s.Missing)))
+	} else if text := s.waitsFor(); text != "" && !s.copied() {
 		paragraph(&b, "now", text)
 	}
 	b.WriteString("\n")

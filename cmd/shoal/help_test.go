@@ -68,6 +68,14 @@ func TestWrongTurnsAreNamed(t *testing.T) {
 		"help trian":                `unknown command "trian", use ` + "`shoal train`",
 		"help checkpoint lst":       `unknown command "lst"`,
 		"train a.txt --model llama": "use --from",
+		"up run.yaml --watch":       "--watch, see",
+		"status --watch":            "shoal invite --for watchers",
+		"status --lr":               "--lr, see",
+		"chat --model tuned":        "without a flag: shoal chat MODEL",
+		"join x --peers 2":          "the peer that starts the run",
+		"list":                      "use `shoal status`",
+		"leave":                     `"leave", see`,
+		"invite --for strangers":    "use members, volunteers or watchers",
 		"up run.yaml --model llama": "it is model.type in the run file",
 	} {
 		code, stdout, stderr := command(t, strings.Fields(line)...)

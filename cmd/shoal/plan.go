@@ -138,8 +138,10 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	if p.PassSteps > 0 {
 		row("one pass over the data", seconds(float64(p.PassSteps)*p.StepSeconds), counted(p.PassSteps, "step"))
 	}
-	if p.Steps != p.PassSteps {
-		row("the run", seconds(float64(p.Steps)*p.StepSeconds), counted(p.Steps, "step"))
+	if took, steps := float64(p.Steps)*p.StepSeconds, counted(p.Steps, "step"); p.DownloadSeconds > 0 {
+		row("the run", seconds(p.DownloadSeconds+took), steps+", and the download")
+	} else if p.Steps != p.PassSteps {
+		row("the run", seconds(took), steps)
 	}
 	all, alone := p.SamplesPerSecond, p.AloneSamplesPerSecond
 	row("samples", threeDigits(all), "per second, all peers together")
@@ -148,6 +150,10 @@ func printPlan(w io.Writer, p *shoal.Plan) error {
 	}
 	if len(p.Options.Sorted()) > 1 {
 		b.WriteString("\n" + optionsTable(p.Options))
+	}
+	if ways := p.Options.Sorted(); alone <= all && len(ways) > 1 && ways[0].Mode == "alone" && p.DownloadSeconds > 0 {
+		b.WriteString("\nThe download costs more time than the other peers save. Start without --peers:\n" +
+			"training then begins at once, and they enter when they are ready.\n")
 	}
 	if alone > all && p.Rounds == nil {
 		fmt.Fprintf(&b, "\n%d peers are slower than one: %s samples a second, and %s alone.\n"+

@@ -50,8 +50,9 @@ func (a *app) statusCommand() *cobra.Command {
 	var c selector
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "status [RUN-ID]",
-		Short: "Show the status of a run on this machine",
+		Use:        "status [RUN-ID]",
+		SuggestFor: []string{"list", "ls", "ps", "watch", "progress"},
+		Short:      "Show the status of a run on this machine",
 		Long: "Show the run that one of your processes on this machine has joined: its members,\n" +
 			"what each owns and backs up, how many can die at once without stopping it, what\n" +
 			"it is waiting for, and recent faults. On islands, it shows the round and the\n" +

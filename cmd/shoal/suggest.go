@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -26,7 +27,7 @@ var otherFlags = map[string]string{
 	"gpu": "device", "gpus": "device", "threads": "cores", "num_threads": "cores", "cpus": "cores", "ram": "memory",
 	"port": "listen", "host": "listen", "key": "identity", "debug": "verbose",
 	"load": "checkpoint", "ckpt": "checkpoint", "checkpoint_dir": "checkpoint", "resume_from_checkpoint": "resume",
-	"max_new_tokens": "tokens", "name": "lan",
+	"max_new_tokens": "tokens",
 }
 
 // unknownFlag extends err with the flag or run-file key that the user probably meant, if there is one.
@@ -41,18 +42,15 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 			flags[f.Name] = f.Name
 		}
 	})
+	near := text.Near(typed, slices.Sorted(maps.Keys(flags)), 2) // other tools' names count only if they are exact
 	for other, name := range otherFlags {
 		if flags[name] == name {
 			flags[other] = name
 		}
 	}
 	names := slices.Sorted(maps.Keys(flags))
-	key := runfile.SuggestKey("", typed)
-	if typed == "model" { // as in `shoal init`; inside a run file it would rather be d_model
-		key = "model.type"
-	}
+	key := keyFor(cmd, typed)
 	_, inner, _ := strings.Cut(key, ".")
-	near := text.Near(typed, names, 2)
 	switch exact := text.Near(typed, names, 0); {
 	case len(typed) < 2:
 		return err
@@ -61,7 +59,13 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	case cmd.Name() == "train" && typed == "data":
 		return fmt.Errorf("%w, give the files without a flag: %s FILE", err, cmd.CommandPath())
 	case cmd.Name() == "train" && typed == "model":
-		return fmt.Errorf("%w, use --from with the folder of a model to fine-tune", err)
+		return fmt.Errorf("%w, use --from with the name or folder of a model to fine-tune", err)
+	case typed == "model" && slices.Contains([]string{"chat", "sample", "eval", "export", "tokens"}, cmd.Name()):
+		return fmt.Errorf("%w, give the model without a flag: %s MODEL", err, cmd.CommandPath())
+	case cmd.Name() == "status" && (typed == "watch" || typed == "follow"):
+		return fmt.Errorf("%w, use the run's page: `shoal invite --for watchers` shows its address", err)
+	case cmd.Name() == "join" && findUp(cmd).Flag(typed) != nil:
+		return fmt.Errorf("%w, the peer that starts the run chooses that", err)
 	case cmd.Name() == "train" && findUp(cmd).Flag(typed) != nil:
 		return fmt.Errorf("%w, use the run file that train saves: shoal up RUN.yaml --%s", err, typed)
 	case text.Near(typed, []string{"run", "config"}, 0) != "" && strings.Contains(cmd.Use, "RUN.yaml"):
@@ -76,17 +80,36 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	return err
 }
 
+// keyFor returns the key of the run file that a flag's name probably means, or "".
+func keyFor(cmd *cobra.Command, typed string) string {
+	if !strings.Contains(cmd.Use, "RUN.yaml") && cmd.Flag("run") == nil && cmd.Flag("steps") == nil {
+		return "" // this command has no run file
+	}
+	if typed == "model" { // as in `shoal init`; inside a run file it would rather be d_model
+		return "model.type"
+	}
+	key := runfile.SuggestKey("", typed)
+	_, inner, _ := strings.Cut(key, ".")
+	if len(typed) > 1 && len(inner) > 1 && typed[1:] == inner[1:] && !strings.EqualFold(typed, inner) {
+		return "" // it only rhymes, as watch does with batch
+	}
+	return key
+}
+
 // unknownCommand returns a hint that names the command the user probably meant, or "".
 func unknownCommand(cmd *cobra.Command, typed string) string {
-	commands := map[string]string{}
+	var names []string
+	near := ""
 	for _, c := range cmd.Commands() {
-		if !c.Hidden {
-			for _, name := range append(c.SuggestFor, c.Name()) {
-				commands[name] = c.Name()
-			}
+		if c.Hidden {
+			continue
+		}
+		// A word that merely resembles another word for a command, as list does lift, means something else.
+		if names = append(names, c.Name()); text.Near(typed, c.SuggestFor, 0) != "" {
+			near = c.Name()
 		}
 	}
-	near := commands[text.Near(typed, slices.Sorted(maps.Keys(commands)), 2)]
+	near = cmp.Or(near, text.Near(typed, names, 2))
 	switch ext := strings.ToLower(filepath.Ext(typed)); {
 	case cmd.HasParent():
 	case ext == ".yaml" || ext == ".yml":

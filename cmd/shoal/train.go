@@ -38,7 +38,8 @@ func (a *app) trainCommand() *cobra.Command {
 		Short:      "Start here: train on your files, with settings chosen for you",
 		Long: "Look at the files, choose a model and the number of steps, say how long it will\n" +
 			"take, train, and end at a prompt. The choices are saved as a run file, which you\n" +
-			"can edit and start with `shoal up`. Others can help through the printed link.\n" +
+			"can edit and start with `shoal up`. Training starts at once. Others can help\n" +
+			"through the printed link, and enter when they are ready.\n" +
 			"Ctrl-C pauses the run for everybody, and the same command goes on from there.\n" +
 			"If --from is a name on Hugging Face, it uses LoRA, or QLoRA if memory is short.",
 		Example: "  shoal train my-notes.txt\n" +
@@ -68,7 +69,8 @@ func (a *app) trainCommand() *cobra.Command {
 	n.add(cmd)
 	f := cmd.Flags()
 	f.Lookup("out").Usage += ", or none (default: a new folder named after the data)"
-	f.IntVar(&peers, "peers", 1, "number of peers to wait for, including this one")
+	f.IntVar(&peers, "peers", 1,
+		"number of peers to wait for before the first step, including this one")
 	f.Var(&link, "link", "with --peers: their network's speed, as in 50Mbit; the fastest way to train there is chosen")
 	f.StringVar(&cache, "cache", "", cacheUsage)
 	o.cmd = cmd

@@ -168,6 +168,9 @@ func (s *Site) tick(ctx context.Context) error {
 			if s.cfg.WantFor > 0 && time.Since(began) > s.cfg.WantFor {
 				s.board.want = 0
 			}
+			if s.plan.Waiting { // no step is due yet
+				s.cfg.Node.Untimed()
+			}
 			s.board.sturdy = 0
 			if log.Promise >= (member.VotersFor(len(log.Members))-1)/2 && !joining {
 				s.board.sturdy = len(log.Members)

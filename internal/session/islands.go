@@ -35,6 +35,7 @@ type islands struct {
 	site    atomic.Pointer[round.Site]    // nil on a worker
 	told    atomic.Pointer[status.Status] // on a worker: what its site has said
 	devices atomic.Int64
+	missing atomic.Int64 // devices that the first round waits for
 }
 
 // computesOnly reports whether this peer is a worker.
@@ -221,7 +222,7 @@ func (r *islands) describe(s *status.Status) {
 		s.Streams, s.Connections, s.Relaying = own.Streams, own.Connections, own.Relaying
 		return
 	}
-	s.Strategy = islandsStrategy
+	s.Strategy, s.Missing = islandsStrategy, int(r.missing.Load())
 	s.Islands = &status.Islands{Islands: r.rules.Islands, Inner: r.rules.Inner,
 		Volunteers: r.s.task.Run.Trust.Volunteers, Devices: []status.Device{}}
 	site := r.site.Load()

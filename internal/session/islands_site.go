@@ -147,6 +147,9 @@ func (k *site) config() round.SiteConfig {
 func (k *site) onDevices(have int, waiting bool) {
 	s := k.s
 	k.devices.Store(int64(have))
+	if k.missing.Store(0); waiting {
+		k.missing.Store(int64(max(0, s.cfg.Peers-have)))
+	}
 	if k.began.Load() != nil {
 		return
 	}

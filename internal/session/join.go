@@ -102,7 +102,7 @@ func (s *session) swarmConfig() swarm.Config {
 
 func (s *session) offer() swarm.Offer {
 	return swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
-		Name: text.Name(s.cfg.Name),
+		Name:        text.Name(s.cfg.Name),
 		Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
 		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.task.Resume != nil && kind != "daemon", Data: s.hasFiles(),
 		Rate: peer.CipherRate(), Speed: s.task.Speed(s.device)}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
@@ -21,6 +22,8 @@ type sharded struct {
 	s     *session
 	comm  *comm  // the current engine's view of the log
 	saver *saver // nil in a browser
+
+	missing atomic.Int64 // peers that the first view waits for
 }
 
 func (m *sharded) check() error {
@@ -81,6 +84,9 @@ func (m *sharded) prepareEntry(_ context.Context, start entry, log *swarm.Config
 	log.Peers, log.Judge, log.Loads = s.cfg.Peers, m.judge(d), loads(d)
 	log.OnWait = func(have, want int) {
 		lobby := want == member.MaxMembers && s.waitsForPeers() // see enter
+		if !lobby {
+			m.missing.Store(int64(max(0, want-have)))
+		}
 		if s.cfg.OnWait != nil && s.view.Load() == nil && !lobby {
 			s.cfg.OnWait(have, want)
 		}
@@ -221,7 +227,9 @@ func (m *sharded) traffic() []status.Traffic             { return nil }
 
 // describe adds the legs of a pipeline. Owners change only with the view.
 func (m *sharded) describe(s *status.Status) {
-	if v := m.s.view.Load(); v != nil && v.Number == s.View {
+	if v := m.s.view.Load(); v == nil {
+		s.Missing = int(m.missing.Load())
+	} else if v.Number == s.View {
 		legs := m.s.task.Legs(v.Place.Owner)
 		for i := range s.Members {
 			s.Members[i].Legs = legs[s.Members[i].Rank]
