@@ -159,16 +159,16 @@ func (w ways) best(role peer.Role) (link, use string) {
 	run, site := peer.ReachOf(l.Addrs), pageReach(address)
 	switch {
 	case role == peer.Watcher:
-		return address, "for browsers" + within[site]
+		return address, "for browsers" + usableFrom[site]
 	case address != "" && (site >= run || site == peer.ThisNetwork && run == peer.OverIPv6):
-		return address, "for browsers and `shoal join`" + within[site]
+		return address, "for browsers and `shoal join`" + usableFrom[site]
 	case role == peer.Member && w.Short != "":
 		return w.Short, "for `shoal join`"
 	}
-	return l.String(), "for `shoal join`" + within[run]
+	return l.String(), "for `shoal join`" + usableFrom[run]
 }
 
-var within = map[peer.Reach]string{
+var usableFrom = map[peer.Reach]string{
 	peer.ThisMachine: " on this machine", peer.ThisNetwork: " in this network", peer.OverIPv6: " over IPv6",
 }
 

@@ -122,7 +122,7 @@ func (w ways) ofRole(role peer.Role, screen bool) (lines []string) {
 	if code := w.qr(role); screen && code != nil {
 		address := w.page(role)
 		lines = append(append(lines, code...), labeled(role.String()+"s", address),
-			labeled("", "for browsers"+within[pageReach(address)]))
+			labeled("", "for browsers"+usableFrom[pageReach(address)]))
 	}
 	return append(lines, may)
 }
