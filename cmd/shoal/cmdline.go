@@ -1,11 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -73,6 +75,8 @@ func commandLine(words ...string) string {
 func quote(word string) string {
 	special := func(r rune) bool { return r < 0x80 && !strings.ContainsRune(plain, r) }
 	switch {
+	case strings.ContainsFunc(word, unicode.IsControl):
+		return quoteControls(word)
 	case word != "" && !strings.ContainsFunc(word, special):
 		return word
 	case runtime.GOOS == "windows":
@@ -82,6 +86,27 @@ func quote(word string) string {
 		return `"` + strings.ReplaceAll(word, `"`, `\"`) + `"`
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// quoteControls spells out a word's control characters, which a terminal would obey. Windows has no way to.
+func quoteControls(word string) string {
+	var b strings.Builder
+	for _, r := range word {
+		switch {
+		case runtime.GOOS == "windows" && unicode.IsControl(r):
+			b.WriteByte(' ')
+		case runtime.GOOS != "windows" && (unicode.IsControl(r) || r == '\'' || r == '\\'):
+			for _, c := range []byte(string(r)) {
+				fmt.Fprintf(&b, `\%03o`, c)
+			}
+		default:
+			b.WriteRune(r)
+		}
+	}
+	if runtime.GOOS == "windows" {
+		return quote(b.String())
+	}
+	return "$'" + b.String() + "'"
 }
 
 // onlyOnce lists the flags that resumeLine does not copy. It sets some itself, and the rest apply to the first start

@@ -199,6 +199,9 @@ func (d *display) Wait(have, want int) {
 		fmt.Fprintln(d.w, text())
 		return
 	}
+	if want == 1 && have == 1 { // there is nobody to wait for
+		return
+	}
 	d.waiting, d.lobby = func() { d.draw(text()) }, nil
 	if have < want {
 		d.waiting = func() { d.draw(fmt.Sprintf("%s for %d more to join", text(), want-have)) }

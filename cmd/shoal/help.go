@@ -43,6 +43,7 @@ var flagGroups = []group{
 	{"Output", []string{"out", "checkpoint", "save-every", "checkpoint-every", "resume", "report", "plan", "json"}},
 	{"Network", []string{"link", "wifi", "latency", "lan", "via", "relay", "page", "listen", "announce",
 		"no-port-mapping", "carry", "identity", "new-links"}},
+	{"What others see", []string{"about", "public-about", "by", "preview", "name"}},
 	{"Monitoring", []string{"tensorboard", "mlflow", "metrics"}},
 	{"Faults", []string{"kill", "stop", "leave", "join", "slow", "soak"}},
 	{"General", []string{"verbose", "help"}},

@@ -88,7 +88,7 @@ func chooseBase(ctx context.Context, w io.Writer, d *runfile.Draft, memory int64
 	if d.Adapter() == "" {
 		other += ", --full tunes every parameter"
 	}
-	fmt.Fprintf(w, "method      %s, since the model (%s) %s in %s beside a step; %s\n",
-		method, report.Bytes(t.Base.Size()), fits, report.Bytes(memory), other)
+	fmt.Fprintf(w, "method      %s, since the model (%s) %s in %s beside a step;\n%12s%s\n",
+		method, report.Bytes(t.Base.Size()), fits, report.Bytes(memory), "", other)
 	return nil
 }

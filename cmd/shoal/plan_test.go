@@ -200,6 +200,18 @@ func TestPlanSaysSlowerThanOne(t *testing.T) {
 	}
 }
 
+func TestPlanCountsTheDownload(t *testing.T) {
+	p := &shoal.Plan{Peers: 3, Steps: 12, PassSteps: 12, StepSeconds: 10, DownloadBytes: 1 << 28, DownloadSeconds: 240}
+	p.Options.Alone = shoal.PlanOption{Mode: "alone", Steps: 12, Seconds: 180}
+	p.Options.Sharded = shoal.PlanOption{Mode: "sharded", Steps: 12, Seconds: 360, DownloadSeconds: 240}
+	var b strings.Builder
+	if err := printPlan(&b, p); err != nil {
+		t.Fatal(err)
+	}
+	has(t, b.String(), "6.0 minutes  12 steps, and the download")
+	has(t, b.String(), "Start without --peers")
+}
+
 // A tiny model needs less memory than a peer is allowed to offer.
 func TestPlanAdvisesAValidOffer(t *testing.T) {
 	skipShort(t)

@@ -112,6 +112,11 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 			return err
 		}
 		run.Model.From, run.LoRA.From = parent.dir, parent.adapter
+		for name, words := range map[string]*string{"about": &run.About, "by": &run.By} { // they decide nothing
+			if f := o.cmd.Flag(name); f.Changed {
+				*words = f.Value.String()
+			}
+		}
 		cfg.Checkpoint, cfg.Resume = dir, true
 		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, delete %s\n",
 			step, run.Train.Steps, text.Line(dir))
