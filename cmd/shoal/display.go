@@ -155,7 +155,10 @@ func (d *display) showNotices() {
 	}
 	for _, line := range d.notices {
 		d.endLive()
-		d.print(text.Line(line))
+		if line = text.Line(line); d.width() > 0 && len(line) > d.width() { // a terminal would break it within a word
+			line = strings.Join(wrapped(line, d.width()), "\n")
+		}
+		d.print(line)
 	}
 	d.notices = nil
 }

@@ -95,7 +95,10 @@ func (in *invitation) started(link string) {
 		in.d.Link(slices.Concat(w.all(), notes, []string{linkWarning, in.self})...)
 		return
 	}
-	in.d.Link(append(notes, in.self)...)
+	in.d.Link(in.self)
+	for _, note := range notes {
+		in.d.Notice(note)
+	}
 	in.d.Pin(w.pinned())
 }
 

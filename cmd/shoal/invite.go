@@ -95,7 +95,7 @@ func (w ways) overview() []string {
 			lines = append(lines, labeled(role.String()+"s", link))
 		}
 	}
-	return append(lines, labeled("", use), labeled("", whoeverJoins))
+	return append(lines, fmt.Sprintf("the %ss' link is %s", w.guest(), use), linkWarning)
 }
 
 // qr draws a role's page as a QR code, if a phone can open it.
@@ -121,6 +121,7 @@ func (w ways) ofRole(role peer.Role, screen bool) (lines []string) {
 	lines = append(lines, w.browsers(role)...)
 	if code := w.qr(role); screen && code != nil {
 		address := w.page(role)
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasSuffix(line, address) })
 		lines = append(append(lines, code...), labeled(role.String()+"s", address),
 			labeled("", "for browsers"+usableFrom[pageReach(address)]))
 	}

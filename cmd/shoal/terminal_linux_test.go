@@ -198,16 +198,16 @@ func TestFriendEntersLater(t *testing.T) {
 	w := owner.types(append(train, "--about", "About <i>this</i>", "--preview", hostile)...)
 	link := w.shows(pinnedLink + `(?s:.*)step \d+/100000 .* 1 peer`)
 	has(t, owner.types("invite").ends(exitOK), "members     "+link)
-	guest := friend.types(append([]string{"join", link, "--name", "<b>laptop"}, onThisMachine...)...)
+	guest := friend.types(append([]string{"join", link, "--name", hostile}, onThisMachine...)...)
 	w.shows(regexp.QuoteMeta(link) + `(?s:.*)step \d+/100000 .* 2 peers`)
 	guest.shows(`step \d+/100000 .* 2 peers`)
 	has(t, friend.types("invite", "--for", "members").ends(exitOK), "shoal:")
-	friend.types("status").ends(exitOK)
+	owner.types("status").ends(exitOK)
 	w.keyboard.WriteString("\x03")
 	has(t, strings.ReplaceAll(w.ends(exitInterrupted), "\n", ""), `--preview $'<b>\033]0;title\007\033[2J\302\23331m'`)
 	guest.ends(exitInterrupted)
 
-	for _, flag := range []string{"--about", "--by", "--name"} {
+	for _, flag := range []string{"--about", "--by"} {
 		has(t, owner.types(append(train, flag, hostile)...).ends(exitWrongInput), flag[2:])
 	}
 	w = owner.types(append(train, "--about", "Something else")...)

@@ -104,6 +104,16 @@ func TestPinnedLinesStay(t *testing.T) {
 	}
 }
 
+func TestNoticesBreakBetweenWords(t *testing.T) {
+	const notice = "one two three /a/very/long/path four"
+	for width, want := range map[int]string{0: notice, 36: notice, 7: "one two\nthree\n/a/very/long/path\nfour"} {
+		d, out, _ := stopClock(t, width)
+		if d.Notice(notice); out.String() != want+"\n" {
+			t.Errorf("width %d: %q", width, out)
+		}
+	}
+}
+
 func TestBackgroundJobErasesNothing(t *testing.T) {
 	d, out, _ := stopClock(t, 80)
 	d.alone = func() bool { return false }
