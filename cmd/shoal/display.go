@@ -191,7 +191,7 @@ func (d *display) Wait(have, want int) {
 	}
 	text := func() string {
 		if have > want {
-			return fmt.Sprintf("joining %d others", have-1)
+			return "joining " + counted(have-1, "other")
 		}
 		if have == want {
 			return fmt.Sprintf("%d of %d peers, starting", have, want)
@@ -205,7 +205,7 @@ func (d *display) Wait(have, want int) {
 	if want == 1 && have == 1 { // there is nobody to wait for
 		return
 	}
-	d.waiting, d.lobby = func() { d.draw(text()) }, nil
+	d.waiting, d.lobby = func() { d.draw(text()); d.barDrawn = have > want }, nil // a latecomer's line doesn't stay
 	if have < want {
 		d.waiting = func() { d.draw(fmt.Sprintf("%s for %d more to join", text(), want-have)) }
 		d.lobby = d.waiting

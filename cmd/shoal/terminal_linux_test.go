@@ -163,7 +163,7 @@ func TestOneCommand(t *testing.T) {
 	}
 }
 
-// The same with the README's model and question.
+// The same with the README's command and question.
 func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 	const name = "HuggingFaceTB/SmolLM2-135M-Instruct"
 	folder := reftest.Model(t, "SmolLM2-135M-Instruct")
@@ -174,10 +174,10 @@ func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	saveAs(t, u.home, "log.jsonl", string(chats))
-	w := u.types("train", "log.jsonl", "--from", name, "--about", "Turns harbor logs into JSON", "--steps", "30",
+	w := u.types("train", "log.jsonl", "--from", name, "--about", "Turns harbor logs into JSON",
 		"--listen", "127.0.0.1:0")
-	w.shows(pinnedLink + `(?s:.*)step 1/30`)
-	w.shows(pinnedLink + `(?s:.*)step [12]\d/30`)
+	w.shows(pinnedLink + `(?s:.*)step [1-9]/90`)
+	w.shows(pinnedLink + `(?s:.*)step [78]\d/90`)
 	w.shows(`(?m)^try it `)
 	w.keyboard.WriteString("Pier 3, 23:51: Isolde (tanker, Stavanger), crew of 25.\n\x04")
 	has(t, strings.ReplaceAll(w.ends(exitOK), "\n", ""),

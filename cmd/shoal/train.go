@@ -252,7 +252,8 @@ func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoa
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "model       %s; %s parameters\n", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
+	model := fmt.Sprintf("%s; %s parameters to train", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
+	fmt.Fprintln(w, labeled("model", strings.Join(wrapped(model, defaultWidth-12), labeled("\n", " "))))
 	fmt.Fprintf(w, "time        %s\n", timeInWords(r, p.StepSeconds, cfg.Peers))
 	if cfg.Peers > 1 && link == 0 && p.Strategy != string(fsdp.Pipeline) {
 		fmt.Fprintln(w, "network     on Wi-Fi or over the internet, --link 50Mbit chooses a way that sends less")
