@@ -125,13 +125,14 @@ WAITING   := check-processes check-tabs check-page
 COMPUTING := check-generated check-static check-platforms check-browser check-noasm check-arm64 check-interop \
 	check-python check-javascript
 TEST  := check-unit check-race $(WAITING) $(COMPUTING)
-PROCESSES := long-evenings long-seeds long-deaths long-recovery long-homes long-routers long-tabs long-runs
+PROCESSES := long-evenings long-seeds long-deaths long-recovery long-homes long-routers long-https long-tabs long-runs
 REAL_RUNS := $(addprefix long-reference-,hash runs lora qlora demo)
 RACES := long-race long-race-library long-race-rounds
 LIES  := long-lies long-lies-crowd
 LONG  := long-platforms check-cuda long-kernels long-schedules long-rules long-library $(RACES) $(LIES) \
 	$(PROCESSES) long-page long-gguf long-reference $(REAL_RUNS)
-.PHONY: check test long install-needs warm-up side-by-side waiting computing $(CHECK) $(TEST) $(LONG)
+.PHONY: check test long install-needs install-browsers warm-up side-by-side waiting computing
+.PHONY: $(CHECK) $(TEST) $(LONG)
 
 check: $(CHECK)
 	@scripts/needs.sh report
@@ -316,6 +317,7 @@ FILES_long-deaths   := deaths faults starts starved survive
 FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux
 FILES_long-routers  := forgetful_linux
+FILES_long-https    := https_linux
 FILES_long-tabs     := browser islands islands_linux
 FILES_long-runs     := $(filter-out export $(foreach part,$(PROCESSES),$(FILES_$(part))), \
 	$(patsubst cmd/shoal/%_test.go,%,$(wildcard cmd/shoal/*_test.go)))
@@ -323,6 +325,11 @@ FLAGS_long-seeds    := -parallel 12 # they mostly wait
 $(PROCESSES): wasm
 	$(call step,all tests with processes: $(@:long-%=%),run=$(call tests,.,$(FILES_$@:%=cmd/shoal/%_test.go)) && \
 		$(GOTEST) -v -parallel 4 $(FLAGS_$@) -run "$$run" ./cmd/shoal -long)
+
+long-https: install-browsers
+install-browsers:
+	@scripts/needs.sh install WebKitWebDriver Xvfb certutil
+	@! command -v npm >/dev/null || scripts/pagetest/install.sh
 
 long-page: wasm build
 	$(call step,a tab's memory and a long pause,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)

@@ -53,6 +53,9 @@ func newLastEndpoints() *lastEndpoints { return &lastEndpoints{at: map[peer.ID]e
 // connected is called by libp2p for each new connection.
 func (l *lastEndpoints) connected(_ network.Network, c network.Conn) {
 	at, ok := tcpEndpoint(c.RemoteMultiaddr())
+	if !dialled(c) && kindOf(c.RemoteMultiaddr()) == kindWS && at.Addr().IsLoopback() {
+		at, ok = netip.AddrPort{}, false // a proxy on this machine, which says nothing about the peer's ports
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	id := c.RemotePeer()

@@ -1,7 +1,7 @@
 #!/bin/sh
 # What the tests need besides Go, and the list of what they left out for lack of it.
 #
-#   needs.sh install           installs what is missing, for root on Debian and in CI; does nothing elsewhere
+#   needs.sh install [THING..] installs what is missing, for root on Debian and in CI; does nothing elsewhere
 #   needs.sh for STEP THING... succeeds if all the things are here, and otherwise lists the step as left out
 #   needs.sh report            prints the list, and empties it; in CI it is strict
 #   needs.sh strict-report     also fails if the list has something that `install` should have brought
@@ -11,13 +11,13 @@
 set -eu
 
 installed='cc g++ git python chromium firefox node npm clang qemu'
-installed_for_root='ip tc nft' # only root can make networks
+installed_for_root='ip tc nft pebble' # only root can make networks
 
 # packages THING prints the Debian packages that bring a thing, or nothing if no package does.
 packages() {
 	case $1 in
 	cc) echo gcc libc6-dev ;; # for the race detector
-	g++ | git | chromium | npm) echo "$1" ;;
+	g++ | git | chromium | npm | pebble) echo "$1" ;;
 	python) echo python3-venv ;;
 	firefox) echo firefox-esr ;;
 	node) echo nodejs ;;
@@ -25,6 +25,9 @@ packages() {
 	qemu) echo qemu-user ;;
 	ip | tc) echo iproute2 ;;
 	nft) echo nftables ;;
+	WebKitWebDriver) echo webkit2gtk-driver ;; # these three only for make long-https
+	Xvfb) echo xvfb ;;
+	certutil) echo libnss3-tools ;;
 	slurmd) echo slurmctld slurmd slurm-client ;; # never installed unasked, because these start services
 	esac
 }
@@ -56,7 +59,7 @@ wanted() { if root; then echo "$installed $installed_for_root"; else echo "$inst
 install() {
 	missing=
 	any go || missing=golang-go # any Go from 1.21 on downloads the version in go.mod by itself
-	for thing in $(wanted); do
+	for thing in $(wanted) "$@"; do
 		here "$thing" || missing="$missing $(packages "$thing")"
 	done
 	if [ -z "$missing" ] || ! installs || ! any apt-get; then return; fi
@@ -86,6 +89,8 @@ cure() {
 		echo "run the tests as root"
 	elif [ "$1" = page ]; then
 		echo "run make wasm"
+	elif [ "$1" = playwright ]; then
+		echo "run scripts/pagetest/install.sh"
 	elif [ "$1" = ollama ]; then
 		echo "install it (conda-forge: micromamba install 'ollama=*=cpu*')"
 	elif [ "$1" = llama-tokenize ]; then
@@ -121,12 +126,12 @@ report() {
 }
 
 case ${1:-} in
-install) install ;;
+install) shift && install "$@" ;;
 for) shift && needed "$@" ;;
 report) report "${CI:+strict}" ;;
 strict-report) report strict ;;
 *)
-	echo "usage: needs.sh install | for STEP THING... | report | strict-report" >&2
+	echo "usage: needs.sh install [THING...] | for STEP THING... | report | strict-report" >&2
 	exit 2
 	;;
 esac

@@ -44,6 +44,7 @@ var flagGroups = []group{
 	{"Network", []string{"link", "wifi", "latency", "lan", "via", "relay", "page", "listen", "announce",
 		"no-port-mapping", "carry", "identity", "new-links"}},
 	{"What others see", []string{"about", "public-about", "by", "preview", "name"}},
+	{"Page on the internet", []string{"domain", "acme", "page-url"}},
 	{"Monitoring", []string{"tensorboard", "mlflow", "metrics"}},
 	{"Faults", []string{"kill", "stop", "leave", "join", "slow", "soak"}},
 	{"General", []string{"verbose", "help"}},

@@ -37,6 +37,7 @@ type invitation struct {
 	stderr io.Writer
 	cfg    *shoal.Config
 	site   *page.Server // nil if there is no page
+	public publicPage
 	live   *shoal.Live
 	self   string      // the line that names this peer
 	open   atomic.Bool // others can join through this peer
@@ -72,6 +73,7 @@ func (in *invitation) ways(link string) ways {
 	if in.site != nil {
 		w.Pages = in.site.Addresses()
 	}
+	w.Pages = in.public.before(w.Pages)
 	return w
 }
 

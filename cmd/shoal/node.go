@@ -37,6 +37,7 @@ type nodeFlags struct {
 	track            trackFlags
 	story            storyFlags
 	page             string
+	public           publicFlags
 	publicAbout      bool
 	site             *pageSite // set by servePage
 	json             bool
@@ -81,6 +82,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 			"don't ask the router to forward this peer's port (UPnP, NAT-PMP)")
 	}
 	if cmd.Name() == "up" || cmd.Name() == "train" {
+		n.public.add(f)
 		f.BoolVar(&n.publicAbout, "public-about", false,
 			"show the run's about text in previews of the page's links; anybody can then read it, without a link")
 		f.BoolVar(&n.newLinks, "new-links", false, "when the run resumes, end all its earlier links and print new ones")
@@ -168,6 +170,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	invite.site = site
 	defer a.closePage(ctx, n)
+	if err := a.publish(ctx, n, &cfg, obs, &invite.public); err != nil {
+		return err
+	}
 	stopServing, err := observe(&cfg, obs, n.metrics)
 	if err != nil {
 		return err
@@ -194,6 +199,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	r, err := shoal.Run(running, cfg)
 	end()
 	n.site.End(r, err)
+	invite.public.stop()
 	folders.tidy(cfg.Checkpoint, r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))

@@ -27,7 +27,14 @@ var buildsPeer = true
 type pageSite struct {
 	page.Run
 	server    *page.Server // nil if there is none
+	secure    *page.Server // the same page at --domain, or nil
 	stopBuild func()
+}
+
+func (s *pageSite) close() {
+	if s.server.Close(); s.secure != nil {
+		s.secure.Close()
+	}
 }
 
 // servePage serves the page for browsers at the --page address. The page shows the run as soon as this peer has joined
@@ -94,7 +101,7 @@ func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 		s.Linger(context.WithoutCancel(ctx))
 	}
 	if !s.ModelWanted() {
-		s.Close()
+		site.close()
 		return
 	}
 	a.atExit = append(a.atExit, func() {
@@ -103,7 +110,7 @@ func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 				"(Ctrl-C ends that)\n", page.SaveTime.Minutes())
 			s.AwaitSaves(ctx)
 		}
-		s.Close()
+		site.close()
 	})
 }
 

@@ -10,10 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/contact"
 	"shoal/internal/version"
 	"shoal/peer"
@@ -24,11 +26,15 @@ import (
 const (
 	relayPeers = 1024        // peers that a relay serves at once
 	loadPeriod = time.Minute // between two reports of its load
+
+	pageCarry bitRate = 100e6 // the default of --carry for a relay with a page, because tabs must be carried
 )
 
 func (a *app) relayCommand() *cobra.Command {
 	cfg := peer.Config{Public: true, MaxPeers: relayPeers, Version: version.Version}
 	var carry bitRate
+	var public publicFlags
+	var pageAt string
 	cmd := &cobra.Command{
 		Use:        "relay",
 		SuggestFor: []string{"rendezvous", "bootstrap"},
@@ -36,8 +42,11 @@ func (a *app) relayCommand() *cobra.Command {
 		Long: "Be a meeting point. Run this on a host that everybody can reach, such as the\n" +
 			"smallest rented one. It needs no model and no data, and can't read either.\n" +
 			"Peers meet here and then connect directly. If their routers don't allow that,\n" +
-			"somebody has to carry their traffic: with --carry, this relay does.",
+			"somebody has to carry their traffic: with --carry, this relay does.\n" +
+			"With --domain it also serves the page, so that any browser can join or watch the\n" +
+			"runs that have its token. Those who open that page must trust this host.",
 		Example: "  shoal relay\n" +
+			"  shoal relay --domain example.org\n" +
 			"  shoal relay --listen :4001 --announce example.org:4001 --carry 20Mbit",
 		Args: takes(0, ""),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,6 +60,17 @@ func (a *app) relayCommand() *cobra.Command {
 					return wrongInput{fmt.Errorf("--announce: %w", err)}
 				}
 			}
+			var err error
+			if cfg.Page, err = relayPage(&public, cmd.Flags().Changed("page")); err != nil {
+				return err
+			}
+			if cfg.Page != "" {
+				carry = cmp.Or(carry, pageCarry)
+			}
+			if _, port, err := net.SplitHostPort(first(cfg.Listen)); public.domain != "" && len(cfg.Announce) == 0 &&
+				err == nil && port != "0" {
+				cfg.Announce = []string{net.JoinHostPort(public.domain, port)}
+			}
 			cfg.Carry, cfg.Log = cmp.Or(float64(carry)/8, -1), a.log
 			if cfg.Identity == "" {
 				cfg.Identity = a.relayIdentity()
@@ -60,8 +80,20 @@ func (a *app) relayCommand() *cobra.Command {
 				return err
 			}
 			defer h.Close()
+			if cfg.Page == "" {
+				printRelay(a.stdout, h, carry)
+				tellLoad(cmd.Context(), a.stdout, h, nil)
+				return nil
+			}
+			site, server, err := a.serveRelayPage(cmd.Context(), h, &public, pageAt)
+			if err != nil {
+				return err
+			}
+			defer site.Tidy()
+			defer server.Close()
 			printRelay(a.stdout, h, carry)
-			tellLoad(cmd.Context(), a.stdout, h)
+			printRelayPage(a.stdout, site, cfg.Page)
+			tellLoad(cmd.Context(), a.stdout, h, site)
 			return nil
 		},
 	}
@@ -69,10 +101,63 @@ func (a *app) relayCommand() *cobra.Command {
 	f.StringSliceVar(&cfg.Listen, "listen", []string{":4001"}, "`address` to listen on; open this port for TCP and UDP")
 	f.StringSliceVar(&cfg.Announce, "announce", nil, "`address` at which others reach this host, host:port")
 	f.Var(&carry, "carry", "carry tensors at up to this speed in total, as in 20Mbit, for runs that have the token "+
-		"(default: only introduce peers)")
+		"(default: only introduce peers, or "+new(pageCarry).String()+" with a page)")
+	public.add(f)
+	f.StringVar(&pageAt, "page", "127.0.0.1:4780", "with --page-url: `address` at which the proxy finds the page")
 	f.StringVar(&cfg.Identity, "identity", "",
 		"`file` with the relay's key, created if missing (default: shoal/relay.key in the user's configuration folder)")
 	return cmd
+}
+
+// relayPage returns the address of a relay's page, or "" if it has none.
+func relayPage(public *publicFlags, hasPage bool) (string, error) {
+	address, _, err := public.check()
+	switch {
+	case err != nil:
+		return "", err
+	case hasPage && public.url == "":
+		return "", wrongInput{errors.New("--page: a relay serves its page only by https, add --page-url or use --domain")}
+	case address != "" && !strings.HasPrefix(address, "https:"):
+		return "", wrongInput{errors.New("--page-url: browsers open a run's state only by https, give such an address")}
+	}
+	return address, nil
+}
+
+// serveRelayPage serves the page and the tabs' WebSockets: at --domain, or for a proxy at pageAt.
+func (a *app) serveRelayPage(ctx context.Context, h *peer.Host, public *publicFlags,
+	pageAt string) (site *page.Relay, server *page.Server, err error) {
+	socket := peer.WebSocketAt(h.Addrs())
+	if socket == "" {
+		return nil, nil, wrongInput{errors.New("--listen: tabs need a WebSocket address, give HOST:PORT as in :4001")}
+	}
+	files, err := page.NewHandler(page.Config{})
+	if err != nil {
+		return nil, nil, err
+	}
+	files.PassSockets(socket)
+	dir, err := os.UserConfigDir()
+	if err == nil {
+		site, err = page.NewRelay(files, h.Token(), filepath.Join(dir, "shoal", "relayed", h.Self()),
+			func(text string) { fmt.Fprintln(a.stderr, "shoal:", text) })
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("there is no folder for the runs' last states: %w", err)
+	}
+	if public.domain != "" {
+		server, err = a.serveDomain(ctx, public, site)
+	} else if server, err = page.Serve(pageAt, files, site); err != nil {
+		err = wrongInput{fmt.Errorf("--page: %w: give an address of this machine with a free port", err)}
+	}
+	return site, server, err
+}
+
+// printRelayPage says what the relay does for browsers.
+func printRelayPage(w io.Writer, site *page.Relay, address string) {
+	fmt.Fprintf(w, "it serves their page at %s, and keeps the last public state of %d runs for %d days\n",
+		address, page.MaxRuns, page.KeepDays)
+	if !site.CanJoin() {
+		fmt.Fprintf(w, "browsers can watch but not join: %v\n", page.ErrNotBuilt)
+	}
 }
 
 // relayIdentity returns the default key file. Links name a relay by its key, so the key must survive restarts.
@@ -111,18 +196,23 @@ func printRelay(w io.Writer, h *peer.Host, carry bitRate) {
 	}
 }
 
-// tellLoad prints the relay's load whenever it has changed, and once more when ctx ends.
-func tellLoad(ctx context.Context, w io.Writer, h *peer.Host) {
+// tellLoad prints the relay's load whenever it has changed, and once more when ctx ends. It also tidies site,
+// unless that is nil.
+func tellLoad(ctx context.Context, w io.Writer, h *peer.Host, site *page.Relay) {
 	tick := time.NewTicker(loadPeriod)
 	defer tick.Stop()
-	for told := h.Relaying(); ctx.Err() == nil; {
+	for told, toldKept := h.Relaying(), ""; ctx.Err() == nil; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 		}
-		if now := h.Relaying(); now != told || ctx.Err() != nil {
-			told = now
-			fmt.Fprintf(w, "%s  %s, %s between them, %s carried so far\n", time.Now().Format(time.DateTime),
+		kept := ""
+		if site != nil {
+			kept = counted(site.Tidy(), "run") + " kept, "
+		}
+		if now := h.Relaying(); now != told || kept != toldKept || ctx.Err() != nil {
+			told, toldKept = now, kept
+			fmt.Fprintf(w, "%s  %s%s, %s between them, %s carried so far\n", time.Now().Format(time.DateTime), kept,
 				counted(now.Peers, "peer"), counted(now.Circuits, "connection"), report.Bytes(now.Bytes))
 		}
 	}

@@ -1,6 +1,7 @@
 // Where the page gets the run's state from. Nothing else in the page asks a server about the run.
 
 import { pageKey } from './link.mjs';
+import { openSealed } from './relay.mjs';
 
 const askAtMost = 10000; // timeout of a request, in milliseconds
 
@@ -24,5 +25,6 @@ export async function fetchState(link, { unsaved = false } = {}) {
   const answer = await request(`run.json${unsaved ? '?unsaved' : ''}`, {
     Authorization: `Shoal ${await pageKey(link.secret)}`,
   });
-  return { status: answer.status, state: answer.ok ? await answer.json() : null };
+  const state = answer.ok ? await answer.json() : null;
+  return { status: answer.status, state: state?.sealed ? await openSealed(state.sealed, link.secret) : state };
 }

@@ -38,8 +38,16 @@ func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 			address.Host, ErrNoRun, errors.Unwrap(err))
 	}
 	defer answer.Body.Close()
-	var got struct{ Link string }
+	var got struct {
+		Link   string
+		Sealed *sealed // from a relay
+	}
 	err = json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(&got)
+	if got.Sealed != nil {
+		if got.Link, err = got.Sealed.link(code); err != nil {
+			return "", err
+		}
+	}
 	switch {
 	case answer.StatusCode == http.StatusUnauthorized:
 		return "", fmt.Errorf("the page at %s doesn't know this code: it is mistyped, or for another run", address.Host)

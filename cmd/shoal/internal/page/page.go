@@ -17,6 +17,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/http/httputil"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,7 +61,8 @@ type Handler struct {
 	building atomic.Bool
 	visited  chan struct{} // gets a value when a page asks for the peer
 	model    atomic.Pointer[download]
-	saving   atomic.Int32 // downloads of the model in flight
+	saving   atomic.Int32                          // downloads of the model in flight
+	sockets  atomic.Pointer[httputil.ReverseProxy] // see PassSockets
 
 	mu     sync.Mutex
 	run    *Run
@@ -140,6 +142,9 @@ func Authorization(secret string) string {
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.passSocket(w, r) {
+		return
+	}
 	h.guard(w, r, func() {
 		h.mu.Lock()
 		title := h.title

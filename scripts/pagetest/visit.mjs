@@ -1,0 +1,103 @@
+// Drives one browser for the tests in cmd/shoal/https_linux_test.go, which start it in a network of their own.
+//
+//   node visit.mjs chromium|firefox|webkit PROGRAM
+//
+// The browser trusts what the NSS database in ~/.pki/nssdb trusts, or for WebKit the system. Commands come from stdin:
+//
+//   open URL    loads the page
+//   join        presses the button, once it is there
+//   await TEXT  waits until the page has the text, also in a closed <details>, and prints "has TEXT"
+
+import { chromium, firefox } from 'playwright-core';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+
+const patience = 200000; // milliseconds for each wait, on a busy machine
+const [engine, executablePath] = process.argv.slice(2);
+
+async function until(what, tried) {
+  for (const end = Date.now() + patience; Date.now() < end; await pause(300)) {
+    const got = await tried();
+    if (got) return got;
+  }
+  throw new Error(`timed out waiting for ${what}`);
+}
+
+async function playwright(type, profile, options) {
+  const context = await type.launchPersistentContext(profile, { executablePath, timeout: patience, ...options });
+  const page = await context.newPage();
+  return {
+    open: (url) => page.goto(url, { timeout: patience }),
+    evaluate: (code) => page.evaluate(code),
+    close: () => context.close(),
+  };
+}
+
+/** Debian's WebKitGTK is not Playwright's build, so it is driven by WebDriver. It needs a display. */
+async function webkit() {
+  const display = spawn('Xvfb', ['-displayfd', '1', '-nolisten', 'tcp'], { stdio: ['ignore', 'pipe', 'ignore'] });
+  const [number] = await once(createInterface(display.stdout), 'line');
+  const env = { ...process.env, DISPLAY: `:${number}` };
+  const driver = spawn(executablePath, ['--port=4444'], { env, stdio: 'ignore', detached: true });
+  const close = async () => {
+    process.kill(-driver.pid, 'SIGKILL'); // its group has the browser's processes
+    display.kill();
+    await once(display, 'exit');
+  };
+  const call = async (path, body) => {
+    const answer = await fetch(`http://127.0.0.1:4444${path}`, body && { method: 'POST', body: JSON.stringify(body) });
+    const { value } = await answer.json();
+    if (!answer.ok) throw new Error(`${path}: ${JSON.stringify(value)}`);
+    return value;
+  };
+  try {
+    await until('WebDriver', () => call('/status').catch(() => null));
+    const { sessionId } = await call('/session', { capabilities: {} });
+    return {
+      open: (url) => call(`/session/${sessionId}/url`, { url }),
+      evaluate: (code) => call(`/session/${sessionId}/execute/sync`, { script: `return ${code}`, args: [] }),
+      close,
+    };
+  } catch (e) {
+    await close();
+    throw e;
+  }
+}
+
+const browser = await {
+  chromium: () => playwright(chromium, '', {}),
+  firefox: () => playwright(firefox, `${process.env.HOME}/.pki/nssdb`, { channel: 'moz-firefox' }),
+  webkit,
+}[engine]();
+
+const commands = {
+  async open(url) {
+    await browser.open('about:blank'); // or an address that differs only after the # would not be loaded
+    await browser.open(url);
+    if (!(await browser.evaluate('isSecureContext'))) throw new Error(`${url} is not a secure context`);
+  },
+  join: () =>
+    until('the button', () =>
+      browser.evaluate(`(b => b.offsetParent && b.getAttribute('aria-disabled') === 'false' && (b.click(), true))(
+        document.getElementById('main'))`),
+    ),
+  async await(text) {
+    await until(text, async () => (await browser.evaluate('document.body.textContent')).includes(text));
+    console.log(`has ${text}`);
+  },
+};
+
+try {
+  for await (const line of createInterface(process.stdin)) {
+    const [name, ...rest] = line.split(' ');
+    await commands[name](rest.join(' '));
+  }
+} catch (e) {
+  console.error(`${e.message}\nThe page: ${await browser.evaluate('document.body.innerText').catch(String)}`);
+  process.exitCode = 1;
+} finally {
+  await browser.close();
+  process.stdin.destroy();
+}

@@ -1,0 +1,36 @@
+// Opens the state that a relay serves in place of run.json. cmd/shoal/internal/page/sealed.go defines its format.
+
+const bytes = (base64) => Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
+const text = (data) => new TextDecoder().decode(data);
+const nonce = 12; // bytes before the ciphertext
+
+async function unseal(secret, base64) {
+  const raw = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(`shoal state\0${secret}`));
+  const key = await crypto.subtle.importKey('raw', raw, 'AES-GCM', false, ['decrypt']);
+  const data = bytes(base64);
+  const iv = data.subarray(0, nonce);
+  return new Uint8Array(await crypto.subtle.decrypt({ name: 'AES-GCM', iv }, key, data.subarray(nonce)));
+}
+
+/**
+ * Returns run.json for one who knows a link's secret or code. Its note says what a visitor should know about the
+ * relay's copy. A run that has fallen silent counts as paused, since it can be resumed.
+ */
+export async function openSealed(sealed, secret) {
+  let packed;
+  try {
+    const [own, watch] = text(await unseal(secret, sealed.codes)).split(' ');
+    packed = await unseal(sealed.live ? own : watch, sealed.state);
+  } catch {
+    throw new Error('the relay’s copy of the run doesn’t open with this link');
+  }
+  const end = packed.indexOf(10); // of the line with the link
+  const unpacked = new Blob([packed.subarray(end + 1)]).stream().pipeThrough(new DecompressionStream('gzip'));
+  const state = { ...(await new Response(unpacked).json()), link: text(packed.subarray(0, end)) };
+  if (!sealed.live && !state.ended) {
+    const when = new Date(1000 * sealed.heard).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'short' });
+    return { ...state, ended: 'paused', note: `The run was last heard from on ${when}.` };
+  }
+  if (sealed.note && !state.ended) state.note = `${sealed.note[0].toUpperCase()}${sealed.note.slice(1)}.`;
+  return state;
+}
