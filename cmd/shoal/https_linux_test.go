@@ -156,25 +156,28 @@ func printedPage(t *testing.T, p *program) string {
 func TestRelayWithDomain(t *testing.T) {
 	parallel(t)
 	const steps, about = 6, `<b>Harbor</b> "logs"`
-	n, file := newSecureInternet(t, portwise, symmetric), writeRun(t, smallRun(steps))
+	n, run := newSecureInternet(t, portwise, symmetric), smallRun(steps)
+	run.About = about
+	file, hash := writeRun(t, run), undisturbed(t, steps)
 	relay, at := n.relay(t)
 	token, bare, _ := peer.CutCode(at)
 	if token == "" || bare != testDomain+":4001" {
 		t.Fatalf("the relay's address is %s", at)
 	}
 
-	without := n.start(t, 1, "up", file, "--relay", bare, "--about", about, "--public-about")
-	if without.end(t, patient); strings.Contains(strings.Join(without.said(), "\n"), "https://") {
-		t.Error("a run without the token has an address at the relay")
+	without := n.start(t, 1, "up", file, "--relay", bare, "--public-about")
+	if line := without.line(t, "or in a browser: "); strings.Contains(line, testDomain) {
+		t.Errorf("a run without the token has an address at the relay: %s", line)
 	}
+	ends(t, hash, without)
 
-	up := n.start(t, 1, "up", file, "--peers", "2", "--relay", at, "--about", about, "--public-about")
+	up := n.start(t, 1, "up", file, "--peers", "2", "--relay", at, "--public-about")
 	address := printedPage(t, up)
 	page, err := n.get(2, address)
 	if err != nil || !strings.Contains(page, `content="&lt;b&gt;Harbor&lt;/b&gt; &#34;logs&#34;"`) {
 		t.Errorf("the link's preview: %v\n%s", err, page)
 	}
-	ends(t, undisturbed(t, steps), n.start(t, 2, "join", address), up)
+	ends(t, hash, n.start(t, 2, "join", address), up)
 
 	relay.cmd.Process.Signal(os.Interrupt)
 	relay.says(t, "1 run kept")
@@ -233,14 +236,14 @@ func TestBrowsersAtRelay(t *testing.T) {
 	}
 	const steps, about = 20, "<b>Harbor</b> logs"
 	n, run := newSecureInternet(t, portwise, portwise), smallRun(steps)
-	run.Mesh.Timing = "wan"
+	run.About, run.Mesh.Timing = about, "wan"
 	_, at := n.relay(t)
 	hash := undisturbed(t, steps)
 	for _, engine := range []string{"chromium", "firefox", "webkit"} {
 		t.Run(engine, func(t *testing.T) {
 			tab, do := n.browser(t, 2, engine, needEngine(t, engine))
 			dir := t.TempDir()
-			up := n.start(t, 1, "up", writeRun(t, run), "--peers", "2", "--relay", at, "--report", dir, "--about", about,
+			up := n.start(t, 1, "up", writeRun(t, run), "--peers", "2", "--relay", at, "--report", dir,
 				"--cores", "1", "--memory", "256MiB")
 			address := printedPage(t, up)
 			do("open "+address, "await "+about, "join", "await "+hash[:16])

@@ -24,8 +24,8 @@ const whoeverJoins = "anyone who joins can read the data and the model"
 // linkWarning is printed with every link. It follows the link, because scripts read that from the first line.
 const linkWarning = "before you share the link: " + whoeverJoins
 
-const withoutToken = "without a token the relay only introduces peers, so homes with strict routers can't join; " +
-	"`shoal relay --carry 20Mbit` prints a token"
+const withoutToken = "without a token the relay only introduces peers, so browsers and homes with strict " +
+	"routers can't join; `shoal relay --carry 20Mbit` prints a token"
 
 // maxPageAddresses limits how many of the page's addresses are printed.
 const maxPageAddresses = 4
