@@ -95,8 +95,8 @@ func (n *secureInternet) write(name string, data []byte) {
 	}
 }
 
-// command returns a command for site i, as arguments of env. `ip netns exec` gives it mounts of its own. WebKit takes its
-// roots only from the system's file.
+// command returns a command for site i, as arguments of env. `ip netns exec` gives it mounts of its own. WebKit takes
+// its roots only from the system's file.
 func (n *secureInternet) command(i int, args ...string) *exec.Cmd {
 	const mounts = `mount --bind "$0/hosts" /etc/hosts && system=/etc/ssl/certs/ca-certificates.crt &&
 		{ [ ! -e $system ] || mount --bind "$0/trusted.pem" $system; } && exec env "$@"`

@@ -34,3 +34,16 @@ export async function openSealed(sealed, secret) {
   if (sealed.note && !state.ended) state.note = `${sealed.note[0].toUpperCase()}${sealed.note.slice(1)}.`;
   return state;
 }
+
+/** Shows a state's note below the run's headline, or removes the one that is there. Returns the state. */
+export function showNote(state) {
+  const shown = document.getElementById('relay-note');
+  if (!state.note) shown?.remove();
+  else if (shown?.textContent !== state.note) {
+    const note = Object.assign(document.createElement('p'), { id: 'relay-note', className: 'note' });
+    note.textContent = state.note;
+    shown?.remove();
+    document.querySelector('section.run').append(note);
+  }
+  return state;
+}

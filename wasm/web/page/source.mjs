@@ -1,7 +1,7 @@
 // Where the page gets the run's state from. Nothing else in the page asks a server about the run.
 
 import { pageKey } from './link.mjs';
-import { openSealed } from './relay.mjs';
+import { openSealed, showNote } from './relay.mjs';
 
 const askAtMost = 10000; // timeout of a request, in milliseconds
 
@@ -26,5 +26,6 @@ export async function fetchState(link, { unsaved = false } = {}) {
     Authorization: `Shoal ${await pageKey(link.secret)}`,
   });
   const state = answer.ok ? await answer.json() : null;
-  return { status: answer.status, state: state?.sealed ? await openSealed(state.sealed, link.secret) : state };
+  if (state?.sealed) return { status: answer.status, state: showNote(await openSealed(state.sealed, link.secret)) };
+  return { status: answer.status, state };
 }

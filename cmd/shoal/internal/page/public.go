@@ -26,7 +26,7 @@ const LetsEncrypt = autocert.DefaultACMEDirectory
 
 const maxConns = 4096 // to a Domain at the same time
 
-// PassSockets passes WebSockets on to the peer that listens at addr (host:port), so that tabs need only the page's port.
+// PassSockets passes WebSockets on to the peer that listens at addr (host:port), so tabs need only the page's port.
 // What goes through them is encrypted between the tab and that peer.
 func (h *Handler) PassSockets(addr string) {
 	h.sockets.Store(&httputil.ReverseProxy{

@@ -64,8 +64,8 @@ type entry struct {
 	saved   time.Time            // Heard, as it is on disk
 }
 
-// NewRelay returns a Relay that serves the files of h, and keeps runs in dir. It tells notice if it can't save one. Call
-// Tidy every minute, and at the end.
+// NewRelay returns a Relay that serves the files of h, and keeps runs in dir. It tells notice if it can't save one.
+// Call Tidy every minute, and at the end.
 func NewRelay(h *Handler, token, dir string, notice func(string)) (*Relay, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -283,7 +283,7 @@ func (r *Relay) keep(p *post) (int, error) {
 	return http.StatusOK, nil
 }
 
-// makeRoom removes the run that has been silent for the longest, if the relay is full. It never removes one that goes on.
+// makeRoom removes the run that has been silent for the longest, if the relay is full. One that goes on stays.
 func (r *Relay) makeRoom() bool {
 	if len(r.runs) < MaxRuns {
 		return true

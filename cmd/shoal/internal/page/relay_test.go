@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -19,6 +20,8 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/need"
+	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/report"
 )
@@ -256,7 +259,8 @@ func TestMismatchIsNamed(t *testing.T) {
 	r.put(m)
 	p.greet(receipt{Version: m.Version})
 	for _, note := range []string{r.sealedFor("secret").Note, r.notices[0]} {
-		if !strings.Contains(note, "Shoal v9.9.9") || !strings.Contains(note, "same release") || strings.Contains(note, "\x1b") {
+		if !strings.Contains(note, "Shoal v9.9.9") || !strings.Contains(note, "Shoal "+version.Version) ||
+			strings.Contains(note, "\x1b") {
 			t.Errorf("the note is %q", note)
 		}
 	}
@@ -314,6 +318,34 @@ func TestDamagedPosts(t *testing.T) {
 			if _, text, err := s.open(watcher); err == nil && string(text) != want {
 				t.Fatalf("post %d opens as %s", i, text)
 			}
+		}
+	}
+}
+
+// The page's module opens what a member has sealed.
+func TestSealedInJavaScript(t *testing.T) {
+	node := need.Program(t, "node")
+	r := newTestRelay(t, t.TempDir())
+	p := r.poster("secret", 7)
+	m := sealRun(p.Run.State, p.Links)
+	m.Version = "v9.9.9"
+	r.put(m)
+	code := p.Links[1].Code()
+	live := r.sealedFor(code)
+	r.byDoor[Authorization(code)].live = nil
+	input, _ := json.Marshal([][]any{{live, code}, {r.sealedFor(code), code}, {live, "another"}})
+	cmd := exec.Command(node, "--input-type=module", "-e", `
+		globalThis.crypto ??= (await import('node:crypto')).webcrypto;
+		const { openSealed } = await import('./relay.mjs');
+		for (const [sealed, secret] of JSON.parse(process.argv[1]))
+			console.log(await openSealed(sealed, secret).then(
+				(s) => [s.role, s.status.step, s.link, s.ended, s.note].join('|'), (e) => e.message));`, string(input))
+	cmd.Dir = "../../../../wasm/web/page"
+	out, err := cmd.CombinedOutput()
+	for _, want := range []string{"volunteer|7|" + p.Links[1].String() + "||The relay and its page are Shoal",
+		"watcher|7||paused|The run was last heard from on", "open with this link"} {
+		if err != nil || !strings.Contains(string(out), want) {
+			t.Errorf("%v: no %q in\n%s", err, want, out)
 		}
 	}
 }
