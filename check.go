@@ -16,8 +16,10 @@ import (
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
+	"shoal/internal/text"
 	"shoal/kernel/cpu/gemm"
 	"shoal/peer"
+	"shoal/report"
 	"shoal/runfile"
 	"shoal/swarm/member"
 )
@@ -35,7 +37,7 @@ const (
 //	Field string // the setting's name; empty if the fault is in the run file or in several settings
 //	Err   error
 //
-// Field is the Go field's name in lower case, except that Files is "data" and TopK is "top-k".
+// Field is the Go field's name in lower case, except that Files is "data", Prompts is "preview" and TopK is "top-k".
 type ConfigError = setting.ConfigError
 
 // Check validates c as far as possible without opening anything. It returns a *ConfigError or nil.
@@ -49,6 +51,18 @@ func (c *Config) Check() error {
 		{"memory", func() error {
 			if c.Memory != 0 && c.Memory < setting.MinMemory {
 				return fmt.Errorf("%d bytes is too little: offer at least %d MiB", c.Memory, setting.MinMemory>>20)
+			}
+			return nil
+		}},
+		{"name", func() error {
+			if text.Name(c.Name) != strings.TrimSpace(c.Name) {
+				return fmt.Errorf("%.50q is not allowed here, use up to %d visible characters", c.Name, text.MaxName)
+			}
+			return nil
+		}},
+		{"preview", func() error {
+			if len(c.Prompts) > report.MaxPreviews {
+				return fmt.Errorf("%d are too many: give at most %d", len(c.Prompts), report.MaxPreviews)
 			}
 			return nil
 		}},

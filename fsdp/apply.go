@@ -73,6 +73,9 @@ func (e *Engine) applyOutcome(o *Outcome) (done bool, err error) {
 	}
 	e.cover, e.audit, e.saved, e.unreported = nil, nil, nil, o.Kind == EntryCommit
 	e.recordEvaluation(o)
+	for i := 0; i < len(o.Told) && e.cfg.Told != nil; i++ {
+		e.cfg.Told(o.Told[i])
+	}
 	e.checking = len(o.Notes.Claims) > 0
 	e.pausing = e.pausing || o.Kind != EntryDone && o.MemberRows != nil
 	switch o.Kind {

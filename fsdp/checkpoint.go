@@ -113,6 +113,7 @@ type Part struct {
 	Losses      []float64  // for all steps so far
 	StepHashes  []StepHash // recorded so far
 	Evaluations []Evaluation
+	Story       []byte // from Config.Story
 }
 
 // Saver stores this member's parts of checkpoints. The engine's goroutine calls it between two steps.
@@ -133,6 +134,7 @@ type Resume struct {
 	Losses      []float64    // losses of the earlier steps, for the Result
 	StepHashes  []StepHash   // hashes of the earlier steps, for the Result
 	Evaluations []Evaluation // evaluations of the earlier steps, for the Result
+	Story       []byte       // Part.Story; the engine doesn't read it
 }
 
 // check returns an error unless p fits the settings h and a model of n tensors.
@@ -193,6 +195,9 @@ func (e *Engine) savePart(save func(*Part) ([]SavedFile, error), history bool,
 	has func(k int) bool) ([]SavedFile, error) {
 	p := &Part{Step: e.step, Rank: e.rank, History: history,
 		Losses: e.res.Losses, StepHashes: e.res.StepHashes, Evaluations: e.res.Evaluations}
+	if history && e.cfg.Story != nil {
+		p.Story = e.cfg.Story()
+	}
 	largest := 0
 	for i, u := range e.units {
 		part := e.unitPart(i, u, has)

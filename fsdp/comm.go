@@ -117,6 +117,7 @@ type View struct {
 	Spared    bool   // this member doesn't need the final parameters: its Config.Export isn't called
 	Keepers   []int  // the ranks that need them; nil means that they go to all
 	NoFiles   []bool // by rank: stores no checkpoints (a browser, for example); nil means all store them
+	Viewers   []int  // the ranks that have a Config.Viewer
 }
 
 // Fill tells the owner of a range to send its state to rank To during an attempt. Once the attempt is committed, To is

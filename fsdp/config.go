@@ -118,6 +118,18 @@ type Config struct {
 	// valid only during the call. The export starts over if a member is lost partway through.
 	Export func(p model.Param, values []float32) error
 
+	// Viewer, which may be nil, gets the parameters at evaluations and at the end, if it wants them. See View.Viewers.
+	Viewer Viewer
+	// Note, if set, returns up to 192 KiB for the next Ready, or nil. If the log decides that attempt, every member's
+	// Told is called with them.
+	Note func() []byte
+	Told func(note []byte)
+	// Credit, if set, is called when a step is committed, before its checkpoint is saved. It gets each rank's samples, in
+	// the view with this fence. In a pipeline, the legs share a sample by the size of their weights.
+	Credit func(step int, fence uint64, samples []float64)
+	// Story, if set, returns text for checkpoints to keep. See Resume.Story.
+	Story func() []byte
+
 	// Progress, if set, is called after each Commit and Retry with the losses and hashes of all steps so far. The
 	// engine never modifies these slices afterwards.
 	Progress func(o *Outcome, losses []float64, hashes []StepHash)

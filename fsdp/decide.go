@@ -111,6 +111,7 @@ func (d *Decider) Judge(a Attempt) (v Verdict, err error) {
 	if err != nil {
 		return v, err
 	}
+	passWishes(o, prev, members)
 	v.Kind, o.Save = o.Kind, a.Save && o.Kind == EntryCommit && o.MemberRows == nil
 	v.Work, v.Slow = d.nextWork(&a, prev, o, members)
 	v.Payload, err = cbor.Marshal(o)

@@ -36,6 +36,7 @@
 //	learning_rate.go   warmup and cosine decay
 //	apply.go           follows the log from one attempt to the next
 //	evaluate.go        the held-out loss and the best step; export.go hands over the final model
+//	preview.go         shows the model to a Viewer, passes notes, and says whose work a step is
 //
 // A split by layers, in which activations travel instead of parameters:
 //

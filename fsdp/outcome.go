@@ -43,6 +43,9 @@ type Outcome struct {
 	Best       *Evaluation // with Hyper.KeepBest: the one with the lowest loss so far, or nil
 
 	Notes notes // for the next decision; members don't read them
+
+	Show bool     // the next evaluation, or else the export, hands the parameters to View.Viewers
+	Told [][]byte // what members have passed to Config.Note in this attempt
 }
 
 // notes carry state from one decision to the next. They name members by id, since ranks change.

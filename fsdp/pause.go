@@ -69,6 +69,7 @@ func (o *Outcome) savedAgain() *Saved {
 // reportIdle sends the report of an attempt that has computed nothing, and waits for the decision.
 func (e *Engine) reportIdle(ctx context.Context, report *ready) (Entry, error) {
 	report.Step, report.Finite, report.Cover, report.Audit, report.Saved = e.step, true, e.cover, e.audit, e.saved
+	e.addWishes(report)
 	b, err := cbor.Marshal(report)
 	if err != nil {
 		return Entry{}, err

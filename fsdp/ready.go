@@ -31,6 +31,9 @@ type ready struct {
 	NaNFrom  []int // ranks that sent it non-finite parameters; in a pipeline, see inspectVisit
 	Diverged bool  // while claims are checked: it owns a non-finite parameter
 
+	Show bool   // its Viewer wants the parameters
+	Note []byte // see Config.Note
+
 	// The leader's own notes.
 	absent bool  // the member is on standby and was not waited for
 	sure   int64 // the part of Cost that was certainly not spent waiting for others
@@ -130,6 +133,8 @@ func (d *Decider) malformed(m *ready, prev *Outcome, size int) string {
 		return fmt.Sprintf("says that it is at step %d, but the run is at %d", m.Step+1, step+1)
 	case len(m.Stats) > maxRow:
 		return fmt.Sprintf("sent %d bytes for the report; the limit is %d", len(m.Stats), maxRow)
+	case len(m.Note) > maxNote:
+		return fmt.Sprintf("sent a note of %d bytes; the limit is %d", len(m.Note), maxNote)
 	case m.Saved != nil && (len(m.Saved.Files) > 3*len(d.Layout.Units)+1 || slices.ContainsFunc(m.Saved.Files, long)):
 		return "reports invalid checkpoint files"
 	case impossible(m.Cost) || m.Saved != nil && m.Saved.Took < 0 || !times(m.Arrived) || !times(m.Sent):

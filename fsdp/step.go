@@ -102,7 +102,7 @@ func (a *attempt) compute() (*ready, error) {
 		part = a.trainLegs // pipeline.go
 	}
 	if e.evaluates() {
-		part = a.evaluate // evaluate.go
+		part = a.evaluateAndShow // evaluate.go, preview.go
 	} else if e.step == e.cfg.Hyper.Steps {
 		part = a.finish
 	}
@@ -170,6 +170,7 @@ func (a *attempt) finish(report *ready) error {
 // sendReady sends this member's report to the leader.
 func (e *Engine) sendReady(report *ready) error {
 	e.requestPause(report)
+	e.addWishes(report)
 	b, err := cbor.Marshal(report)
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ func (e *Engine) commit(o *Outcome) error {
 	if e.cfg.Computed != nil {
 		e.cfg.Computed(e.computed)
 	}
+	e.credit(o)
 	e.res.RunSamples = o.Total
 	e.res.Losses = append(e.res.Losses, o.Loss)
 	e.place.fill(e.attempt.fills)

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"shoal/internal/text"
@@ -14,7 +15,7 @@ const maxTableDevices = 12
 // A deviceRow is a device with the figures derived for it.
 type deviceRow struct {
 	Device
-	Share float64 // of all devices' islands, from 0 to 1
+	Share float64 // of the islands that the run needed, from 0 to 1
 	Site  *Peer   // nil unless it was a site at the end
 }
 
@@ -24,16 +25,20 @@ func (r *Report) deviceRows(n int) (rows []deviceRow, hidden int) {
 	for i := range r.Peers {
 		sites[r.Peers[i].PeerID] = &r.Peers[i]
 	}
+	halves := func(d Device) int64 { return int64(2 * d.Used) }
+	if !slices.ContainsFunc(r.Islands.Devices, func(d Device) bool { return d.Used > 0 }) { // an earlier release's report
+		halves = func(d Device) int64 { return int64(d.Islands) }
+	}
 	var all int64
 	for _, d := range r.Islands.Devices {
-		all += int64(d.Islands)
+		all += halves(d)
 	}
 	for i, d := range r.Islands.Devices {
 		if i >= n && d.Out == "" && sites[d.Peer] == nil {
 			hidden++
 			continue
 		}
-		rows = append(rows, deviceRow{d, share(int64(d.Islands), all), sites[d.Peer]})
+		rows = append(rows, deviceRow{d, share(halves(d), all), sites[d.Peer]})
 	}
 	return rows, hidden
 }
@@ -49,7 +54,7 @@ func ofSite(figure func(*Peer) int64) func(*Report, *deviceRow) string {
 }
 
 var deviceColumns = []column[deviceRow]{
-	{"device", 9, true, func(_ *Report, d *deviceRow) string { return shortID(text.Line(d.Peer)) }},
+	{"device", 9, true, func(_ *Report, d *deviceRow) string { return label(d.Name, d.Peer, 16) }},
 	{"role", 7, true, func(_ *Report, d *deviceRow) string { return text.Line(d.Role) }},
 	{"kind", 5, true, func(_ *Report, d *deviceRow) string { return text.Line(d.Kind) }},
 	{"islands", 8, false, func(_ *Report, d *deviceRow) string { return Count(int64(d.Islands)) }},

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -116,6 +117,11 @@ func millis(ms Number) string {
 	default:
 		return strconv.FormatFloat(v/1000, 'f', 2, 64) + " s"
 	}
+}
+
+// label returns what a table calls a device: its name, cut to n characters, or else the end of its id.
+func label(name, id string, n int) string {
+	return cmp.Or(text.Cut(text.Line(name), n), shortID(text.Line(id)))
 }
 
 // shortID returns the end of a peer id, because all ids begin alike.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"shoal/internal/text"
 )
 
 //go:embed report.html.tmpl
@@ -29,6 +31,10 @@ type page struct {
 
 	Devices       []deviceRow // on islands
 	DevicesHidden int
+
+	Answers       *Previews // cleaned; nil if there is nothing to show
+	Helpers       []Contributor
+	HelpersHidden int
 }
 
 // A row is a peer and the figures derived for its table row. Shares are in percent.
@@ -66,6 +72,8 @@ func (r *Report) HTML() ([]byte, error) {
 		"period": func(seconds float64) string { return millis(Number(1000 * seconds)) },
 		"slope":  func(v Number) string { return percent(float64(v)) },
 		"legs":   (*Peer).legs,
+		"line":   text.Line, "device": r.namer(),
+		"picture": func(url string) template.URL { return template.URL(url) }, // Previews.Clean has checked it
 	}).Parse(pageText)
 	if err != nil {
 		return nil, fmt.Errorf("report page: %w", err)
@@ -100,6 +108,18 @@ func (p *page) LegsInTimeline() bool {
 	return p.pipeline() && len(p.Views) > 0 && p.Views[len(p.Views)-1].Step < p.TimelineStep
 }
 
+// Pictures is for the template. It reports whether the previews are those of a vision model.
+func (p *page) Pictures() bool { return len(p.Answers.Items) > 0 && p.Answers.Items[0].Picture != "" }
+
+// namer returns a function that gives a peer's name, or else the end of its id.
+func (r *Report) namer() func(id string) string {
+	names := map[string]string{}
+	for _, c := range r.Contributors {
+		names[c.Peer] = c.Name
+	}
+	return func(id string) string { return label(names[id], id, text.MaxName) }
+}
+
 // maxShown limits the number of faults and devices that the page lists.
 const maxShown = 100
 
@@ -109,6 +129,8 @@ func (p *page) FaultsHidden() int    { return len(p.Faults) - len(p.ShownFaults(
 
 func (r *Report) page() *page {
 	p := &page{Report: r, Chart: r.chart(1000, 1000), Timing: r.timing(), Carrying: r.carrying()}
+	p.Answers, p.Helpers = r.Previews.Clean(), r.Contributors[:min(len(r.Contributors), maxShown)]
+	p.HelpersHidden = len(r.Contributors) - len(p.Helpers)
 	if r.Islands != nil {
 		p.Timing = nil
 		p.Devices, p.DevicesHidden = r.deviceRows(maxShown)

@@ -10,13 +10,14 @@ type Islands struct {
 
 // Device is one device's part in a run on islands.
 type Device struct {
-	Peer     string `json:"peer"`
-	Name     string `json:"name,omitempty"`
-	Kind     string `json:"kind"`     // "daemon" or "browser"
-	Role     string `json:"role"`     // "site", "worker" (a member that only computes) or "volunteer"
-	Islands  int    `json:"islands"`  // its results that counted, or confirmed another device's
-	Disputes int    `json:"disputes"` // islands on which it disagreed with a device, without a third to decide
-	Out      string `json:"out"`      // why it was put out of the run; empty if it wasn't
+	Peer     string  `json:"peer"`
+	Name     string  `json:"name,omitempty"`
+	Kind     string  `json:"kind"`     // "daemon" or "browser"
+	Role     string  `json:"role"`     // "site", "worker" (a member that only computes) or "volunteer"
+	Islands  int     `json:"islands"`  // its results that counted, or confirmed another device's
+	Used     float64 `json:"used"`     // islands that the run needed from it; two volunteers may share one
+	Disputes int     `json:"disputes"` // islands on which it disagreed with a device, without a third to decide
+	Out      string  `json:"out"`      // why it was put out of the run; empty if it wasn't
 }
 
 // Remark returns what people should know about the device, or "".

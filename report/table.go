@@ -24,7 +24,7 @@ type column[Row any] struct {
 
 var columns = []column[Peer]{
 	{"rank", 9, false, func(_ *Report, p *Peer) string { return strconv.Itoa(p.Rank) }},
-	{"peer", 4, true, func(_ *Report, p *Peer) string { return shortID(text.Line(p.PeerID)) }},
+	{"peer", 4, true, func(_ *Report, p *Peer) string { return label(p.Name, p.PeerID, 16) }},
 	{"kind", 2, true, func(_ *Report, p *Peer) string { return text.Line(p.Kind) }},
 	{"backend", 3, true, func(_ *Report, p *Peer) string { return text.Line(p.Backend) }},
 	{"samples", 8, false, func(r *Report, p *Peer) string { return Count(p.Samples) }},

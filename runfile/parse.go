@@ -149,7 +149,7 @@ func (p *parser) rejectOtherFile(n *yaml.Node) bool {
 	var keys []string
 	for i := 0; i < len(n.Content); i += 2 {
 		key := n.Content[i].Value
-		if key != "" && (text.Near(key, sections(), 2) != "" || SuggestKey("", key) != "") {
+		if key != "" && (nearSection(key) != "" || SuggestKey("", key) != "") {
 			return false
 		}
 		keys = append(keys, short(key))
@@ -167,7 +167,7 @@ func (p *parser) rejectUnknown(section, key string, k *yaml.Node) {
 	where, keys := "a run file", sections()
 	if section != "" {
 		where, keys = section, keysIn(section)
-	} else if near := text.Near(key, sections(), 2); near != "" {
+	} else if near := nearSection(key); near != "" {
 		p.fault(k.Line, "", "unknown key %s, use %s", short(key), near)
 		return
 	}
@@ -239,14 +239,28 @@ func (p *parser) rejectUnsupported(key string, n *yaml.Node) bool {
 	return true
 }
 
-// sections returns the top-level keys of a run file.
+// sections returns the top-level keys of a run file. Those that are only for people come last.
 func sections() (keys []string) {
+	var remarks []string
 	for _, f := range fields(new(Run)) {
-		if at, _, _ := strings.Cut(f.key, "."); !slices.Contains(keys, at) {
+		if at, _, _ := strings.Cut(f.key, "."); f.remark {
+			remarks = append(remarks, at)
+		} else if !slices.Contains(keys, at) {
 			keys = append(keys, at)
 		}
 	}
-	return keys
+	return append(keys, remarks...)
+}
+
+// nearSection returns the top-level key that key may be a typo of, or "". Any short word is close to "by".
+func nearSection(key string) string {
+	if strings.EqualFold(key, "description") {
+		return "about"
+	}
+	if near := text.Near(key, sections(), 2); near != "by" || strings.EqualFold(key, near) {
+		return near
+	}
+	return ""
 }
 
 // keysIn returns the keys of a section.

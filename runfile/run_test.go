@@ -547,8 +547,8 @@ func TestCanonical(t *testing.T) {
 		case *bool:
 			*p = !*p
 		}
-		if string(r.Canonical()) == was {
-			t.Errorf("%s does not change the canonical form", f.key)
+		if same := string(r.Canonical()) == was; same != f.remark {
+			t.Errorf("%s changes the canonical form: %v", f.key, !same)
 		}
 	}
 	was := string(Default().Canonical())
@@ -608,7 +608,7 @@ func TestResult(t *testing.T) {
 	r := Default()
 	for _, f := range fields(&r) {
 		section, _, _ := strings.Cut(f.key, ".")
-		want := !f.off && !f.local && section != "mesh" && section != "wire" && section != "checkpoint"
+		want := !f.off && !f.local && !f.remark && section != "mesh" && section != "wire" && section != "checkpoint"
 		if got := slices.Contains(r.Result(), f.key+"="+f.text()); got != (want && !f.implicit) {
 			t.Errorf("%s is part of the result: %v, want %v", f.key, got, want)
 		}
@@ -725,6 +725,23 @@ func TestClassesAndChannels(t *testing.T) {
 		}
 		if paths := r.Data.Paths(); r.Data.Source == "texts" && !slices.Equal(paths, []string{"a.txt", "b c.txt", "~/d"}) {
 			t.Errorf("%s: the paths are %q", text, paths)
+		}
+	}
+}
+
+// Whatever about and by say, it comes back from a written file, and the run stays the same.
+func TestRemarks(t *testing.T) {
+	for _, words := range []string{"<b>x</b> & y: # \"z\"", "true", "0", "- [a]", " 'é' ", strings.Repeat("ab ", 20)} {
+		r := Default()
+		r.About, r.By = words+words+words, words
+		back, err := Parse(Marshal(r))
+		if err != nil || back != r || !bytes.Equal(r.Canonical(), Default().Canonical()) {
+			t.Errorf("%q comes back as %q and %q, %v", words, back.About, back.By, err)
+		}
+	}
+	for _, text := range []string{`about: "a\e[2J"`, `by: "a\nb"`, "by: " + strings.Repeat("a", 61)} {
+		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), "one line of at most") {
+			t.Errorf("%s: got %v", text, err)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func SuggestKey(section, typed string) string {
 				}
 			}
 			for _, f := range fields(new(Run)) {
-				if strings.HasPrefix(f.key, at) {
+				if strings.HasPrefix(f.key, at) && !f.remark {
 					keys[f.key], keys[f.key[strings.Index(f.key, ".")+1:]] = f.key, f.key
 				}
 			}

@@ -66,7 +66,7 @@ func (s *Status) devices(b *bytes.Buffer) {
 		if d.Peer == s.Leader {
 			role += ", leader"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%7d\t%s\n", short(d.Peer), role, cut(d.Kind, 7), d.Islands, d.activity())
+		fmt.Fprintf(w, "%s\t%s\t%s\t%7d\t%s\n", label(d.Name, d.Peer, 20), role, cut(d.Kind, 7), d.Islands, d.activity())
 	}
 	w.Flush()
 	if hidden > 0 {

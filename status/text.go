@@ -37,7 +37,13 @@ func Sort(members []Member) {
 func (s *Status) Write(w io.Writer) error {
 	var b bytes.Buffer
 	paragraph(&b, "run", fmt.Sprintf("%s  %s", s.Name, cut(s.RunID, 16)))
-	paragraph(&b, "here", fmt.Sprintf("peer %s, process %d", short(s.Peer), s.PID))
+	if s.About != "" {
+		paragraph(&b, "about", s.About)
+	}
+	if s.By != "" {
+		paragraph(&b, "by", s.By)
+	}
+	paragraph(&b, "here", fmt.Sprintf("peer %s, process %d", s.named(s.Peer), s.PID))
 	if s.Stuck != "" && len(s.Members) == 0 { // this peer is between two starts of the run
 		paragraph(&b, "step", fmt.Sprintf("%d of %d", s.Step, s.Steps))
 		paragraph(&b, "now", s.Stuck)
@@ -50,6 +56,10 @@ func (s *Status) Write(w io.Writer) error {
 	}
 	if s.Eval != nil {
 		paragraph(&b, "held out", s.heldOut())
+	}
+	s.previews(&b)
+	if len(s.Contributors) > 1 && s.Contributors[0].Share > 0 {
+		paragraph(&b, "shares", s.shares())
 	}
 	if s.Missing == 0 || s.InView() > 0 { // sharded steps get their first view when all peers are there
 		paragraph(&b, "view", s.mesh())
@@ -208,7 +218,7 @@ func (s *Status) waitsFor() string {
 	}
 	var names []string
 	for _, id := range s.Waiting {
-		names = append(names, short(id))
+		names = append(names, s.named(id))
 	}
 	if text != "" {
 		text += ", "
@@ -227,11 +237,12 @@ func (s *Status) table(b *bytes.Buffer) {
 	w := tabwriter.NewWriter(&rows, 0, 0, gap, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "rank\tpeer\trole\towns\t\tbacks up\t\tto fill\tmicrobatch\t")
 	for _, m := range s.Members {
+		who := label(m.Name, m.Peer, 10)
 		if m.Standby {
-			fmt.Fprintf(w, "%s\t%s\t%s\tstanding by\t\t\t\t\t%s\t\n", rank(m.Rank), short(m.Peer), s.role(m), speed(m.Micros))
+			fmt.Fprintf(w, "%s\t%s\t%s\tstanding by\t\t\t\t\t%s\t\n", rank(m.Rank), who, s.role(m), speed(m.Micros))
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", rank(m.Rank), short(m.Peer), s.role(m),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t\n", rank(m.Rank), who, s.role(m),
 			report.Bytes(m.Owned), share(m.Owned, owned), report.Bytes(m.BackedUp), share(m.BackedUp, backed),
 			none(m.ToFill), speed(m.Micros))
 	}
@@ -315,12 +326,7 @@ func short(id string) string {
 	return id
 }
 
-func cut(text string, most int) string {
-	if r := []rune(plain.Line(text)); len(r) > most {
-		return string(r[:most-1]) + "…"
-	}
-	return plain.Line(text)
-}
+func cut(text string, most int) string { return plain.Cut(plain.Line(text), most) }
 
 // paragraph writes a label followed by wrapped text.
 func paragraph(b *bytes.Buffer, label, text string) {

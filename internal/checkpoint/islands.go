@@ -55,7 +55,8 @@ func (s *Saver) writeStart(r *island.Run, start *island.Start, p *fsdp.Part) err
 	saved := &fsdp.Saved{Position: start.Position}
 	tag := start.Hash.String()[:tagLetters]
 	// A site that joined late may not know the whole history.
-	pastTag := fsdp.Hash(sha256.Sum256(fmt.Append(nil, p.Losses, p.StepHashes, p.Evaluations))).String()[:tagLetters]
+	past := append(fmt.Append(nil, p.Losses, p.StepHashes, p.Evaluations), p.Story...)
+	pastTag := fsdp.Hash(sha256.Sum256(past)).String()[:tagLetters]
 	for _, f := range []struct {
 		name  string
 		write func(path string) error

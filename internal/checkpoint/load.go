@@ -280,6 +280,9 @@ func (c *Checkpoint) Resume() (r *fsdp.Resume, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
+	if story := c.file.Metadata()[storyKey]; story != "" { // Evaluations has opened the history
+		r.Story = []byte(story)
+	}
 	return r, nil
 }
 

@@ -51,6 +51,7 @@ const (
 	ofKey    = "of:"         // + piece name: the name of its tensor, if that differs
 	hashKey  = "hash:"       // + step: the state hash after that step
 	evalKey  = "evaluations" // a JSON list of fsdp.Evaluation
+	storyKey = "story"       // fsdp.Part.Story
 	lossName = "loss"
 
 	tagLetters = 8 // 40 random bits
@@ -183,6 +184,9 @@ func writeHistory(path string, p *fsdp.Part) error {
 			return err
 		}
 		metadata[evalKey] = string(text)
+	}
+	if len(p.Story) > 0 {
+		metadata[storyKey] = string(p.Story)
 	}
 	losses := safetensors.Tensor{Name: lossName, DType: safetensors.F64, Shape: []int{len(p.Losses)}}
 	w, err := safetensors.Create(path, []safetensors.Tensor{losses}, metadata)

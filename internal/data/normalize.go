@@ -11,3 +11,21 @@ func Normalize(images []float32, pixels int, means, stds []float32) {
 		images[i] = (float32(float32(value)/white) - means[c]) / stds[c]
 	}
 }
+
+// FromPixels returns an image of one byte per value in this package's pixel scale.
+func FromPixels(pixels []byte) []float32 {
+	image := make([]float32, len(pixels))
+	for i, p := range pixels {
+		image[i] = normal(int64(p) * white / 255)
+	}
+	return image
+}
+
+// ToPixels is the inverse of FromPixels.
+func ToPixels(image []float32) []byte {
+	pixels := make([]byte, len(image))
+	for i, x := range image {
+		pixels[i] = byte(min(max(math.Round((float64(x)*spread+mean)*255/white), 0), 255))
+	}
+	return pixels
+}

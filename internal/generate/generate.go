@@ -25,6 +25,9 @@ type Options struct {
 	// Slide lets the text grow beyond the model's maximum length, by showing the model only the end of the text. Each
 	// further token then costs as much as a prompt of the maximum length.
 	Slide bool
+
+	// Drafts are texts that the new tokens may repeat. They save time if they do, and never change the result.
+	Drafts [][]int32
 }
 
 // Check returns a setting.ConfigError for the first option that is out of range.
@@ -60,27 +63,32 @@ func (g *Generator) Generate(ctx context.Context, prompt []int32, o Options, emi
 	}
 	defer g.dev.Trim() // the next prompt will need buffers of other lengths
 	text := slices.Clone(prompt)
-	for i := range o.MaxTokens {
+	for i := 0; i < o.MaxTokens; {
 		if extra := len(text) - g.model.Positions(); extra > 0 && o.Slide {
 			text = text[extra:]
 		} else if extra > 0 && i > 0 {
 			return Full, nil
 		}
-		scores, err := g.Scores(ctx, text)
+		guessed := guess(o.Drafts, text, min(o.MaxTokens-i-1, g.model.Positions()-len(text)))
+		rows, err := g.lastScores(ctx, append(text, guessed...), len(guessed)+1)
 		if err != nil {
 			return 0, err
 		}
-		if slices.ContainsFunc(scores, func(v float32) bool { return v-v != 0 }) {
-			return 0, ErrNotFinite
+		for k, scores := range slices.Collect(slices.Chunk(rows, g.model.Vocab())) {
+			if slices.ContainsFunc(scores, func(v float32) bool { return v-v != 0 }) {
+				return 0, ErrNotFinite
+			}
+			next := o.pick(scores, o.draw(i))
+			if slices.Contains(o.Stop, next) {
+				return Stopped, nil
+			}
+			if err := emit(next); err != nil {
+				return 0, err
+			}
+			if text, i = append(text, next), i+1; k < len(guessed) && next != guessed[k] {
+				break
+			}
 		}
-		next := o.pick(scores, o.draw(i))
-		if slices.Contains(o.Stop, next) {
-			return Stopped, nil
-		}
-		if err := emit(next); err != nil {
-			return 0, err
-		}
-		text = append(text, next)
 	}
 	return MaxTokens, nil
 }

@@ -244,3 +244,38 @@ func TestPick(t *testing.T) {
 		}
 	}
 }
+
+// Drafts that are right, partly right or random all give the same text, and a right one saves most of the passes.
+func TestDraftsChangeNothing(t *testing.T) {
+	for seed := range uint64(12) {
+		m := []model.LanguageModel{tinyGPT(8, 300), tinyLlama(8, 300)}[seed%2]
+		dev := &passCounter{Device: must(cpu.New(cpu.Config{Threads: 1}))}
+		g := must(New(dev, m, random, nil))
+		prompt := tokens(seed, []int{3, 250, 280}[seed%3]) // the longer ones fill a pass, and the positions
+		o := Options{MaxTokens: 40, Temperature: float64(seed / 6), Seed: seed}
+		want, why, _ := collect(t.Context(), g, prompt, o)
+		right, spoiled := slices.Concat(prompt, want), slices.Concat(prompt, want)
+		spoiled[len(prompt)+5] = (spoiled[len(prompt)+5] + 1) % vocab
+		for i, draft := range [][]int32{right, spoiled, tokens(seed+99, 500)} {
+			must(g.Scores(t.Context(), []int32{(prompt[0] + 1) % vocab})) // empties the cache
+			o.Drafts, dev.passes = [][]int32{draft}, 0
+			got, reason, err := collect(t.Context(), g, prompt, o)
+			if err != nil || reason != why || !slices.Equal(got, want) || i == 0 && o.Temperature > 0 && dev.passes > 5 {
+				t.Errorf("seed %d, draft %d: got %v, %v, %v in %d passes, want %v", seed, i, got, reason, err, dev.passes, want)
+			}
+		}
+		g.Close()
+		dev.Close()
+	}
+}
+
+// passCounter counts how often scores are fetched.
+type passCounter struct {
+	kernel.Device
+	passes int
+}
+
+func (c *passCounter) Download(dst []byte, src kernel.Buffer) error {
+	c.passes++
+	return c.Device.Download(dst, src)
+}

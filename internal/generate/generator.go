@@ -36,8 +36,7 @@ type Generator struct {
 
 // New loads m's parameters onto dev, as float32. base is needed if m has base tensors.
 func New(dev kernel.Device, m model.LanguageModel, read Read, base Base) (*Generator, error) {
-	g := &Generator{dev: dev, model: m, params: map[string]kernel.Buffer{}, base: base,
-		caches: make([]model.Cache, len(m.Stages()))}
+	g := With(dev, m, map[string]kernel.Buffer{}, base)
 	var room []float32
 	for _, u := range m.Units() {
 		for _, p := range u.Params {
@@ -50,6 +49,11 @@ func New(dev kernel.Device, m model.LanguageModel, read Read, base Base) (*Gener
 		}
 	}
 	return g, nil
+}
+
+// With returns a Generator that takes over parameters that are on dev already, as float32.
+func With(dev kernel.Device, m model.LanguageModel, params map[string]kernel.Buffer, base Base) *Generator {
+	return &Generator{dev: dev, model: m, params: params, base: base, caches: make([]model.Cache, len(m.Stages()))}
 }
 
 func (g *Generator) load(p model.Param, read Read, room []float32) error {
@@ -79,16 +83,24 @@ func (g *Generator) Close() {
 // Scores returns the logits of the token that follows text. If text shares a prefix with the previous call's text, that
 // prefix is not computed again.
 func (g *Generator) Scores(ctx context.Context, text []int32) ([]float32, error) {
+	return g.lastScores(ctx, text, 1)
+}
+
+// lastScores is Scores for each of the last rows tokens: (rows, V).
+func (g *Generator) lastScores(ctx context.Context, text []int32, rows int) ([]float32, error) {
 	if err := g.check(text); err != nil {
 		return nil, err
 	}
-	// The last token is always computed, because scores are not cached.
-	g.cached = g.cached[:commonPrefix(g.cached, text[:len(text)-1])]
+	// Those tokens are always computed, because scores are not cached.
+	g.cached = g.cached[:commonPrefix(g.cached, text[:len(text)-rows])]
 	for {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		piece := text[len(g.cached):min(len(text), len(g.cached)+passTokens)]
+		piece := text[len(g.cached):]
+		if len(piece) > passTokens {
+			piece = piece[:min(passTokens, len(piece)-rows)]
+		}
 		x, err := g.advance(piece)
 		if err != nil {
 			return nil, err
@@ -96,7 +108,7 @@ func (g *Generator) Scores(ctx context.Context, text []int32) ([]float32, error)
 		if len(g.cached) == len(text) {
 			defer g.dev.Free(x)
 			dim := x.Len / len(piece)
-			return g.logits(x.Slice(x.Len-dim, dim))
+			return g.logits(x.Slice(x.Len-rows*dim, rows*dim), rows)
 		}
 		g.dev.Free(x)
 	}
@@ -146,8 +158,8 @@ func (g *Generator) advance(tokens []int32) (x kernel.Buffer, err error) {
 	return x, nil
 }
 
-// logits runs the last stage on one row.
-func (g *Generator) logits(x kernel.Buffer) ([]float32, error) {
+// logits runs the last stage on some rows.
+func (g *Generator) logits(x kernel.Buffer, rows int) ([]float32, error) {
 	c, stages := model.NewCtx(g.dev, model.DeviceBatch{N: 1}), g.model.Stages()
 	var y kernel.Buffer
 	err := g.with(stages[len(stages)-1], func(p []kernel.Buffer) { y = g.model.Logits(c, p, x) })
@@ -155,7 +167,7 @@ func (g *Generator) logits(x kernel.Buffer) ([]float32, error) {
 	if c.EndCall(); err != nil {
 		return nil, err
 	}
-	scores := make([]float32, g.model.Vocab())
+	scores := make([]float32, rows*g.model.Vocab())
 	return scores, g.dev.Download(kernel.Bytes(scores), y)
 }
 

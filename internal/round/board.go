@@ -132,7 +132,7 @@ func (b *board) plan(sites []string, now time.Time) plan {
 		b.judge(e, now)
 		e.holder = holders[e.hash]
 		e.done = e.settled && e.holder != "" && !b.awaitsThird(e, now)
-		c := choice{Done: e.done}
+		c := choice{Done: e.done, Pair: e.drawn || !e.disputed.IsZero()}
 		if e.settled && e.holder != "" {
 			c.Hash, c.Holder = e.hash, e.holder
 			c.Claims = slices.DeleteFunc(slices.Clone(e.claims), func(c claim) bool { return c.Trial })

@@ -146,7 +146,7 @@ func TestCheckerIsOfAnotherKind(t *testing.T) {
 	for _, c := range []struct{ second, want string }{{"daemon", "v3"}, {"browser", "v2"}} {
 		b := newTable(1, 1)
 		for peer, kind := range map[string]string{"v1": "browser", "v2": "browser", "v3": c.second} {
-			id := identity{peer, kind, AsVolunteer}
+			id := identity{Peer: peer, Kind: kind, Role: AsVolunteer}
 			b.report.Devices = append(b.report.Devices, presence{id, activity{Start: b.start, Pace: stepTime}})
 			if b.proven[peer] = true; peer == "v1" {
 				b.report.Claims = []claim{{Hash: right, By: id}}

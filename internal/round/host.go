@@ -89,7 +89,7 @@ func (s *Site) admit(peer string, h *hello) (who identity, refused string) {
 	is := func(secret string) bool {
 		return secret != "" && subtle.ConstantTimeCompare([]byte(h.Secret), []byte(secret)) == 1
 	}
-	who = identity{Peer: peer, Kind: "daemon", Role: AsVolunteer}
+	who = identity{Peer: peer, Kind: "daemon", Role: AsVolunteer, Name: text.Name(h.Offer.Name)}
 	if h.Offer.Kind != who.Kind {
 		who.Kind = "browser"
 	}

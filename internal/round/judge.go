@@ -26,9 +26,12 @@ type Outcome struct {
 
 	Evaluation *fsdp.Evaluation // the latest; may be nil
 	Devices    []Device
+	Idle       []Device // devices that have been there, but have no record in Devices; the latest maxIdle
+	Told       [][]byte // what sites have returned from SiteConfig.Note in this attempt
 
 	Pausing bool
 	Rows    [][]byte // by rank, once the run has ended
+	Here    []string // the devices that are there then
 }
 
 // Device is the record of a device that has computed islands.
@@ -39,7 +42,16 @@ type Device struct {
 	Islands  int    // results that counted, or confirmed another's
 	Disputes int    // islands on which it disagreed with a device, without a third to decide
 	Out      string // why it was put out; empty if it wasn't
+
+	Name string  `cbor:",omitempty"`
+	Used float64 `cbor:",omitempty"` // islands that the run needed from it; see neededFor
 }
+
+func (id identity) record() Device {
+	return Device{Peer: id.Peer, Kind: id.Kind, Role: id.Role, Name: id.Name}
+}
+
+const maxIdle = 256
 
 // maxDevices limits Outcome.Devices. Beyond that, the records with the fewest islands are dropped.
 const maxDevices = 1024
@@ -74,6 +86,9 @@ type ready struct {
 	Readmit []string
 	Out     []Device // from the board
 	Stop    string   // from the board
+
+	Present []identity `cbor:",omitempty"` // from the board
+	Note    []byte     `cbor:",omitempty"`
 }
 
 // ending is how a round ends.
@@ -177,9 +192,16 @@ func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 		for _, r := range sites {
 			o.Rows = append(o.Rows, r.Row)
 		}
+		for _, id := range sites[0].Present {
+			o.Here = append(o.Here, id.Peer)
+		}
 	}
-	o.Devices = merge(o.Devices, sites[0].Out)
+	o.Devices, o.Told = merge(o.Devices, sites[0].Out), nil
+	o.noteIdle(sites[0].Present)
 	for _, r := range sites {
+		if len(r.Note) > 0 {
+			o.Told = append(o.Told, r.Note)
+		}
 		o.Pausing = o.Pausing || r.Pause && o.Step < j.Rules.Hyper.Steps
 		for i, d := range o.Devices {
 			if slices.Contains(r.Readmit, d.Peer) {
@@ -188,6 +210,25 @@ func (j Judge) Decide(a swarm.Attempt) swarm.Decision {
 		}
 	}
 	return swarm.Decision{Kind: kind, Payload: encode(o)}
+}
+
+// noteIdle brings o.Idle up to date. They are kept apart, so that a crowd can't push a ban out of o.Devices.
+func (o *Outcome) noteIdle(present []identity) {
+	listed := map[string]bool{}
+	for _, d := range o.Devices {
+		listed[d.Peer] = true
+	}
+	all := o.Idle
+	for _, id := range present {
+		all = append(all, id.record())
+	}
+	o.Idle = nil
+	for _, d := range all {
+		if !listed[d.Peer] {
+			listed[d.Peer], o.Idle = true, append(o.Idle, d)
+		}
+	}
+	o.Idle = o.Idle[max(0, len(o.Idle)-maxIdle):]
 }
 
 // commit moves o to the next round, if all sites have finished this one with the same results.
@@ -256,6 +297,7 @@ func merge(records, news []Device) []Device {
 		}
 		r := &records[i]
 		r.Islands, r.Disputes, r.Out = r.Islands+d.Islands, r.Disputes+d.Disputes, cmp.Or(r.Out, d.Out)
+		r.Used, r.Name = r.Used+d.Used, cmp.Or(d.Name, r.Name)
 		r.Role = d.Role // a site may have become a worker
 	}
 	for len(records) > maxDevices {
@@ -265,12 +307,29 @@ func merge(records, news []Device) []Device {
 	return records
 }
 
+// neededFor returns the claims that an island's result rests on. One member's is enough, so a volunteer that has only
+// computed the same adds nothing. Otherwise it is the first volunteer's, and the second's if that was required.
+func neededFor(c choice) []claim {
+	right := slices.DeleteFunc(slices.Clone(c.Claims), func(other claim) bool { return other.Hash != c.Hash })
+	if i := slices.IndexFunc(right, func(other claim) bool { return other.By.trusted() }); i >= 0 {
+		return right[i : i+1]
+	}
+	if c.Pair {
+		return right[:min(len(right), 2)]
+	}
+	return right[:min(len(right), 1)]
+}
+
 // creditsFor returns what a round with these results adds to the records of devices.
 func creditsFor(choices []choice) (credits []Device) {
 	for _, c := range choices {
 		disputed := slices.ContainsFunc(c.Claims, func(other claim) bool { return other.Hash != c.Hash })
+		needed := neededFor(c)
 		for _, claim := range c.Claims {
-			d := Device{Peer: claim.By.Peer, Kind: claim.By.Kind, Role: claim.By.Role}
+			d := claim.By.record()
+			if slices.Contains(needed, claim) {
+				d.Used = 1 / float64(len(needed))
+			}
 			if claim.Hash == c.Hash {
 				d.Islands = 1
 			}

@@ -26,6 +26,7 @@ type identity struct {
 	Peer string
 	Kind string // "daemon" or "browser"
 	Role Role
+	Name string `cbor:",omitempty"`
 }
 
 func (id identity) trusted() bool { return id.Role != AsVolunteer }
@@ -141,6 +142,7 @@ type choice struct {
 	Hash   Hash   // zero if there is none yet
 	Holder string // a site that has it whole
 	Claims []claim
+	Pair   bool `cbor:",omitempty"` // a volunteer's result counts only with a second one
 	Done   bool // nobody needs to compute the island any more
 }
 

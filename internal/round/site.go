@@ -39,6 +39,8 @@ type SiteConfig struct {
 	Finish func(start *island.Start, paused bool) (row []byte, err error)
 	// Status returns what a worker is told about the run. It is called from any goroutine.
 	Status func() []byte
+	// Note, which may be nil, returns what this site has to tell all sites, or nil. See Outcome.Told.
+	Note func() []byte
 }
 
 // Site is a member of the log in a run on islands.
@@ -78,7 +80,7 @@ type Site struct {
 // NewSite returns a site that serves its start at once. The caller must call Close.
 func (p *Peer) NewSite(cfg SiteConfig) *Site {
 	s := &Site{Peer: p, cfg: cfg, judge: Judge{Rules: p.Rules, HeldOut: cfg.Engine.Eval != nil}, start: cfg.Start,
-		self:    identity{p.Transport.Self(), p.Offer.Kind, AsSite},
+		self:    identity{p.Transport.Self(), p.Offer.Kind, AsSite, p.Offer.Name},
 		serving: newGroup(context.Background()), uploads: make(chan struct{}, maxUploads), guests: map[string]*guest{},
 		board: &board{islands: p.Rules.Islands, checked: cfg.Checked, secret: p.Secret, want: cfg.Want,
 			reports: map[string]report{}, convicted: map[string]Device{}, proven: map[string]bool{}}}
@@ -205,7 +207,11 @@ func (s *Site) attempt(ctx context.Context, entry swarm.Entry, o *Outcome) error
 		r.Step, r.Start = s.start.Position.Step, s.start.Hash
 		err = r.StateHash.UnmarshalText([]byte(s.start.Position.StateHash))
 		r.Pause, r.Readmit, r.Out, r.Stop = s.cfg.Pause.Err() != nil, slices.Clone(s.readmit), s.posted.Out, s.posted.Stop
+		r.Present = s.posted.Present
 	})
+	if s.cfg.Note != nil {
+		r.Note = s.cfg.Note()
+	}
 	if r.Round != nil {
 		s.at(fsdp.PhaseReady, s.Rules.End(r.Step))
 	}

@@ -6,6 +6,8 @@ import "slices"
 type Snapshot struct {
 	Done    int // islands
 	Devices []Activity
+	Idle    []Device // see Outcome
+	Samples int64    // likewise
 }
 
 // Activity is a device's record, and what it is doing.
@@ -20,10 +22,10 @@ func (s *Site) Snapshot() (now Snapshot) {
 	s.read(func() {
 		var records []Device
 		if s.outcome != nil {
-			records = slices.Clone(s.outcome.Devices)
+			records, now.Idle, now.Samples = slices.Clone(s.outcome.Devices), s.outcome.Idle, s.outcome.Samples
 		}
 		for _, id := range s.plan.Present {
-			records = merge(records, []Device{{Peer: id.Peer, Kind: id.Kind, Role: id.Role}})
+			records = merge(records, []Device{id.record()})
 		}
 		for _, d := range records {
 			a := Activity{Device: d}

@@ -74,6 +74,7 @@ type Hooks struct {
 	WrapTransport func(swarm.Transport) swarm.Transport
 	Next          func(*swarm.Node, context.Context) (swarm.Entry, error) // replaces Node.Next
 	Tamper        func(*island.Result) *island.Result                     // replaces each island's result
+	EveryPreview  bool                                                    // see preview.Config.Always
 }
 
 // Progress has the fields of shoal.Progress, which documents them.

@@ -35,6 +35,7 @@
 //	islands_site.go    a member's part
 //	islands_worker.go  the part of a peer that only computes, and never joins the log
 //	islands_line.go    a site with a slow line becomes a worker
+//	islands_story.go   shares and previews on islands
 //
 // Files and data:
 //
@@ -49,6 +50,7 @@
 //	parent.go      serving and fetching the model that the run starts from
 //	base.go        loading that model as the base of a LoRA run
 //	history.go     past losses, evaluations and views, which late joiners fetch
+//	story.go       who has done how much, and the model's answers; previews.go opens what computes them
 //
 // Information for the caller:
 //

@@ -32,7 +32,8 @@ type past struct {
 	StepHashes  []fsdp.StepHash   `json:"step_hashes"`
 	Evaluations []fsdp.Evaluation `json:"evaluations,omitempty"`
 	Views       []report.View     `json:"views"`
-	Samples     int64             `json:"samples"` // in all committed steps, including those after this part
+	Samples     int64             `json:"samples"`        // in all committed steps, including those after this part
+	Story       story             `json:"story,omitzero"` // only in the first part
 }
 
 // position is a position in a history: a number of steps and a view number.
@@ -74,7 +75,8 @@ func (h *history) addSteps(losses []float64, end fsdp.StepHash, samples int64) {
 
 // resume replaces the steps with those of a checkpoint.
 func (h *history) resume(r *fsdp.Resume) {
-	h.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Evaluations: r.Evaluations, Views: h.copy().Views})
+	h.set(past{Losses: r.Losses, StepHashes: r.StepHashes, Evaluations: r.Evaluations, Views: h.copy().Views,
+		Story: decodeStory(r.Story)})
 }
 
 // addEvaluation adds an evaluation, unless it is nil or already there.
@@ -175,7 +177,8 @@ func (h *history) copy() past {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return past{Losses: slices.Clone(h.Losses), StepHashes: slices.Clone(h.StepHashes),
-		Evaluations: slices.Clone(h.Evaluations), Views: slices.Clone(h.Views), Samples: h.Samples}
+		Evaluations: slices.Clone(h.Evaluations), Views: slices.Clone(h.Views), Samples: h.Samples,
+		Story: h.Story.clone()}
 }
 
 // encode answers an encoded request for a part of the history. It returns nil if this peer can't answer.
@@ -204,6 +207,9 @@ func (h *history) part(k partRequest) (p past, ok bool) {
 	until := cmp.Or(k.Until, &position{math.MaxInt, math.MaxUint64})
 	end := min(len(h.Losses), k.Steps+partSteps, max(k.Steps, until.Steps))
 	p.Losses, p.Samples = h.Losses[k.Steps:end:end], h.Samples
+	if k.position == (position{}) {
+		p.Story = h.Story.clone()
+	}
 	for _, s := range h.StepHashes {
 		if (s.Step > k.Steps || k.Steps == 0) && s.Step <= end {
 			p.StepHashes = append(p.StepHashes, s)
@@ -247,6 +253,7 @@ func (s *session) joinHistory(ctx context.Context, v *swarm.View, at standing) e
 		s.history.setUnknown(at.steps)
 	}
 	s.history.addView(v, at.steps)
+	s.history.addMembers(v.Members)
 	s.history.addEvaluation(at.evaluation)
 	return nil
 }
@@ -321,6 +328,9 @@ func (p *past) add(next *past, most position) (more bool, err error) {
 	if n := len(p.Losses) + len(next.Losses); n > most.Steps || len(next.StepHashes) > len(next.Losses)+1 {
 		return false, fmt.Errorf("got %d steps and %d hashes, but the run has had %d steps",
 			n, len(next.StepHashes), most.Steps)
+	}
+	if p.end() == (position{}) {
+		p.Story = next.Story.clean()
 	}
 	from := len(p.Losses)
 	for _, v := range next.Evaluations {

@@ -38,6 +38,9 @@ type islands struct {
 	missing atomic.Int64 // devices that the first round waits for
 }
 
+// maxWorkers is the most peers outside the log that one member serves.
+const maxWorkers = round.MaxWorkers
+
 // computesOnly reports whether this peer is a worker.
 func (r *islands) computesOnly() bool {
 	s := r.s
@@ -60,6 +63,11 @@ func (r *islands) check() error {
 			"offer more memory", report.Bytes(need), report.Bytes(s.memory))
 	}
 	return s.checkMemory(&engine)
+}
+
+func (r *islands) need() int64 {
+	_, peak := task.IslandMemory(r.rules, r.s.task.EngineConfig(), true)
+	return peak
 }
 
 // splitsCheckpoints is false because every site that has a folder saves a whole checkpoint.
@@ -209,7 +217,7 @@ func (r *islands) tellRound(p *progress, end int, losses []float64, samples int6
 
 func reportDevice(d round.Device) report.Device {
 	return report.Device{Peer: text.Line(d.Peer), Kind: text.Line(d.Kind), Role: text.Line(string(d.Role)),
-		Islands: d.Islands, Disputes: d.Disputes, Out: text.Line(d.Out)}
+		Islands: d.Islands, Disputes: d.Disputes, Out: text.Line(d.Out), Name: text.Name(d.Name), Used: d.Used}
 }
 
 // describe adds the current round to a status.
@@ -235,6 +243,11 @@ func (r *islands) describe(s *status.Status) {
 	}
 	now := site.Snapshot()
 	s.Islands.Done = now.Done
+	records, here := slices.Clone(now.Idle), map[string]bool{}
+	for _, d := range now.Devices {
+		records, here[d.Peer] = append(records, d.Device), d.Here
+	}
+	s.Contributors = ranked(r.credits(records, now.Samples), here)
 	for _, d := range now.Devices {
 		row := status.Device{Device: reportDevice(d.Device), Here: d.Here, Island: d.Island}
 		s.Islands.Devices = append(s.Islands.Devices, row)

@@ -135,7 +135,9 @@ func (k *site) config() round.SiteConfig {
 			s.task.BeginAttempt(ctx)
 			k.evaluates = time.Now()
 			k.progress.tell(Evaluating)
+			k.show(ctx, k.site.Load().Start(), false)
 		},
+		Note: func() []byte { return s.note(false) },
 		Status: func() []byte {
 			status := s.live.Status()
 			status.PID, status.Traffic = 0, nil
@@ -172,7 +174,14 @@ func (k *site) onEntry(e swarm.Entry, o *round.Outcome, start *island.Start) {
 	if o == nil {
 		o = &k.last
 	}
-	if o.Step > k.last.Step {
+	for _, d := range slices.Concat(o.Devices, o.Idle) {
+		s.learnName(d.Peer, d.Name)
+	}
+	for _, note := range o.Told {
+		s.history.told(note)
+	}
+	stepped := o.Step > k.last.Step
+	if k.last = *o; stepped {
 		k.onRound(o, start)
 	}
 	if v := o.Evaluation; v != nil && !k.evaluates.IsZero() && v.Step == o.Step {
@@ -189,7 +198,7 @@ func (k *site) onEntry(e swarm.Entry, o *round.Outcome, start *island.Start) {
 		k.out[d.Peer] = d.Out != ""
 	}
 	s.stop.agreed.Store(o.Pausing)
-	if k.last = *o; e.View != nil {
+	if e.View != nil {
 		s.enterView(e.View, o.Step)
 	}
 }
@@ -206,6 +215,9 @@ func (k *site) onRound(o *round.Outcome, start *island.Start) {
 	k.wall = time.Since(began) - k.evaluating
 	s.history.addSteps(o.Losses, fsdp.StepHash{Step: o.Step, Hash: o.StateHash}, o.Samples)
 	k.tellRound(p, o.Step, o.Losses, o.Samples)
+	if s.previewer != nil {
+		s.previewer.Advance(o.Step)
+	}
 	if o.Save {
 		s.checkpoints.clock.called()
 	}
@@ -244,13 +256,17 @@ func (k *site) saveMeanwhile(start *island.Start) {
 
 func (k *site) history() *fsdp.Part {
 	past := k.s.history.copy()
-	return &fsdp.Part{Losses: past.Losses, StepHashes: past.StepHashes, Evaluations: past.Evaluations}
+	return &fsdp.Part{Losses: past.Losses, StepHashes: past.StepHashes, Evaluations: past.Evaluations,
+		Story: k.story().encode()}
 }
 
 // finish saves the checkpoint of a pause, or hands over the trained model.
 func (k *site) finish(start *island.Start, paused bool) (row []byte, err error) {
 	s := k.s
 	k.saving.Wait()
+	if !paused {
+		k.show(s.node.Context(), start, true)
+	}
 	switch step := start.Position.Step; {
 	case paused && step > 0:
 		k.saver.Wrote = func() { s.node.Untimed(); s.stop.onSaveProgress() }
@@ -279,6 +295,11 @@ func (k *site) report(o *round.Outcome) *report.Report {
 	rep := k.s.report(end)
 	rep.Strategy, rep.Islands = islandsStrategy, &report.Islands{Islands: k.rules.Islands, Inner: k.rules.Inner,
 		Volunteers: k.s.task.Run.Trust.Volunteers, Devices: []report.Device{}}
+	here := peersOf(k.s.view.Load())
+	for _, peer := range o.Here {
+		here[peer] = true
+	}
+	rep.Contributors = ranked(k.story().Credits, here)
 	for _, d := range k.last.Devices {
 		rep.Islands.Devices = append(rep.Islands.Devices, reportDevice(d))
 	}

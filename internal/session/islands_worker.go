@@ -36,6 +36,11 @@ func (r *islands) work(ctx context.Context) (*report.Report, error) {
 	if err := json.Unmarshal(end.Report, rep); err != nil {
 		return nil, fmt.Errorf("the run is over, but its report can't be read: %w", err)
 	}
+	if last := r.told.Load(); last != nil { // it is from a moment before the end
+		final := *last
+		final.Previews, final.Contributors = rep.Previews.Clean(), append([]report.Contributor{}, rep.Contributors...)
+		r.told.Store(&final)
+	}
 	if end.Paused {
 		return rep, &PausedError{Step: rep.Steps, Steps: s.task.Run.Train.Steps}
 	}
@@ -74,6 +79,7 @@ func (r *islands) workerConfig(ctx context.Context) round.WorkerConfig {
 			if json.Unmarshal(b, told) != nil || told.Islands == nil {
 				return
 			}
+			told.Previews = told.Previews.Clean()
 			if before := r.told.Swap(told); told.Stuck != cmp.Or(before, &status.Status{}).Stuck {
 				s.onStuck(told.Stuck)
 			}

@@ -81,6 +81,9 @@ func (s *session) entered(ctx context.Context, node *swarm.Node) error {
 	if s.cfg.OnOwnLink != nil {
 		s.cfg.OnOwnLink(own.String())
 	}
+	if !s.cfg.Joins() && !s.cfg.Resume { // the page can show them while the run waits for peers
+		s.startPreviews()
+	}
 	return nil
 }
 
@@ -102,7 +105,7 @@ func (s *session) swarmConfig() swarm.Config {
 
 func (s *session) offer() swarm.Offer {
 	return swarm.Offer{Kind: kind, Weight: s.memory >> 20, Cores: s.cores(), Backend: s.device.Name(),
-		Name:        text.Name(s.cfg.Name),
+		Name: text.Name(s.cfg.Name), Previews: s.previewer != nil,
 		Fingerprint: s.opened.Fingerprint, ModelHash: s.task.Fingerprint, Version: version.Version,
 		Out: s.cfg.Out != "", Heir: s.heir(), Late: s.task.Resume != nil && kind != "daemon", Data: s.hasFiles(),
 		Rate: peer.CipherRate(), Speed: s.task.Speed(s.device)}

@@ -73,6 +73,10 @@ func (s *session) finish(rep *report.Report) error {
 // enterView records a view whose first step is step.
 func (s *session) enterView(v *swarm.View, step int) {
 	s.forgetLost(v)
+	for _, m := range v.Members {
+		s.learnName(m.Peer, m.Offer.Name)
+	}
+	s.history.addMembers(v.Members)
 	before := s.view.Swap(v)
 	if v.Number > 1 && v.Rank >= 0 && (before == nil || before.Number != v.Number) {
 		if news := s.mode.explain(v); news != "" {

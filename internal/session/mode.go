@@ -15,6 +15,8 @@ import (
 type mode interface {
 	// check refuses a peer that can't play its part. The device is open, and the peer has not asked to be admitted.
 	check() error
+	// need estimates the most memory that the peer that starts the run needs, without activations and a base.
+	need() int64
 	// splitsCheckpoints reports whether each member writes its own part of a checkpoint. If not, a peer that joins needs
 	// no folder.
 	splitsCheckpoints() bool

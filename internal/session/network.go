@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"shoal/internal/contact"
-	"shoal/internal/round"
 	"shoal/internal/setting"
 	"shoal/internal/version"
 	"shoal/peer"
@@ -47,7 +46,7 @@ func (s *session) listen(ctx context.Context) (err error) {
 func newHost(ctx context.Context, s *session) (*peer.Host, error) {
 	cfg := peer.Config{Identity: s.cfg.Identity, Listen: s.cfg.Listen, Announce: s.cfg.Announce,
 		MapPorts: s.cfg.MapPorts, Carry: s.cfg.Carry / 8, Version: version.Version, Log: s.cfg.Log,
-		MaxPeers: round.MaxWorkers + 2*member.MaxMembers}
+		MaxPeers: maxWorkers + 2*member.MaxMembers}
 	if len(cfg.Listen) == 0 && len(cfg.Announce) > 0 { // nobody can have forwarded a random port
 		if _, port, err := net.SplitHostPort(cfg.Announce[0]); err == nil {
 			announced := cfg

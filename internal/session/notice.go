@@ -11,7 +11,7 @@ func (s *session) notice(format string, args ...any) {
 	if s.cfg.OnNotice != nil {
 		s.noticing.Lock()
 		defer s.noticing.Unlock()
-		s.cfg.OnNotice(text.Line(fmt.Sprintf(format, args...)))
+		s.cfg.OnNotice(s.withNames(text.Line(fmt.Sprintf(format, args...))))
 	}
 }
 

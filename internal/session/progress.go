@@ -32,6 +32,7 @@ func (s *session) newProgress(hyper fsdp.Hyper) *progress {
 	}
 	evals := stepEvals(past.Evaluations)
 	s.live.resetEvals(evals)
+	s.startPreviews()
 	if s.cfg.OnHistory != nil {
 		h := report.History{RunID: s.runID, FirstRunID: s.checkpoints.firstID(), Samples: past.Samples,
 			RunFile: string(runfile.Marshal(s.task.Run.WithoutPaths())), Loss: past.Losses, Evals: evals}

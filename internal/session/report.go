@@ -81,8 +81,12 @@ func (s *session) report(end ending) *report.Report {
 			row = report.Peer{Rank: i, PeerID: p.Peer, Kind: p.Offer.Kind, Backend: p.Offer.Backend}
 		}
 		row.PeerID, row.Kind, row.Backend = text.Line(row.PeerID), text.Line(row.Kind), text.Line(row.Backend)
+		row.Name = text.Name(p.Offer.Name)
 		r.Peers = append(r.Peers, row)
 	}
+	story := s.history.story()
+	r.About, r.By = text.Line(s.task.Run.About), text.Line(s.task.Run.By)
+	r.Previews, r.Contributors = story.Previews, ranked(story.Credits, peersOf(s.view.Load()))
 	r.Parent = s.reportParent()
 	if l := s.task.Run.LoRA; l.On() {
 		r.LoRA = &report.LoRA{Rank: l.Rank, Alpha: l.Alpha, Targets: l.Targets, Blocks: l.Blocks, Base: l.Base}

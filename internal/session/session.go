@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"shoal/internal/device"
@@ -36,6 +37,11 @@ type session struct {
 	stop        stop
 	bar         atomic.Pointer[stepBar] // nil if nobody watches
 	resumeWith  int                     // after a vacancy: the peers that the next start waits for, or 0
+
+	previewer  previewer   // nil unless this peer makes previews
+	previewing atomic.Bool // it has started
+	naming     sync.Mutex
+	names      map[string]string // by short id
 
 	// The current membership. A peer that was removed by mistake rejoins as a new member.
 	node *swarm.Node
@@ -120,6 +126,9 @@ func (s *session) fillDefaults() {
 
 // close releases whatever the session has opened so far.
 func (s *session) close() {
+	if s.previewer != nil {
+		s.previewer.Close()
+	}
 	s.copies.end()
 	s.copies.server.Close()
 	if s.chunks.server != nil {

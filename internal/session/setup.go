@@ -112,7 +112,10 @@ func (s *session) setUp(ctx context.Context) error {
 	if err := s.checkOut(); err != nil {
 		return err
 	}
-	return s.loadBase(ctx)
+	if err := s.loadBase(ctx); err != nil {
+		return err
+	}
+	return s.openPreviews()
 }
 
 // checkOut checks before training that Config.Out can take the model.

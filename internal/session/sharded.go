@@ -24,6 +24,9 @@ type sharded struct {
 	saver *saver // nil in a browser
 
 	missing atomic.Int64 // peers that the first view waits for
+
+	views  [2]*swarm.View // the last two: the entry that commits a step may begin a new view
+	ending bool           // this peer has made its row of the report for the current attempt
 }
 
 func (m *sharded) check() error {
@@ -41,11 +44,15 @@ func (m *sharded) check() error {
 		return m.checkMemory(new(s.task.EngineConfig()))
 	}
 	// The others may well offer more than this peer, so this is only a warning.
-	if need := task.Need(s.task, s.task.ViewsOffering(s.cfg.Peers, s.memory)); need > s.memory && !s.resumes {
+	if need := m.need(); need > s.memory && !s.resumes {
 		s.notice("%d peers like this one lack the memory: one would need %s plus activations, but this one offers %s%s",
 			s.cfg.Peers, report.Bytes(need), report.Bytes(s.memory), m.whatWouldDo())
 	}
 	return nil
+}
+
+func (m *sharded) need() int64 {
+	return task.Need(m.s.task, m.s.task.ViewsOffering(m.s.cfg.Peers, m.s.memory))
 }
 
 // checkMemory adds to the session's refusal what would fit.
@@ -184,6 +191,9 @@ func (m *sharded) onView(v *swarm.View, payload []byte) {
 	step := m.s.firstStep()
 	if o, err := fsdp.DecodeOutcome(payload); payload != nil && err == nil {
 		step = standingAfter(o).steps
+	}
+	if m.views[1] == nil || m.views[1].Fence != v.Fence {
+		m.views = [2]*swarm.View{m.views[1], v}
 	}
 	m.s.enterView(v, step)
 }

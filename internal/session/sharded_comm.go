@@ -127,6 +127,9 @@ func engineEntry(e swarm.Entry) fsdp.Entry {
 		to.View.Keepers = keepers
 		for r, p := range v.Members {
 			to.View.NoFiles[r] = p.Offer.Kind != "daemon"
+			if p.Offer.Previews {
+				to.View.Viewers = append(to.View.Viewers, r)
+			}
 		}
 	}
 	return to

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 
 	"shoal/fsdp"
@@ -28,6 +29,12 @@ func (m *sharded) newEngine(ctx context.Context, first swarm.Entry) (*fsdp.Engin
 	}
 	cfg.Backups = s.task.Backups()
 	cfg.Trace, cfg.Stats = s.cfg.Trace, m.reportRow
+	cfg.Viewer, cfg.Note, cfg.Told, cfg.Credit = s.previewer, m.note, s.history.told, m.credit
+	cfg.Story = func() []byte {
+		now := s.history.story()
+		now.Previews = cmp.Or(s.ownPreviews(), now.Previews)
+		return now.encode()
+	}
 	if err := m.configureSaving(ctx, &cfg, first.Payload != nil); err != nil {
 		return nil, err
 	}
@@ -180,6 +187,9 @@ func (m *sharded) decided(p *progress, o *fsdp.Outcome, losses []float64, hashes
 		p.now.Samples += o.Samples
 		s.live.committed(p.now.Step, p.now.Samples, o.Samples, o.Loss)
 		m.fetchAhead(p.now.Step)
+		if s.previewer != nil {
+			s.previewer.Advance(p.now.Step)
+		}
 		p.tell(Training)
 	}
 }

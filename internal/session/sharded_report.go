@@ -14,6 +14,10 @@ import (
 // reportRow returns this peer's row of the report, encoded for the other members.
 func (m *sharded) reportRow(res *fsdp.Result) []byte {
 	v := m.s.view.Load()
+	pausing := m.s.stop.agreed.Load() || m.s.stop.pause.Err() != nil
+	if m.ending = true; m.s.previewer != nil && !pausing {
+		m.s.previewer.Finish()
+	}
 	return m.s.encodeRow(report.Peer{
 		StandingBy: v.Standby && res.BackupBytes == 0, Legs: m.s.task.Legs(v.Place.Owner)[v.Rank],
 		ParametersOwned: int64(res.Owned), ParameterBytes: res.ParameterBytes, GradientBytes: res.GradientBytes,
@@ -21,6 +25,23 @@ func (m *sharded) reportRow(res *fsdp.Result) []byte {
 		FirstMS: report.InMillis(res.First), Steps: res.Steps,
 		TimeMS: report.NewTimes(res.Times), Timeline: report.NewTimeline(res.Timeline),
 	})
+}
+
+// credit records whose work a step is.
+func (m *sharded) credit(step int, fence uint64, samples []float64) {
+	for _, v := range m.views {
+		if v != nil && v.Fence == fence && len(v.Members) == len(samples) {
+			m.s.history.credit(step, v.Members, samples)
+		}
+	}
+}
+
+// note returns this peer's note for the log. In the end, the first member's credits become everybody's, because one
+// that joined late may lack a step.
+func (m *sharded) note() []byte {
+	settle := m.ending && m.s.view.Load().Rank == 0 && m.peers() > 1
+	m.ending = false
+	return m.s.note(settle)
 }
 
 // report builds the run's report from the engine's result.

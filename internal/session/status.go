@@ -33,6 +33,7 @@ type Live struct {
 	retry    int             // retries since this peer joined
 
 	eval, best *report.StepEval // the latest evaluation and the one with the lowest loss; never modified
+	evals      []report.StepEval
 	membership
 }
 
@@ -110,7 +111,10 @@ func (l *Live) committed(step int, samples, added int64, loss float64) {
 func (l *Live) evaluated(v report.StepEval) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.eval = &v
+	if n := len(l.evals); n > 0 && l.evals[n-1].Step == v.Step { // a resumed run evaluates its first step again
+		l.evals = l.evals[:n-1]
+	}
+	l.eval, l.evals = &v, append(l.evals, v)
 	if !math.IsNaN(float64(v.Loss)) && (l.best == nil || v.Loss < l.best.Loss) {
 		l.best = &v
 	}
@@ -119,7 +123,7 @@ func (l *Live) evaluated(v report.StepEval) {
 // resetEvals replaces the recorded evaluations.
 func (l *Live) resetEvals(evals []report.StepEval) {
 	l.mu.Lock()
-	l.eval, l.best = nil, nil
+	l.eval, l.best, l.evals = nil, nil, nil
 	l.mu.Unlock()
 	for _, v := range evals {
 		l.evaluated(v)
@@ -158,10 +162,10 @@ func (l *Live) Status() status.Status {
 	s, node, lacks, session, bytes := l.base, l.node, l.dataWait, l.session, l.bytes
 	s.Step, s.Samples, s.Loss, s.Retries = l.now.step, l.now.samples, report.Number(l.now.loss), l.retry
 	s.SamplesAdded, s.Eval, s.BestEval = l.added, l.eval, l.best
-	s.SamplesPerSecond = l.rate()
+	s.SamplesPerSecond, s.HeldOut = l.rate(), curve(l.evals)
 	l.mu.Unlock()
 	// Empty lists must be [] in JSON, not null.
-	s.Banned, s.HeldOut, s.Contributors = []status.Ban{}, [][2]report.Number{}, []report.Contributor{}
+	s.Banned, s.Contributors = []status.Ban{}, []report.Contributor{}
 	s.Members, s.Waiting, s.Faults = []status.Member{}, []string{}, []status.Fault{}
 	if l.counts != nil { // nil in the zero Live
 		s.Streams, s.Connections = l.counts()
@@ -171,6 +175,7 @@ func (l *Live) Status() status.Status {
 		addMesh(&s, node.Status())
 	}
 	if session != nil {
+		session.tellStory(&s)
 		session.mode.describe(&s)
 	}
 	for i := 0; session != nil && i < len(s.Members); i++ {

@@ -93,6 +93,20 @@ func (d *decoder) read(in *input) ([]byte, error) {
 	return orient(resize(img, d.size, d.channels), d.size, d.channels, orientation(in.from(0))), nil
 }
 
+// Picture reads one picture in the same way as those of a data set: (channels, size, size).
+func Picture(path string, size, channels int) ([]byte, error) {
+	in, err := openInput(path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.File.Close()
+	pixels, err := (&decoder{size: size, channels: channels}).read(in)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return pixels, nil
+}
+
 // stretch widens the colors of a lossy WebP picture, and reports whether it is one. Its brightness runs from 16 to 235,
 // and its color from 16 to 240, but Go converts it like a JPEG, where both run from 0 to 255.
 func stretch(img image.Image) bool {

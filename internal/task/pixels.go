@@ -1,6 +1,8 @@
 package task
 
 import (
+	"cmp"
+
 	"shoal/fsdp"
 	"shoal/internal/data"
 	"shoal/internal/family"
@@ -34,4 +36,25 @@ func (n *normalized) Read(indices []int, b *model.Batch) error {
 	}
 	data.Normalize(b.Floats, n.Spec().Floats/len(n.mean), n.mean, n.std)
 	return nil
+}
+
+// HeldOutPicture returns a held-out image as people see it, with one byte per value, and as the model reads it.
+func (t *Task) HeldOutPicture(i int) (pixels []byte, sample model.Batch, err error) {
+	if n, ok := t.Eval.(*normalized); ok {
+		err = n.Dataset.Read([]int{i}, &sample)
+		pixels = data.ToPixels(sample.Floats)
+	}
+	if err = cmp.Or(err, t.Eval.Read([]int{i}, &sample)); pixels == nil {
+		pixels = data.ToPixels(sample.Floats)
+	}
+	return pixels, sample, err
+}
+
+// ImageInput returns an image of one byte per value as the model reads it.
+func (t *Task) ImageInput(pixels []byte) []float32 {
+	image := data.FromPixels(pixels)
+	if n, ok := t.Data.(*normalized); ok {
+		data.Normalize(image, len(image)/len(n.mean), n.mean, n.std)
+	}
+	return image
 }

@@ -25,6 +25,17 @@ func Line(s string) string {
 	return s
 }
 
+// Lines is like Line, but keeps line breaks and spaces, and has at most n characters.
+func Lines(s string, n int) string {
+	s = strings.Map(func(r rune) rune {
+		if r == '\n' {
+			return r
+		}
+		return visible(r)
+	}, strings.ReplaceAll(s, "\r\n", "\n"))
+	return Cut(strings.TrimSpace(s), n)
+}
+
 // MaxName is the maximum length of a device's name, in characters.
 const MaxName = 40
 

@@ -17,7 +17,7 @@ import (
 const (
 	// ControlProtocol is the protocol id of control streams. A handshake with another ControlVersion is refused.
 	ControlProtocol = "/shoal/1/control"
-	ControlVersion  = 8
+	ControlVersion  = 9
 
 	// Deprecated: Nothing speaks RelayProtocol. The transport carries connections instead.
 	RelayProtocol = "/shoal/1/relay"
@@ -126,6 +126,7 @@ type Offer struct {
 	Rate        int64  `cbor:"12,keyasint,omitempty"` // encryption speed in bytes per second; 0: not measured
 	Speed       int64  `cbor:"13,keyasint,omitempty"` // millions of operations per second; 0: not measured
 	Name        string `cbor:"14,keyasint,omitempty"` // what its user calls it
+	Previews    bool   `cbor:"15,keyasint,omitempty"` // may ask for the parameters at evaluations
 }
 
 // Heir says whether a member will keep the final parameters if no member with Offer.Out is left.

@@ -177,6 +177,7 @@ var notForBrowser = []string{
 	"shoal/cmd/...", "shoal/testnet", "shoal/examples/...", "shoal/scripts/...", "shoal/internal/testing/deptest",
 	"shoal/internal/testing/browsertest", "shoal/kernel/wasm/bits", "shoal/kernel/cuda/...",
 	"shoal/internal/source", "shoal/internal/table", "shoal/internal/hub", "shoal/internal/locate",
+	"shoal/internal/preview",
 }
 
 func matches(path string, patterns []string) bool {
