@@ -174,11 +174,18 @@ type Cluster struct {
 	Out   string        // where the run's model goes, if another peer writes it and this one can read it; may be empty
 }
 
-// session copies c into the internal configuration.
+// session returns the internal configuration.
 func (c *Config) session() *session.Config {
+	s := c.copied()
+	s.Find = c.find
+	return s
+}
+
+// copied has only c's own fields.
+func (c *Config) copied() *session.Config {
 	s := &session.Config{
 		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
-		From: c.From, Adapter: c.Adapter, Find: c.find,
+		From: c.From, Adapter: c.Adapter,
 		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers, ComputeOnly: c.ComputeOnly,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,

@@ -7,7 +7,7 @@ import "context"
 // Exported is the result of Trained.ExportGGUF.
 type Exported struct {
 	GGUF      string // the path of the model
-	Modelfile string // the path of the file for `ollama create`, or "" if ollama can't express the chat template
+	Modelfile string // the path of the file for `ollama create`, or "" if ollama can't run this model as it is
 	Bytes     int64  // of the model
 }
 

@@ -145,7 +145,7 @@ const maxValues = 1 << 28
 const maxLogits = 1 << 30
 
 // MaxContext returns the largest model.context that a language model with these positions and this vocabulary allows.
-func (m Model) MaxContext() int { return min(1<<16, m.Positions, maxLogits/m.Vocab) }
+func (m Model) MaxContext() int { return min(1<<16, m.Longest(), maxLogits/m.Vocab) }
 
 // maxMicrobatch returns the largest microbatch that these limits allow.
 func (r *Run) maxMicrobatch() int {

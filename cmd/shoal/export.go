@@ -57,7 +57,9 @@ func (a *app) exportCommand() *cobra.Command {
 				program = "llama-cli"
 			}
 			words := []string{program, "-m", done.GGUF}
-			if system := t.System(); system != "" && system == text.Line(system) {
+			if system := llamaEscapes.Replace(t.System()); system != text.Line(system) {
+				a.bars.Notice("the model's system text can't be shown here: give it to llama.cpp with -sysf FILE")
+			} else if system != "" {
 				words = append(words, "-sys", system)
 			}
 			fmt.Fprintf(a.stdout, "llama.cpp   %s\n", commandLine(words...))
@@ -77,6 +79,9 @@ func (a *app) exportCommand() *cobra.Command {
 }
 
 const ggufSuffix = "-gguf"
+
+// llama.cpp resolves these in its arguments.
+var llamaEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
 
 var notForOllama = regexp.MustCompile(`[^a-z0-9_.]+`)
 

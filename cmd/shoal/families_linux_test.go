@@ -45,6 +45,24 @@ func TestFamiliesHaveOneHash(t *testing.T) {
 	}
 }
 
+// No family needs a setting that the user doesn't know, and the printed commands fit the model.
+func TestFamiliesNeedNoSettings(t *testing.T) {
+	skipShort(t)
+	chat := strings.Replace(chatLine("hi", "Ahoy there."), "Go.", `Go.\nNow.`, 1)
+	chats := saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chat, 20))
+	for _, name := range newFamilies {
+		run, out := initFrom(t, downloaded(t, name), "--data", chats, "--steps", "1"), t.TempDir()
+		if name != "gemma3" {
+			continue
+		}
+		upAlone(t, run, "--out", out)
+		said := shoalOut(t, "export", out, "--gguf", "--out", t.TempDir())
+		if !strings.Contains(said, `-sys 'Go.\nNow.'`) || strings.Contains(said, "ollama create") {
+			t.Errorf("for a Gemma that ollama would get wrong, export says %s", said)
+		}
+	}
+}
+
 func TestReferenceFamiliesInPeft(t *testing.T) {
 	reftest.Program(t, "python") // skip before training
 	data := "chat:" + saveAs(t, t.TempDir(), "b.jsonl", chatLine("hi", "Ahoy there.")+chatLine("who", "A small boat."))

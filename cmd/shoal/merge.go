@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ func (a *app) mergeCommand() *cobra.Command {
 			if args[len(args)-1] == "" {
 				return wrongInput{errors.New("the name of the adapter's folder is empty")}
 			}
-			paths.dir, paths.adapter = args[0], first(args[1:])
+			paths.dir, paths.adapter = args[0], cmp.Or(first(args[1:]), paths.adapter)
 			if err := paths.find(cmd); err != nil {
 				return err
 			}
@@ -50,5 +51,6 @@ func (a *app) mergeCommand() *cobra.Command {
 	cmd.Flags().StringVar(&out, "out", "", "`folder` for the merged model")
 	cmd.Flags().StringVar(&dtype, "dtype", "fp32", "number `format` of the weights: fp32, or bf16 for half the size")
 	cmd.Flags().StringVar(&paths.cfg.Cache, "cache", "", cacheUsage)
+	cmd.Flags().StringVar(&paths.adapter, "adapter", "", "the adapter's `folder` or name, if the argument is BASE")
 	return cmd
 }

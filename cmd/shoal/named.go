@@ -32,6 +32,10 @@ func (o *overrides) findParent(path string, d *runfile.Draft) error {
 	if err != nil {
 		return wrongInput{err}
 	}
+	if name := o.cmd.Name(); o.named && path == "" && (name == "plan" || name == "init") && !o.lora && !o.qlora &&
+		d.Adapter() == "" {
+		noticeOf(o.cmd)("this tunes every parameter; add --lora for what `shoal train` does with a name")
+	}
 	return nil
 }
 

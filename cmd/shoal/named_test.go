@@ -292,6 +292,18 @@ func TestAdapterIsTrainedFurther(t *testing.T) {
 	wantRefusal(t, `base "llama" is not on this machine`, "merge", "more", "--out", "whole")
 }
 
+// The same weights in another architecture are not the adapter's base, and a name means the adapter's revision.
+func TestAdapterKeepsItsBase(t *testing.T) {
+	skipShort(t)
+	h, folder, _ := tinyOnHub(t)
+	upAlone(t, initFrom(t, tinyName, "--data", "chats.jsonl", "--lora", "--steps", "1"), "--out", "tuned")
+	config := folderContents(t, folder)["config.json"]
+	saveAs(t, folder, "config.json", strings.Replace(config, "100000.0", "5000.0", 1))
+	h.PutFolder(tinyName, folder)
+	shoalOut(t, "merge", tinyName, "--adapter", "tuned", "--out", "whole")
+	wantRefusal(t, "in its architecture", "init", "--from", folder, "--adapter", "tuned", "--data", "chats.jsonl")
+}
+
 func TestAdaptersFromElsewhere(t *testing.T) {
 	_, folder, _ := tinyOnHub(t)
 	upAlone(t, adapterRun(t, folder, "fp32", 1), "--out", "theirs")

@@ -52,7 +52,7 @@ type nodeFlags struct {
 const kernelUsage = "CPU code `path`: avx512, avx2, neon (arm64) or generic (default: the best available)"
 
 // cacheUsage is the help text of --cache.
-const cacheUsage = "`folder` for tokens, converted bases and fetched files, or none (default: in your cache folder)"
+const cacheUsage = "`folder` for tokens, converted bases and files from peers, or none (default: in your cache folder)"
 
 // deviceUsage is the help text of --device.
 const deviceUsage = "device to compute on: cpu, cuda, cuda:1 for one of several GPUs, or auto " +

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math"
 
 	"shoal/kernel"
@@ -35,17 +36,14 @@ func linear(name string, in, out int) []model.Param {
 	return []model.Param{w, {Name: name + ".bias", Shape: []int{out}}}
 }
 
-// dense: y = gelu(z), z = x * weight^T + bias.
+// dense: y = gelu(z), z = x * weight^T + bias. Its OutputLen is needed only for mesh.strategy: pipeline.
 type dense struct{ in int }
 
-// OutputLen lets the model be split by layers (mesh.strategy: pipeline).
 func (l dense) OutputLen(b model.DeviceBatch, _ int) int { return b.N * width }
 
 func (l dense) Forward(c *model.Ctx, p []kernel.Buffer, x kernel.Buffer) kernel.Buffer {
 	z, y := c.Keep(c.N*width), c.Out(c.N*width)
-	if x.None() { // the first stage reads the batch
-		x = c.Input
-	}
+	x = cmp.Or(x, c.Input) // the first stage reads the batch
 	c.MatMul(kernel.NT, z, x, p[0], c.N, width, l.in, false)
 	c.AddRows(z, z, p[1], c.N, width, 1)
 	c.GELU(y, z)

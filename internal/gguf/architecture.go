@@ -2,6 +2,7 @@ package gguf
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 
@@ -145,6 +146,6 @@ func (n *network) gemma3() {
 	const usual = 6 // every sixth block sees the whole context
 	if period := n.size("sliding_window_pattern"); period != usual && min(period, usual) <= n.depth {
 		n.set("attention.sliding_window_pattern", period)
-		n.note("ollama assumes full attention in every sixth block, which this model lacks: run it with llama.cpp")
+		n.file.NotInOllama = errors.New("ollama assumes full attention in every sixth block, which this model lacks")
 	}
 }

@@ -42,6 +42,8 @@ type File struct {
 	Context int
 	// Notes says where llama.cpp or ollama will differ from Shoal.
 	Notes []string
+	// NotInOllama is why ollama would compute the model wrongly, or nil.
+	NotInOllama error
 
 	keys    []pair
 	tensors []tensor

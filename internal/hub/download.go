@@ -44,6 +44,8 @@ type file struct {
 	name string
 	sum  string // names its content in the cache
 	size int64
+
+	damaged bool // the cache has it with other content
 }
 
 func (s *Snapshot) address(f *file) string {
@@ -119,6 +121,42 @@ func (s *Snapshot) describe(ctx context.Context, f *file) error {
 	})
 }
 
+// stamp returns the file that records a check of f's content, and its text for the content as it is now.
+func (s *Snapshot) stamp(f *file) (path, text string) {
+	if info, err := os.Stat(s.blob(f)); err == nil {
+		text = fmt.Sprint(info.Size(), info.ModTime().UnixNano())
+	}
+	return filepath.Join(s.c.Cache, ".locks", s.folder(), f.sum+".checked"), text
+}
+
+// intact reports false if a large file is in the cache, and doesn't match the SHA-256 that names it there. It reads the
+// file once, and again after it has changed.
+func (s *Snapshot) intact(ctx context.Context, name string) bool {
+	target, _ := os.Readlink(filepath.Join(s.Dir(), name))
+	f := &file{sum: filepath.Base(target)}
+	path, now := s.stamp(f)
+	if checked, _ := os.ReadFile(path); len(f.sum) != 2*sha256.Size || string(checked) == now {
+		return true
+	}
+	in, err := os.Open(s.blob(f))
+	if err != nil {
+		return true // whoever needs it says why it can't be read
+	}
+	defer in.Close()
+	h, bar := sha256.New(), work.Begin(ctx, "checking the cached "+name, sizeOf(in.Name()))
+	defer bar.End()
+	for err == nil && ctx.Err() == nil {
+		var n int64
+		n, err = io.CopyN(h, in, 16<<20)
+		bar.Add(n)
+	}
+	if err == io.EOF && hex.EncodeToString(h.Sum(nil)) == f.sum {
+		_ = write(path, now) // a cache that others fill may be read-only
+		return true
+	}
+	return err != io.EOF
+}
+
 // lock waits until no other process is fetching f. Closing the result releases the lock.
 func (s *Snapshot) lock(ctx context.Context, f *file) (*os.File, error) {
 	lock, err := os.OpenFile(filepath.Join(s.c.Cache, ".locks", s.folder(), f.sum+".lock"), os.O_RDWR|os.O_CREATE, 0o666)
@@ -147,7 +185,7 @@ func (s *Snapshot) fetchBlob(ctx context.Context, f *file, progress func(done in
 		return err
 	}
 	defer lock.Close()
-	if sizeOf(s.blob(f)) == f.size {
+	if sizeOf(s.blob(f)) == f.size && !f.damaged {
 		return nil
 	}
 	for range 2 { // a wrong byte may be from an earlier download, or from a bad moment
@@ -158,6 +196,7 @@ func (s *Snapshot) fetchBlob(ctx context.Context, f *file, progress func(done in
 	}
 	if err == nil {
 		err = durable.Rename(s.partial(f), s.blob(f))
+		_ = write(s.stamp(f)) // it only saves reading the file again
 	}
 	if _, local := errors.AsType[*fs.PathError](err); local {
 		return cantStore(err)

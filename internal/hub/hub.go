@@ -187,7 +187,8 @@ func (s *Snapshot) Fetch(ctx context.Context, names ...string) error {
 			return fmt.Errorf("%.80q is not the name of a file in the model's folder: choose another model", name)
 		}
 		absent := s.path(".no_exist", s.commit, name)
-		if exists(filepath.Join(s.Dir(), name)) || exists(absent) {
+		damaged := !s.intact(ctx, name)
+		if !damaged && (exists(filepath.Join(s.Dir(), name)) || exists(absent)) {
 			continue
 		}
 		if s.Listed == nil && s.Unseen == nil {
@@ -195,8 +196,13 @@ func (s *Snapshot) Fetch(ctx context.Context, names ...string) error {
 				return err
 			}
 		}
+		if damaged && s.Unseen != nil {
+			return fmt.Errorf("the cached %s doesn't match its checksum, and can't be fetched again: %w", name, s.Unseen)
+		} else if damaged {
+			s.c.Notice(fmt.Sprintf("the cached %s of %s doesn't match its checksum, so it is fetched again", name, s.repo))
+		}
 		if slices.Contains(s.Listed, name) {
-			wanted = append(wanted, &file{name: name})
+			wanted = append(wanted, &file{name: name, damaged: damaged})
 		} else if s.Unseen == nil {
 			_ = write(absent, "") // it only saves a request
 		}

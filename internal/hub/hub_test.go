@@ -4,6 +4,7 @@ package hub
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -69,6 +70,24 @@ func wantSent(t *testing.T, h *hubtest.Hub, want map[string]int) (requests int) 
 		t.Errorf("the hub has sent %v, want %v", got, want)
 	}
 	return requests
+}
+
+func TestDamagedCache(t *testing.T) {
+	h, files := serve(t)
+	path := filepath.Join(mustFetch(t, quick(), model, files), weights)
+	h.Sent()
+	for _, content := range [][]byte{make([]byte, len(files[weights])), files[weights][:9]} {
+		if err := cmp.Or(os.WriteFile(path, content, 0o600), os.Chtimes(path, time.Time{}, time.Unix(9, 0))); err != nil {
+			t.Fatal(err)
+		}
+		offline := quick()
+		offline.offline = true
+		if _, err := fetch(t.Context(), offline, model); err == nil || !strings.Contains(err.Error(), "its checksum") {
+			t.Errorf("without the hub: %v", err)
+		}
+		mustFetch(t, quick(), model, files)
+		wantSent(t, h, map[string]int{weights: len(files[weights])})
+	}
 }
 
 // ofWeights reports whether r is the last request for the weights' content.

@@ -41,7 +41,7 @@ func (f finder) baseOf(ctx context.Context, adapter string) (string, error) {
 			snapshots[0], snapshots[i] = snapshots[i], snapshots[0]
 		}
 		for _, dir := range slices.Concat(near, snapshots, remembered()) {
-			if holds(ctx, dir, own) {
+			if about.Fits(os.DirFS(dir)) && holds(ctx, dir, own) {
 				return dir, nil
 			}
 		}

@@ -45,6 +45,11 @@ func Model(ctx context.Context, model, adapter string, o Options) (base, adapter
 	if adapterDir, err = f.folder(ctx, adapter); err != nil {
 		return "", "", err
 	}
+	if adapterDir != "" && f.Began == nil { // its base's name means the revision that it was trained on
+		if about, err := pretrained.ReadLineage(os.DirFS(adapterDir)); err == nil {
+			f.Began = about.Base
+		}
+	}
 	if base, err = f.folder(ctx, model); err != nil {
 		return "", "", err
 	}

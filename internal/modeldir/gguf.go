@@ -71,7 +71,9 @@ func (m *Model) newExport(name string, matrices gguf.Type) (*export, error) {
 	if e.file, err = gguf.New(source, matrices); err != nil {
 		return nil, err
 	}
-	e.modelfile, e.notes, e.noModelfile = s.modelfile("./"+ggufName, e.file.Start, e.file.Context)
+	if e.noModelfile = e.file.NotInOllama; e.noModelfile == nil {
+		e.modelfile, e.notes, e.noModelfile = s.modelfile("./"+ggufName, e.file.Start, e.file.Context)
+	}
 	e.notes = append(e.file.Notes, e.notes...)
 	return e, nil
 }

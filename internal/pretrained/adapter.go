@@ -253,3 +253,9 @@ func OpenAdapterWeights(fsys fs.FS, adapted model.Model) (*Weights, error) {
 	}
 	return w, nil
 }
+
+// Fits reports whether a folder's model has the architecture that Shoal trained the adapter on. Base must be set.
+func (l *Lineage) Fits(fsys fs.FS) bool {
+	m, err := Architecture(fsys)
+	return err == nil && l.Run.Model.CheckParent(m) == nil
+}

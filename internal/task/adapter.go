@@ -125,11 +125,17 @@ func (t *Task) checkAdapter() error {
 	}
 	w.Close()
 	about, err := pretrained.ReadLineage(os.DirFS(t.Run.LoRA.From))
-	if err == nil && about.Base != nil && !slices.Equal(about.Base.Weights(), t.Origin.Weights()) {
-		err = fmt.Errorf("the adapter was trained on %.100q, and %s differs from that model in its weights: "+
-			"give that model", about.Base.Name, t.Run.Model.From)
+	if err != nil || about.Base == nil {
+		return err
 	}
-	return err
+	const differs = "the adapter was trained on %.100q, and %s differs from that model in its %s: give that model"
+	if !about.Fits(t.Parent) {
+		return fmt.Errorf(differs, about.Base.Name, t.Run.Model.From, "architecture")
+	}
+	if !slices.Equal(about.Base.Weights(), t.Origin.Weights()) {
+		return fmt.Errorf(differs, about.Base.Name, t.Run.Model.From, "weights")
+	}
+	return nil
 }
 
 // BaseFits reports whether a peer that offers this much memory has room for the base of t's LoRA run.

@@ -6,8 +6,8 @@ KERNEL(256, add, float *y, const float *a, const float *b, i64 n) {
   each(n, [=](i64 i) { return f32x2{a[i], b[i]}; }, [=](i64 i, f32x2 v) { y[i] = v.x + v.y; });
 }
 
-KERNEL(256, product, float *y, const float *a, const float *b, i64 n) {
-  each(n, [=](i64 i) { return f32x2{a[i], b[i]}; }, [=](i64 i, f32x2 v) { y[i] = v.x * v.y; });
+KERNEL(256, product, float *y, const float *x, const float *by, i64 n) {
+  each(n, [=](i64 i) { return f32x2{x[i], by[i]}; }, [=](i64 i, f32x2 v) { y[i] = v.x * v.y; });
 }
 
 KERNEL(256, scaled, float *y, const float *x, float by, i64 n) {
