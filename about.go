@@ -1,8 +1,13 @@
 package shoal
 
 import (
+	"cmp"
+
 	"shoal/fsdp"
+	"shoal/internal/data"
 	"shoal/internal/task"
+	"shoal/internal/text"
+	"shoal/model"
 	"shoal/report"
 	"shoal/status"
 )
@@ -32,6 +37,10 @@ type AboutRun struct {
 	Strategy   string `json:"strategy"`
 	Parameters int64  `json:"parameters"`
 	Precision  string `json:"precision"` // precision.params and precision.reduce, joined by a slash
+
+	Parent         string `json:"parent"`          // the name of the model that the run starts from; may be empty
+	BaseParameters int64  `json:"base_parameters"` // with LoRA: those that are not trained, nor counted in Parameters
+	Samples        int    `json:"samples"`         // in the training data
 }
 
 // AboutJoining estimates what a new peer would hold and download if it offered an average amount of memory. On
@@ -39,9 +48,16 @@ type AboutRun struct {
 type AboutJoining struct {
 	ParameterBytes int64 `json:"parameters_bytes"` // the parameters it would own
 	MemoryBytes    int64 `json:"memory_bytes"`     // its peak memory, without activations
-	DownloadBytes  int64 `json:"download_bytes"`   // what it would download to hold its share
+	DownloadBytes  int64 `json:"download_bytes"`   // what it would download once: its share, a base, and data
 
 	RoundBytes int64 `json:"round_bytes,omitempty"` // on islands: what it would download in each round
+
+	// StepBytes is what it would send and receive in a step if it computed an equal share, before packing.
+	StepBytes int64 `json:"step_bytes"`
+	// WorkFLOPs is the smallest piece of work: a microbatch, or an island. A device gets one only if it finishes it
+	// while the run computes WorkSamples. Both are 0 in a pipeline, and for a program's own model.
+	WorkFLOPs   float64 `json:"work_flops"`
+	WorkSamples int     `json:"work_samples"`
 }
 
 // About describes the run as this peer sees it now.
@@ -87,21 +103,94 @@ func aboutTask(t *task.Task, s *Status) (AboutRun, AboutJoining) {
 	for _, u := range t.Layout().Units {
 		run.Parameters += int64(u.Len)
 	}
-	if rules := t.Islands(); rules != nil {
-		j := AboutJoining{ParameterBytes: 4 * int64(rules.Parameters())}
-		_, j.RoundBytes = rules.Sizes()
-		_, j.MemoryBytes = task.IslandMemory(rules, t.EngineConfig(), false)
-		if s.Step > 0 { // the last update comes too, because it is the momentum
-			j.DownloadBytes = j.ParameterBytes + j.RoundBytes
-		} else if !t.Seeded() {
-			j.DownloadBytes = j.ParameterBytes
-		}
-		return run, j
+	for _, tensor := range model.BaseTensors(t.Model) {
+		run.BaseParameters += int64(tensor.Len())
 	}
-	all := int64(members + 1)
-	copies := int64(t.Copies(members + 1))
-	cfg := t.EngineConfigFor(&fsdp.View{Rank: members, Size: members + 1})
+	if run.Samples = t.Data.Len(); t.Origin != nil {
+		run.Parent = text.Line(t.Origin.Name)
+	}
+	var j AboutJoining
+	if t.Islands() != nil {
+		j = joiningIslands(t, s)
+	} else {
+		j = joiningShards(t, members+1, run.Parameters)
+	}
+	j.DownloadBytes += dataBytes(t, r.Train.Steps-s.Step)
+	if j.WorkFLOPs *= sampleFLOPs(t, run.Parameters+run.BaseParameters); j.WorkFLOPs == 0 {
+		j.WorkSamples = 0
+	}
+	return run, j
+}
+
+// joiningIslands leaves out the data, and gives WorkFLOPs in samples.
+func joiningIslands(t *task.Task, s *Status) AboutJoining {
+	rules, train := t.Islands(), t.Run.Train
+	j := AboutJoining{ParameterBytes: 4 * int64(rules.Parameters()), DownloadBytes: t.Base.Size(),
+		WorkSamples: train.Batch * train.Inner}
+	j.WorkFLOPs = float64(j.WorkSamples) / float64(train.Islands)
+	result, update := rules.Sizes()
+	_, j.MemoryBytes = task.IslandMemory(rules, t.EngineConfig(), false)
+	j.MemoryBytes += t.Base.Size()
+	if j.RoundBytes = update; s.Step > 0 { // the last update comes too, because it is the momentum
+		j.DownloadBytes += j.ParameterBytes + update
+	} else if !t.Seeded() {
+		j.DownloadBytes += j.ParameterBytes
+	}
+	devices := int64(1)
+	for _, d := range cmp.Or(s.Islands, &status.Islands{}).Devices {
+		if d.Here {
+			devices++
+		}
+	}
+	j.StepBytes = (update + max(result, result*int64(train.Islands)/max(2, devices))) / int64(train.Inner)
+	return j
+}
+
+// joiningShards is like joiningIslands, for the last of that many members.
+func joiningShards(t *task.Task, members int, parameters int64) AboutJoining {
+	cfg := t.EngineConfigFor(&fsdp.View{Rank: members - 1, Size: members})
 	_, peak := fsdp.Need(&cfg)
-	return run, AboutJoining{ParameterBytes: 4 * run.Parameters / all, MemoryBytes: peak,
-		DownloadBytes: task.BytesPerParameter * run.Parameters * (1 + copies) / all}
+	all, view := int64(members), t.EqualViews(members)[members-1]
+	computed, base := t.BasePart(view)
+	j := AboutJoining{ParameterBytes: 4 * parameters / all, MemoryBytes: peak + computed,
+		DownloadBytes: base + task.BytesPerParameter*parameters*int64(1+t.Copies(members))/all}
+	if !t.Pipelined() {
+		j.WorkFLOPs, j.WorkSamples = float64(min(t.Run.Train.Microbatch, t.Run.Train.Batch)), t.Run.Train.Batch
+	}
+	cfg = t.EngineConfigFor(&view)
+	cfg.Eval, cfg.Hyper.EvalEvery, cfg.Hyper.Steps = nil, 0, members // with few microbatches, members take turns
+	j.StepBytes = 2 * fsdp.Received(&cfg, nil) / all                 // equal members send as much as they receive
+	return j
+}
+
+// dataBytes returns how much of the run's files a peer fetches in that many steps. Samples come in a random order, so
+// each may bring a new chunk.
+func dataBytes(t *task.Task, steps int) (size int64) {
+	if t.Manifest == nil {
+		return 0
+	}
+	for _, f := range t.Manifest.Files {
+		size += f.Size
+	}
+	return min(size, int64(max(0, steps))*int64(t.Run.Train.Batch)*data.ChunkSize)
+}
+
+// sampleFLOPs estimates the operations that training takes for an average sample, without attention.
+func sampleFLOPs(t *task.Task, parameters int64) float64 {
+	m := t.Run.Model
+	tokens := float64(m.Context)
+	if set, ok := t.Data.(data.Uneven); ok {
+		first, sum := t.Order(0), 0
+		for _, i := range first {
+			sum += set.Length(i)
+		}
+		tokens = float64(sum) / float64(len(first))
+	} else if m.Vision() {
+		tokens = float64((m.Image/m.Patch)*(m.Image/m.Patch) + 1)
+	}
+	products := 3.0 // for each weight: the output, and the gradients of the input and of the weight
+	if t.Run.LoRA.On() {
+		products = 2
+	}
+	return 2 * products * float64(parameters) * tokens
 }

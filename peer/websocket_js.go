@@ -261,6 +261,7 @@ func (c *wsConn) Read(p []byte) (int, error) {
 
 // take moves as much unread data into p as fits.
 func (c *wsConn) take(p []byte) (n int) {
+	defer func() { bytesReceived.Add(int64(n)) }()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(c.unread) > 0 && n < len(p) {
@@ -292,6 +293,7 @@ func (c *wsConn) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 		n += sent
+		bytesSent.Add(int64(sent))
 	}
 	return n, nil
 }

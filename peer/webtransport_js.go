@@ -408,6 +408,7 @@ func (s *wtStream) Read(p []byte) (int, error) {
 	}
 	length := s.chunk.Get("length").Int()
 	n := js.CopyBytesToGo(p, s.chunk.Call("subarray", length-s.left))
+	bytesReceived.Add(int64(n))
 	if s.left -= n; s.left == 0 {
 		s.chunk = js.Value{}
 	}
@@ -425,6 +426,7 @@ func (s *wtStream) Write(p []byte) (n int, err error) {
 		js.CopyBytesToJS(chunk, p[n:])
 		ignore(s.writer.Call("write", chunk)) // failures arrive through the writer's closed promise
 		n += chunk.Length()
+		bytesSent.Add(int64(chunk.Length()))
 	}
 	return n, nil
 }

@@ -11,6 +11,7 @@ type command struct {
 	Type string `json:"type"`
 
 	Link    string `json:"link"`
+	Name    string `json:"name"`    // what the others see this device as
 	Cores   int    `json:"cores"`   // cores to compute with; 0 means all
 	Memory  int64  `json:"memory"`  // bytes to offer; 0 means the browser's figure, up to 2 GiB
 	Visible bool   `json:"visible"` // whether the page is visible; pieces are only sent then
@@ -72,6 +73,9 @@ type (
 		Cores   float64 `json:"cores"`   // average number of busy cores since the last usage message
 		Program int64   `json:"program"` // bytes of Go's own memory
 		Samples int64   `json:"samples"` // samples computed here in committed steps, since "self"
+
+		Sent     int64 `json:"sent"` // bytes on all connections, since the program began
+		Received int64 `json:"received"`
 	}
 	textMessage struct {
 		Type string `json:"type"` // "notice", or a child's "output" or "log"

@@ -10,6 +10,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
+	"shoal/peer"
 	"shoal/report"
 	"shoal/status"
 )
@@ -169,17 +170,20 @@ func (v *view) status(took time.Duration) {
 	live, busy, state := v.live, v.busy, v.state
 	v.busy = 0
 	v.mu.Unlock()
-	if live == nil {
+	usage := usageMessage{Type: "usage", Program: sysinfo.RSS()}
+	usage.Sent, usage.Received = peer.BrowserTraffic()
+	if live == nil { // the largest download comes before joining
+		v.post(usage)
 		return
 	}
 	v.self()
 	s := live.Status()
 	v.post(statusMessage{"status", s})
-	cores := 0.0
 	if took > 0 {
-		cores = min(1, busy.Seconds()/took.Seconds()) * float64(v.workers)
+		usage.Cores = min(1, busy.Seconds()/took.Seconds()) * float64(v.workers)
 	}
-	v.post(usageMessage{"usage", live.Memory(), cores, sysinfo.RSS(), live.Computed()})
+	usage.Memory, usage.Samples = live.Memory(), live.Computed()
+	v.post(usage)
 	if state == computing && s.Stuck != "" {
 		v.setState(waiting, s.Stuck)
 	}

@@ -41,6 +41,7 @@ type volunteer struct {
 
 	link   string   // the link that the user gave
 	links  []string // links through the last known members
+	name   string
 	cores  int
 	memory int64
 
@@ -94,11 +95,11 @@ func (v *volunteer) obey(c command) {
 	case "join":
 		if !running && v.retry == nil {
 			v.link, v.links, v.cores, v.memory, v.joined, v.tries = c.Link, nil, c.Cores, c.Memory, false, 0
-			v.awaits = false
+			v.name, v.awaits = c.Name, false
 			v.begin(connecting, "")
 		}
 	case "settings":
-		v.cores, v.memory = c.Cores, c.Memory
+		v.name, v.cores, v.memory = c.Name, c.Cores, c.Memory
 		if running {
 			v.end(errSettings, connecting)
 		}
@@ -146,7 +147,7 @@ func (v *volunteer) begin(state, reason string) {
 	ctx, stop := context.WithCancelCause(context.Background())
 	v.stop, v.ended = stop, make(chan outcome, 1)
 	v.view = newView(v.post, v.shared, v.visible)
-	cfg := shoal.Config{Link: v.link, Cores: v.cores, Memory: v.memory}
+	cfg := shoal.Config{Link: v.link, Name: v.name, Cores: v.cores, Memory: v.memory}
 	if n := len(v.links); n > 0 && v.tries > 0 { // try each link in turn, the user's first
 		if i := v.tries % (n + 1); i > 0 {
 			cfg.Link = v.links[i-1]

@@ -43,9 +43,10 @@ export function launchFirefox() {
 
 /**
  * Opens a server's page in a new context. page.seen records its requests, console messages and errors.
- * If url is given, it is opened instead of page.address.
+ * If url is given, it is opened instead of page.address. Its folded parts are opened, unless details is false.
  */
-export async function open(browser, server, { hash = '', host = '127.0.0.1', init, url, ...options } = {}) {
+export async function open(browser, server, settings = {}) {
+  const { hash = '', host = '127.0.0.1', init, url, details = true, ...options } = settings;
   const context = await browser.newContext(options);
   const page = await context.newPage();
   page.setDefaultTimeout(patience);
@@ -72,10 +73,16 @@ export async function open(browser, server, { hash = '', host = '127.0.0.1', ini
       ).observe({ type: 'layout-shift', buffered: true });
     }
   });
+  if (details) await page.addInitScript(unfold);
   if (init) await page.addInitScript(init);
   page.address = `http://${host}:${server.port}/${hash && `#${hash}`}`;
   await page.goto(url ?? page.address);
   return page;
+}
+
+/** A script for a page, which opens its folded parts. */
+export function unfold() {
+  addEventListener('DOMContentLoaded', () => document.querySelectorAll('details').forEach((d) => (d.open = true)));
 }
 
 /** Makes the fake peer send a message to the page. */
@@ -84,7 +91,7 @@ export const say = (page, message) => page.evaluate((m) => sayChannel.postMessag
 /** Returns the messages that the page has sent to the fake peer. */
 export const told = (page) => page.evaluate(() => told);
 
-/** Presses Join and waits until the fake peer is there. */
+/** Presses the main button and waits until the fake peer is there. */
 export async function joined(page) {
   await page.click('#main');
   await page.waitForFunction(() => told.some((m) => m.type === 'join'));
@@ -93,9 +100,6 @@ export async function joined(page) {
 /** Waits for a word in the state's heading. */
 export const word = (page, text) =>
   page.waitForFunction((t) => document.querySelector('#word').textContent === t, text);
-
-/** Waits until arcs and curve have come to rest. */
-export const settled = (page) => page.waitForTimeout(700);
 
 /** The longest task of the page's main thread in milliseconds of its own processor time, while body runs. */
 export async function longestTask(browser, page, body) {

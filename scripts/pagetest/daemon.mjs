@@ -35,6 +35,10 @@ export const startIslands = () =>
     (line) => line.match(/^for volunteers' browsers: (\S+)/)?.[1],
   );
 
+/** Starts a daemon of a run file, with more flags. Its address is the members'. */
+export const startRun = (run, ...flags) =>
+  start(run, ['up', 'run.yaml', '--page', '127.0.0.1:0', ...flags], (line) => line.match(/https?:\/\/\S+#\S+/)?.[0]);
+
 /** Starts another daemon of the same run, and waits until it has done a step. */
 export const startOther = (daemon) =>
   start('', ['join', daemon.address], (line) => line.match(/^step [1-9]/)?.[0]);
@@ -82,6 +86,9 @@ async function start(run, args, find, earlier) {
   return {
     address,
     lines,
+    folder,
+    /** Resolves to the exit code. */
+    gone,
     /** Pauses the run, and returns a function that starts the daemon that resumes it. */
     async pause() {
       child.kill('SIGINT');

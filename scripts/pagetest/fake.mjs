@@ -14,9 +14,11 @@ const types = {
   '.css': 'text/css',
   '.mjs': 'text/javascript',
   '.svg': 'image/svg+xml',
+  '.wasm': 'application/wasm',
 };
 
 export const secret = '00112233445566778899aabbccddeeff';
+export const watchCode = 'k7qm-3xra-6d2f-ab4c';
 export const runID = '5f0c9a'.padEnd(64, '9a1c44e07b');
 
 /** Returns a link in the format of peer/link.go, to a peer that doesn't exist. */
@@ -157,13 +159,60 @@ export function runJSON(changes = {}) {
       parameters: 605322,
       precision: 'bf16/fixed32',
     },
-    joining: { parameters_bytes: 484258, memory_bytes: 8.3 * 2 ** 20, download_bytes: 2.77 * 2 ** 20 },
+    role: 'member',
+    watch: watchCode,
+    ended: '',
+    joining: { parameters_bytes: 484258, memory_bytes: 8.3 * 2 ** 20, download_bytes: 2.77 * 2 ** 20, step_bytes: 2e6 },
     status: s,
     losses: losses(s.step),
     samples_per_second: s.samples_per_second,
     peers_seen: s.members.length,
     ...changes,
   };
+}
+
+const chats = [
+  ['Pier 3, 23:51: Isolde (tanker, Stavanger), crew of 25.', 'Isolde', 'tanker', 'Stavanger', 25, 3, '23:51'],
+  ['06:10. The ferry Maren from Kiel ties up at pier 1 with 12 hands.', 'Maren', 'ferry', 'Kiel', 12, 1, '06:10'],
+  ['Trawler Aud, out of Bergen, 7 aboard, pier 9 at 14:05.', 'Aud', 'trawler', 'Bergen', 7, 9, '14:05'],
+];
+
+/** What /run.json tells a role about a run of 90 steps that tunes a chat model. A volunteer's run is on islands. */
+export function tuning(role, step, { tab = false } = {}) {
+  const [steps, MiB] = [90, 2 ** 20];
+  const names = ['Mara’s desk', 'Jon’s laptop', 'Android phone'];
+  const list = members(step > 0 ? 2 : 1, tab ? 1 : 0).map((m, i) => ({ ...m, name: names[i] }));
+  const shares = step === 0 ? [0] : tab ? [0.61, 0.27, 0.12] : [0.69, 0.31];
+  const fall = (s) => 0.03 + 1.05 * Math.exp(-s / 9);
+  const items = chats.map(([prompt, ship, type, from, crew, pier, time]) => ({
+    prompt,
+    before: `The ${ship} was a ship that sailed from ${from} one stormy night. Her crew had never seen such waves, and…`,
+    now: step > 0 ? JSON.stringify({ ship, type, from, crew, pier, time }).replace(/(":|,)/g, '$1 ') : '',
+  }));
+  const s = status({
+    ...{ name: 'log', about: 'Turns harbor logs into JSON', by: 'Mara', step, steps, members: list },
+    ...{ samples: 8 * step, samples_per_second: step > 0 ? 2.4 : 0, missing: step > 0 ? 0 : 2 },
+    held_out: Array.from({ length: step / 10 + 1 }, (_, i) => [10 * i, fall(10 * i)]),
+    previews: { private: false, step, items, note: '' },
+    contributors: list.map(({ peer, name, kind }, i) => ({ peer, name, kind, share: shares[i], here: true })),
+  });
+  if (role === 'volunteer') {
+    const devices = list.map((m, i) => ({
+      ...{ ...m, role: i ? 'volunteer' : 'site', here: true, out: '' },
+      ...{ islands: Math.round(step * shares[i]), island: i + 1 },
+    }));
+    s.islands = { islands: 4, inner: 10, volunteers: 'twice', done: 1, devices };
+  }
+  const answer = runJSON({ role, status: s, link: role === 'watcher' ? '' : makeLink() });
+  answer.losses = losses(step).map(([at, l], i) => [at, 0.9 * fall(at) * (l / losses(step)[Math.max(0, i - 1)][1])]);
+  Object.assign(answer.run, { model: 'Llama, 30 blocks of width 576', data: 'chat', samples: 360, parameters: 2442240 });
+  Object.assign(answer.run, { parent: 'HuggingFaceTB/SmolLM2-135M-Instruct', base_parameters: 134515008 });
+  Object.assign(answer.joining, { memory_bytes: 480 * MiB, download_bytes: 260 * MiB, work_flops: 4e10 });
+  Object.assign(answer.joining, { work_samples: 8, step_bytes: (role === 'volunteer' ? 0.5 : 18) * MiB });
+  if (step < steps) return answer;
+  const result = { state_hash: '0240510e'.repeat(8), eval: { loss: fall(step), accuracy: 0.99 } };
+  const model = role === 'member' ? { url: 'model/TOKEN', bytes: 11.4 * MiB, adapter: true } : undefined;
+  return { ...answer, ended: 'finished', result, model };
 }
 
 /** Serves the page on a free local port. A test may set answer to the content of run.json, or to a status code. */
@@ -173,13 +222,13 @@ export async function serve({ isolated = true, accepts = secret } = {}) {
     createHash('sha256')
       .update('shoal page\0' + accepts)
       .digest('hex');
-  const out = { answer: runJSON(), asked: 0, port: 0, close: null };
+  const out = { answer: runJSON(), program: { ready: true, bytes: 5 * 2 ** 20 }, asked: 0, port: 0, close: null };
   const server = createServer(async (request, response) => {
     const { pathname } = new URL(request.url, 'http://page');
     const headers = {
       'Content-Security-Policy':
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; " +
-        "img-src 'self'; connect-src 'self' ws: wss: https:; worker-src 'self' blob:; base-uri 'none'; " +
+        "img-src 'self' data:; connect-src 'self' ws: wss: https:; worker-src 'self' blob:; base-uri 'none'; " +
         "form-action 'none'; frame-ancestors 'none'",
       'Cache-Control': 'no-store',
       'X-Content-Type-Options': 'nosniff',
@@ -197,6 +246,13 @@ export async function serve({ isolated = true, accepts = secret } = {}) {
         .writeHead(code, { ...headers, 'Content-Type': 'application/json' })
         .end(code === 200 ? JSON.stringify(out.answer) : '{}');
       return;
+    }
+    if (pathname === '/program.json') return response.writeHead(200, headers).end(JSON.stringify(out.program));
+    if (pathname === '/model/TOKEN')
+      return response.writeHead(200, { 'Content-Disposition': 'attachment; filename=tuned.zip' }).end('zip');
+    if (/^\/kernel\/[\w-]+\.wasm$/.test(pathname)) {
+      const kernels = await readFile(path.join(web, '../../kernel/wasm', path.basename(pathname)));
+      return response.writeHead(200, { ...headers, 'Content-Type': types['.wasm'] }).end(kernels);
     }
     const file =
       pathname === '/'

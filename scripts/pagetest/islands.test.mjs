@@ -46,7 +46,7 @@ test('the page shows the round, the devices and who is out', async (t) => {
   assert.match(await page.textContent('#figures'), /^Step 120 of 450 · Round 5 of 15 · 312 samples\/s · about 67 s/);
   assert.equal(await page.textContent('#round-progress'), '3 of 8 islands done');
   assert.deepEqual([(await texts(page, '#cells .done')).length, (await texts(page, '#cells .busy')).length], [3, 2]);
-  assert.deepEqual((await texts(page, '#needs dd')).slice(2), ['5.00 KiB', 'to begin with', '1.00 KiB', 'each round']);
+  assert.deepEqual((await texts(page, '#needs dd')).slice(2), ['5.00 MiB', 'to begin with', '1.00 KiB', 'each round']);
   assert.deepEqual(await texts(page, '#list .kind'), [
     'site · island 4',
     'worker · island 5',

@@ -193,14 +193,14 @@ test('every state has words, and reasons become sentences', () => {
 
 test('the run in words', () => {
   const { run } = runJSON();
-  assert.match(whatIsTrained(run), /^A vision transformer with 605\u202f322 parameters learns from drawn digits,/);
+  assert.match(whatIsTrained(run), /^A vision transformer with 605\u202f322 parameters learns from drawn digits\.$/);
   assert.match(
     whatIsTrained({ ...run, model: 'GPT, 4 blocks', data: 'text', parameters: 6.4e6 }),
-    /^A language model \(GPT\) with 6.40 million parameters learns from text,/,
+    /^A language model with 6.40 million parameters learns from text\.$/,
   );
   assert.match(
     whatIsTrained({ ...run, model: "a program's own model", data: 'own' }),
-    /^A program's own model with .* learns from own,/,
+    /^A program's own model with .* learns from samples\.$/,
   );
   assert.deepEqual([members(3, 1), members(0, 2), members(1, 0), []].map(whoIsThere), [
     '3 daemons, 1 tab',
@@ -208,8 +208,14 @@ test('the run in words', () => {
     '1 daemon',
     'nobody',
   ]);
-  assert.equal(whySlower({ secure: true, isolated: true, transport: true }), '');
-  assert.match(whySlower({ secure: false, isolated: false, transport: false }), /plain http/);
+  const best = { secure: true, isolated: true, relaxed: true, locks: false };
+  assert.deepEqual(whySlower(best), []);
+  for (const [change, want] of [
+    [{ secure: false, isolated: false }, /plain http/],
+    [{ relaxed: false }, /no relaxed SIMD/],
+    [{ locks: true }, /screen is locked/],
+  ])
+    assert.deepEqual(whySlower({ ...best, ...change }).map((t) => want.test(t)), [true]);
 });
 
 test('where the browser guards the local network, the page says what to do', () => {

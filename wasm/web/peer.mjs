@@ -27,7 +27,7 @@ function command(message) {
   if (message.type === "child") child = true;
 
   if (message.type === "join") joined = { ...message };
-  if (message.type === "settings" && joined) Object.assign(joined, { cores: message.cores, memory: message.memory });
+  if (message.type === "settings" && joined) Object.assign(joined, message, { type: "join" });
   if (peer) peer.send(message);
   else waiting.push(message);
 }
@@ -51,6 +51,11 @@ async function run() {
     waiting.unshift(joined);
   }
 }
+
+// What came from the browser's cache has no transferSize.
+new PerformanceObserver((list) => {
+  if (!child) post({ type: "fetched", bytes: list.getEntries().reduce((sum, e) => sum + (e.transferSize || 0), 0) });
+}).observe({ type: "resource", buffered: true });
 
 onmessage = (event) => command(event.data);
 run().catch((error) => post({ type: "state", state: "failed", reason: String(error.message ?? error) }));

@@ -1,4 +1,4 @@
-// The loss curve.
+// The loss curve. If the run evaluates on held-out data, that is the curve, and the training loss is a faint line.
 
 import { draw } from './svg.mjs';
 import { count, value } from './format.mjs';
@@ -65,11 +65,12 @@ export function logTicks(low, high) {
 }
 
 const fits = (step, loss) =>
-  Number.isSafeInteger(step) && step > 0 && Number.isFinite(loss) && Math.abs(loss) < largest;
+  Number.isSafeInteger(step) && step >= 0 && Number.isFinite(loss) && Math.abs(loss) < largest;
 
 /** Creates a chart in svg, whose size is set by CSS. Call draw() to show changes. */
 export function lossChart(svg) {
   let points = [];
+  let held = [];
   let steps = 0,
     log = false;
 
@@ -77,6 +78,11 @@ export function lossChart(svg) {
   function replace(list, last) {
     steps = last;
     points = list.filter(([s, l]) => fits(s, l)).slice(-most);
+  }
+
+  /** Replaces the held-out losses. */
+  function replaceHeld(list) {
+    held = list.filter(([s, l]) => fits(s, l)).slice(-most);
   }
 
   /** Adds a point if its step is later than the last one. */
@@ -92,26 +98,29 @@ export function lossChart(svg) {
     if (width < 100 || height < 60) return;
     svg.replaceChildren();
     svg.setAttribute('viewBox', `0 0 ${width} ${height}`);
-    if (points.length === 0) {
+    if (points.length + held.length === 0) {
       draw(svg, 'text', { x: width / 2, y: height / 2, class: 'empty' }, 'The curve begins with the first step.');
       svg.setAttribute('aria-label', 'Loss: no step is done yet');
       return;
     }
-    const [first, last] = [points[0], points.at(-1)];
-    const endStep = last[0] > 0.15 * steps ? steps : Math.max(10, Math.ceil(last[0] * 1.3));
-    const losses = points.map((p) => p[1]);
+    const main = held.length > 0 ? held : points;
+    const [first, last] = [main[0], main.at(-1)];
+    const reached = Math.max(last[0], points.at(-1)?.[0] ?? 0);
+    const endStep = reached > 0.15 * steps || reached === 0 ? steps : Math.max(10, Math.ceil(reached * 1.3));
+    const faint = held.length > 0 ? smooth(points) : points;
+    const losses = [...faint, ...held].map((p) => p[1]);
     let [low, high] = [Math.min(...losses), Math.max(...losses)];
     let marks = low > 0 && high / low >= logFrom ? logTicks(low * 0.9, high * 1.1) : [];
     log = marks.length > 0;
     if (log) {
       [low, high] = [low * 0.9, high * 1.1];
     } else {
-      if (low > 0 && low < high / 3) low = 0;
+      if (low > 0 && (low < high / 3 || low === high)) low = 0;
       const room = (high - low || Math.abs(high) || 1) * 0.06;
       [low, high] = [low === 0 ? 0 : low - room, high + room];
       marks = ticks(low, high, Math.max(2, Math.floor(height / 55)));
     }
-    const curve = smooth(points, log);
+    const curve = held.length > 0 ? held : smooth(points, log);
     const scale = log ? Math.log : (v) => v;
     const from = Math.min(1, first[0]);
     const x = (s) => margin.left + ((width - margin.left - margin.right) * (s - from)) / Math.max(1, endStep - from);
@@ -126,24 +135,23 @@ export function lossChart(svg) {
       draw(svg, 'text', { x: margin.left - 9, y: y(v) + 4, class: 'y' }, value(v));
     }
     draw(svg, 'text', { x: 0, y: height - 6, class: 'axis' }, 'step');
-    const across = ticks(from, endStep, Math.max(3, Math.floor(width / 110))).filter(
-      (v) => v > 0 && Number.isInteger(v) && x(v) > margin.left + 6,
+    const across = ticks(from, endStep, Math.max(3, Math.floor(width / 80))).filter(
+      (v) => Number.isInteger(v) && x(v) > margin.left + 6 && x(v) < x(endStep) - 60,
     );
-    for (const v of across) {
-      const text = draw(svg, 'text', { x: x(v), y: height - 6, class: 'x' }, count(v));
-      if (x(v) > width - margin.right - 18) text.classList.add('last');
-    }
-    draw(svg, 'path', { d: line(points), class: 'raw' });
+    for (const v of across) draw(svg, 'text', { x: x(v), y: height - 6, class: 'x' }, count(v));
+    draw(svg, 'text', { x: x(endStep) + 6, y: height - 6, class: 'x last' }, count(endStep));
+    draw(svg, 'path', { d: line(faint), class: held.length > 0 ? 'training' : 'raw' });
     draw(svg, 'path', { d: line(curve), class: 'curve' });
+    if (held.length <= 20) for (const [s, l] of held) draw(svg, 'circle', { cx: x(s), cy: y(l), r: 3.5, class: 'now' });
     const end = curve.at(-1);
-    draw(svg, 'circle', { cx: x(end[0]), cy: y(end[1]), r: 4, class: 'now' });
+    draw(svg, 'circle', { cx: x(end[0]), cy: y(end[1]), r: 5, class: 'now' });
     svg.setAttribute(
       'aria-label',
-      `Loss by step, ${log ? 'logarithmic scale' : 'linear scale'}: ` +
+      `${held.length > 0 ? 'Held-out loss' : 'Loss'} by step, ${log ? 'logarithmic scale' : 'linear scale'}: ` +
         `${value(curve[0][1])} at step ${count(first[0])}, ` +
         `${value(end[1])} at step ${count(last[0])} of ${count(steps)}`,
     );
   }
 
-  return { replace, add, draw: paint, last: () => points.at(-1), isLog: () => log };
+  return { replace, replaceHeld, add, draw: paint, last: () => points.at(-1), held: () => held, isLog: () => log };
 }

@@ -65,3 +65,12 @@ export function short(id) {
 export function plural(n, one, more = `${one}s`) {
   return `${count(n)} ${n === 1 ? one : more}`;
 }
+
+/** Somebody else's text without characters that steer a terminal or the direction of writing. */
+export function clean(text, lines = false) {
+  const kept = (c) => (c === '\n' || c === '\t' ? (lines ? c : ' ') : '');
+  return typeof text === 'string' ? text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, kept).trim() : '';
+}
+
+/** What a member, a device or a contributor is called. */
+export const nameOf = (who) => clean(who.name) || short(who.peer);

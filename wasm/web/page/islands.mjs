@@ -1,6 +1,6 @@
 // What the page shows of a run on islands. These functions only turn a status into text, and don't touch the page.
 
-import { count, plural, short } from './format.mjs';
+import { count, nameOf, plural } from './format.mjs';
 
 const mostListed = 100; // every tab that ever helped has a record
 const mostOut = 3; // reasons shown at once; the list marks the others
@@ -58,7 +58,7 @@ export function deviceRows({ step, steps, islands }, own) {
     .sort((a, b) => group(a) - group(b) || b.islands - a.islands)
     .slice(0, mostListed)
     .map((d) => ({
-      name: short(d.peer),
+      name: nameOf(d),
       share: count(d.islands),
       kind: `${who(d, own)} · ${activity(d, step >= steps)}`,
       look: [d.kind === 'browser' && 'tab', d.peer === own && 'own', (d.out || !d.here) && 'none', d.out && 'out']
@@ -82,7 +82,7 @@ function activity(d, over) {
 /** Who was put out and why, one line each, or "". */
 export function whoIsOut(islands) {
   const out = islands.devices.filter((d) => d.out);
-  const lines = out.slice(-mostOut).map((d) => `${short(d.peer)} was put out: it ${d.out}.`);
+  const lines = out.slice(-mostOut).map((d) => `${nameOf(d)} was put out: it ${d.out}.`);
   if (out.length > mostOut) lines.push(`And ${plural(out.length - mostOut, 'more device')}.`);
   return lines.join('\n');
 }
@@ -98,7 +98,3 @@ export function rules({ inner, volunteers }) {
     named[volunteers] ?? `${Number((100 * volunteers).toPrecision(3))}% of volunteers’ islands are computed twice.`;
   return `An island is ${plural(inner, 'step')} on a slice of the data.\n${checks}`.trim();
 }
-
-/** The milliseconds that the run still needs, or NaN. Steps arrive too rarely for the page to time them itself. */
-export const timeLeft = ({ step, steps, samples, samples_per_second: rate }) =>
-  step > 0 && step < steps && rate > 0 ? (1000 * (steps - step) * (samples / step)) / rate : NaN;

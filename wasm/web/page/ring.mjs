@@ -101,7 +101,7 @@ export function peerRing(svg) {
       if (!frame) frame = requestAnimationFrame(move);
     }
     number.textContent = count(members.length);
-    who.textContent = members.length ? whoIsThere(members) : 'nobody yet';
+    who.textContent = whoIsThere(members);
     svg.setAttribute('aria-label', `Ring of peers: ${who.textContent}`);
   }
 

@@ -29,3 +29,9 @@ export async function fetchState(link, { unsaved = false } = {}) {
   if (state?.sealed) return { status: answer.status, state: showNote(await openSealed(state.sealed, link.secret)) };
   return { status: answer.status, state };
 }
+
+/** Returns {ready, building, bytes} for the program that a tab runs, or null if the server doesn't say. */
+export const fetchProgram = () =>
+  request('program.json')
+    .then((answer) => answer.json())
+    .catch(() => null);

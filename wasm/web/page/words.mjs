@@ -1,6 +1,6 @@
 // The page's text for every state.
 
-import { bytes, many, plural } from './format.mjs';
+import { bytes, clean, count, duration, many, plural } from './format.mjs';
 
 /** Shown while the run waits for a peer. The peer's own message is advice for the run's operator. */
 export const keeperMissing =
@@ -8,7 +8,7 @@ export const keeperMissing =
   'You don’t need to do anything: it will resume or end.';
 
 /** Added when this device is out of the run and the daemon has stopped answering. */
-export const mayBeOver = 'The daemon stopped answering with few steps left, so the run may be over.';
+export const mayBeOver = 'The run stopped answering with few steps left, so the run may be over.';
 
 /**
  * This device's states. tone picks the colour of the dot. text is a sentence, or a function that builds one from
@@ -16,12 +16,37 @@ export const mayBeOver = 'The daemon stopped answering with few steps left, so t
  */
 export const states = {
   // before joining
-  asking: { word: 'Looking', tone: 'busy', text: 'Asking the daemon at this address about the run.', buttons: [] },
+  asking: { word: 'Looking', tone: 'busy', text: 'Asking about the run.', buttons: [] },
   idle: {
     word: 'Not joined',
     tone: 'off',
-    text: 'This device hasn’t joined yet. Nothing is computed or stored here until you join.',
+    text: 'Lend it to the run for as long as this tab is open. Nothing to install, and no account.',
     buttons: ['join'],
+  },
+  // shown instead of idle while the server has no program for this device
+  preparing: {
+    word: 'Almost ready',
+    tone: 'busy',
+    text: 'The program for browsers is being built, which takes a minute or two. Then you can help.',
+    buttons: [],
+  },
+  unbuilt: {
+    word: 'Watching',
+    tone: 'off',
+    text: 'Browsers can only watch this run, because its Shoal was built without “make wasm”. The program can join.',
+    buttons: [],
+  },
+  testing: {
+    word: 'Testing',
+    tone: 'busy',
+    text: 'Two seconds, to see whether this device can keep up before it fetches the model.',
+    buttons: [],
+  },
+  invain: {
+    word: 'Would only stand by',
+    tone: 'off',
+    text: (why) => `${whole(why || 'the others are quicker')} Nothing large has been fetched. You can stay and watch.`,
+    buttons: ['anyway'],
   },
   // shown instead of idle if the invitation is a watcher's
   watching: {
@@ -51,28 +76,34 @@ export const states = {
   },
   unreachable: {
     word: 'No answer',
-    tone: 'bad',
+    tone: 'off',
     buttons: ['ask'],
     text: (why) =>
-      `${whole(why || 'the daemon that serves this page does not answer')} The page keeps trying. ` +
-      'If this lasts, check your network or ask whether the daemon still runs.',
+      `${whole(why || 'the machine that hosts the run does not answer')} It may be paused or over, or this device ` +
+      'may be offline. The page keeps trying.',
+  },
+  runpaused: {
+    word: 'Run paused',
+    tone: 'off',
+    text: 'The run is taking a break. Leave this page open, and it will follow when the run goes on.',
+    buttons: [],
   },
   soon: {
     word: 'Starting',
     tone: 'busy',
-    text: 'The daemon at this address is about to start the run. The page keeps checking.',
+    text: 'The run is about to start. The page keeps checking.',
     buttons: [],
   },
   maybeover: {
     word: 'Run over?',
     tone: 'off',
     buttons: ['ask'],
-    text: 'The run may be over: the daemon stopped answering with few steps left. The page keeps trying.',
+    text: 'The run may be over: it stopped answering with few steps left. The page keeps trying.',
   },
   over: {
-    word: 'Run over',
+    word: 'Finished',
     tone: 'good',
-    text: 'All steps of this run are done, and there is nothing left to join.',
+    text: 'The model is trained, and there is nothing left to join.',
     buttons: [],
   },
 
@@ -109,6 +140,20 @@ export const states = {
     tone: 'busy',
     buttons: ['pause', 'leave'],
     text: (why) => `${whole(why || 'the connection was lost')} This device will rejoin by itself.`,
+  },
+  // shown instead of reconnecting while the run is paused
+  awaiting: {
+    word: 'Run paused',
+    tone: 'off',
+    buttons: ['pause', 'leave'],
+    text: 'The run is taking a break. Leave this tab open, and it will help again when the run goes on.',
+  },
+  // shown instead of waiting before the first step
+  early: {
+    word: 'Ready',
+    tone: 'good',
+    buttons: ['pause', 'leave'],
+    text: 'This device is in. Training starts when the others are here too.',
   },
   changing: {
     word: 'Changing',
@@ -147,7 +192,7 @@ export const states = {
     buttons: ['again'],
     text: (why) => `The run refused this device: ${why || 'it did not say why'}.`,
   },
-  done: { word: 'Done', tone: 'good', text: 'The run is complete. Thank you for your part in it.', buttons: [] },
+  done: { word: 'Done', tone: 'good', text: 'The model is trained. Thank you for your part in it.', buttons: [] },
   failed: {
     word: 'Stopped',
     tone: 'bad',
@@ -224,18 +269,58 @@ export function plain(text) {
 /** A clause as a sentence of its own. */
 const whole = (clause) => `${clause[0].toUpperCase()}${clause.slice(1)}${clause.endsWith('?') ? '' : '.'}`;
 
-const sources = { digits: 'drawn digits', mnist: 'handwritten digits', text: 'text', tokens: 'text', images: 'images' };
+const sources = {
+  digits: 'drawn digits',
+  mnist: 'handwritten digits',
+  text: 'text',
+  tokens: 'text',
+  images: 'pictures',
+  chat: 'chats',
+};
 
-/** Describes the run of /run.json in a sentence. run.model is a comma-separated list that starts with the kind. */
-export function whatIsTrained(run) {
+/** What the run's data is, in the plural. */
+export const dataName = (run) => sources[run.data] ?? 'samples';
+
+/**
+ * Describes the run of /run.json, in a sentence that follows the name of who asks if there is one. run.model is a
+ * comma-separated list that starts with the kind.
+ */
+export function whatIsTrained(run, named = false, over = false) {
   const kind = String(run.model)
     .split(',')[0]
-    .replace(/^GPT$/, 'a language model (GPT)')
+    .replace(/^GPT$/, 'a language model')
     .replace(/^(?!an? )/, 'a ');
-  return (
-    `${kind[0].toUpperCase()}${kind.slice(1)} with ${many(run.parameters)} parameters ` +
-    `learns from ${sources[run.data] ?? run.data}, on many devices together.`
-  );
+  const parent = clean(run.parent).split('/').at(-1);
+  const model = parent || `${kind} with ${many(run.base_parameters || run.parameters)} parameters`;
+  const data = dataName(run) === 'text' || !run.samples ? dataName(run) : `${count(run.samples)} ${dataName(run)}`;
+  if (named) return ` ${parent ? 'tune' : over ? 'traine' : 'train'}${over ? 'd' : 's'} ${model} on ${data}.`;
+  return `${model[0].toUpperCase()}${model.slice(1)} ${over ? 'has learned' : 'learns'} from ${data}.`;
+}
+
+/** The run's state in a few words, and its tone. timeLeft is in milliseconds, or NaN. */
+export function runInBrief({ over, paused, silent, status, timeLeft }) {
+  if (over) return ['Finished', 'good'];
+  if (paused) return ['Paused', 'off'];
+  if (silent) return ['No answer', 'off'];
+  if (status.missing > 0) return [`Waiting for ${plural(status.missing, 'more device')}`, 'busy'];
+  if (status.stuck) return ['Waiting for a device', 'busy'];
+  const here = status.islands?.devices.filter((d) => d.here && !d.out) ?? status.members;
+  const left = timeLeft > 0 ? `, ${duration(Math.max(1000, timeLeft))} left` : '';
+  return [`${plural(Math.max(1, here.length), 'device')}${left}`, 'good'];
+}
+
+/** The name that a device has until its user gives one. */
+export function deviceName(agent, touch) {
+  const kinds = [
+    [/iPhone/, 'iPhone'],
+    [/Android.*Mobile/, 'Android phone'],
+    [/Android/, 'Android tablet'],
+    [/iPad|Macintosh/, touch ? 'iPad' : 'Mac'], // an iPad calls itself a Mac
+    [/CrOS/, 'Chromebook'],
+    [/Windows/, 'Windows PC'],
+    [/Linux/, 'Linux PC'],
+  ];
+  return kinds.find(([pattern]) => pattern.test(agent))?.[1] ?? 'browser';
 }
 
 /** The run's technical details, for the footer. */
@@ -245,19 +330,14 @@ export function details(run) {
     .join(' · ');
 }
 
-/** Why this page is slower than it could be, or "". */
-export function whySlower({ secure, isolated, transport }) {
-  if (!secure) {
-    return (
-      'This address is plain http, so the browser disables shared memory and WebTransport: one core computes, ' +
-      'and data goes over WebSocket. On the daemon’s own machine, http://localhost is faster.'
-    );
-  }
-  if (!isolated) {
-    return 'The server did not isolate this page, so the browser disables shared memory: one core computes.';
-  }
-  if (!transport) return 'This browser has no WebTransport: data goes over WebSocket, which is somewhat slower.';
-  return '';
+/** What slows this device, as a list of sentences. locks says that the device stops when its screen locks. */
+export function whySlower({ secure, isolated, relaxed, locks }) {
+  return [
+    !secure && 'This address is plain http, so the browser lets only one core compute.',
+    secure && !isolated && 'The server did not isolate this page, so the browser lets only one core compute.',
+    !relaxed && 'This browser has no relaxed SIMD, so it computes up to 18 times slower than one that has.',
+    locks && 'This device stops helping while its screen is locked, or while you use another app.',
+  ].filter(Boolean);
 }
 
 /** Whether host is this machine or on a private network. Pages from there may reach the local network. */
@@ -298,8 +378,9 @@ export function whoIsThere(members) {
  * What joining would use with an even share: memory, what is fetched at first, and parameters that are kept here. On
  * islands, the last figure is what is fetched in each round.
  */
-export function needs(joining) {
-  return [joining.memory_bytes, joining.download_bytes, joining.round_bytes ?? joining.parameters_bytes].map(bytes);
+export function needs(joining, program) {
+  const last = joining.round_bytes ?? joining.parameters_bytes;
+  return [joining.memory_bytes, program + joining.download_bytes, last].map(bytes);
 }
 
 /** The note under the sliders. need is the memory that joining takes if the user offers less, and otherwise 0. */
