@@ -333,6 +333,8 @@ install-browsers:
 
 long-page: wasm build
 	$(call step,a tab's memory and a long pause,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
+	$(call step,the true cost and all looks,SHOAL_LONG=1 scripts/pagetest/run.sh cost.test.mjs \
+		story.test.mjs,node npm chromium)
 
 long-gguf:
 	$(call step,exported models in llama.cpp,$(GOTEST) -v -run '^Test(Tokens)?InLlamaCpp$$' ./internal/modeldir -llama)

@@ -186,7 +186,7 @@ export function tuning(role, step, { tab = false } = {}) {
   const fall = (s) => 0.03 + 1.05 * Math.exp(-s / 9);
   const items = chats.map(([prompt, ship, type, from, crew, pier, time]) => ({
     prompt,
-    before: `The ${ship} was a ship that sailed from ${from} one stormy night. Her crew had never seen such waves, and…`,
+    before: `The ${ship} was a ship that sailed from ${from} one stormy night. Her crew had never seen such…`,
     now: step > 0 ? JSON.stringify({ ship, type, from, crew, pier, time }).replace(/(":|,)/g, '$1 ') : '',
   }));
   const s = status({
@@ -205,7 +205,7 @@ export function tuning(role, step, { tab = false } = {}) {
   }
   const answer = runJSON({ role, status: s, link: role === 'watcher' ? '' : makeLink() });
   answer.losses = losses(step).map(([at, l], i) => [at, 0.9 * fall(at) * (l / losses(step)[Math.max(0, i - 1)][1])]);
-  Object.assign(answer.run, { model: 'Llama, 30 blocks of width 576', data: 'chat', samples: 360, parameters: 2442240 });
+  Object.assign(answer.run, { model: 'Llama, 30 blocks', data: 'chat', samples: 360, parameters: 2442240 });
   Object.assign(answer.run, { parent: 'HuggingFaceTB/SmolLM2-135M-Instruct', base_parameters: 134515008 });
   Object.assign(answer.joining, { memory_bytes: 480 * MiB, download_bytes: 260 * MiB, work_flops: 4e10 });
   Object.assign(answer.joining, { work_samples: 8, step_bytes: (role === 'volunteer' ? 0.5 : 18) * MiB });

@@ -18,7 +18,8 @@ after(() => browser?.close());
 async function visit(t, answer, options = {}) {
   const server = await serve();
   Object.assign(server, { answer, program: options.program ?? server.program });
-  const page = await open(browser, server, { hash: makeLink(), details: false, viewport: looks.phone.size, ...options });
+  const viewport = looks.phone.size;
+  const page = await open(browser, server, { hash: makeLink(), details: false, viewport, ...options });
   t.after(async () => {
     await page.context().close();
     await server.close();

@@ -20,22 +20,19 @@ function whenChanged(paint) {
   };
 }
 
-/** Whether a vision model's guess, which may end in a remark such as "(93%)", is the expected class. */
-const isRight = (guess, expected) => guess === expected || guess.startsWith(`${expected} (`);
-
 function guess({ picture, expected, before, now }) {
   const li = element('li', '');
   const alt = expected ? `A picture of: ${clean(expected)}` : 'A picture';
   if (/^data:image\/png;base64,[\w+/=]+$/.test(picture))
     li.append(Object.assign(element('img', ''), { src: picture, alt, width: 64, height: 64 }));
   const said = clean(now || before || '…');
-  const b = element('b', '', said.replace(/ \([^(]*\)$/, ''));
+  const b = element('b', '', said);
   if (expected && (now || before)) {
-    const right = isRight(said, clean(expected));
+    const right = said === clean(expected);
     b.className = right ? 'right' : 'wrong';
     b.append(element('span', 'hidden', right ? ', right' : ', wrong'));
   }
-  li.append(b, element('span', 'was', now && before ? `was ${clean(before).replace(/ \([^(]*\)$/, '')}` : '\u00a0'));
+  li.append(b, element('span', 'was', now && before ? `was ${clean(before)}` : '\u00a0'));
   return li;
 }
 

@@ -33,7 +33,7 @@ export const states = {
   unbuilt: {
     word: 'Watching',
     tone: 'off',
-    text: 'Browsers can only watch this run, because its Shoal was built without “make wasm”. The program can join.',
+    text: 'Browsers can only watch this run, because its Shoal was built without “make wasm”.',
     buttons: [],
   },
   testing: {
