@@ -105,7 +105,7 @@ func (w *window) output() string {
 // shows waits until the screen matches a pattern, and returns the last submatch.
 func (w *window) shows(pattern string) string {
 	w.t.Helper()
-	re := regexp.MustCompile(pattern)
+	re, timeout := regexp.MustCompile(pattern), time.After(patient)
 	for open := true; ; {
 		shown := onScreen(w.output())
 		if m := re.FindStringSubmatch(shown); m != nil {
@@ -116,7 +116,7 @@ func (w *window) shows(pattern string) string {
 		}
 		select {
 		case _, open = <-w.changed:
-		case <-time.After(patient):
+		case <-timeout:
 			open = false
 		}
 	}
@@ -176,8 +176,9 @@ func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 	saveAs(t, u.home, "log.jsonl", string(chats))
 	w := u.types("train", "log.jsonl", "--from", name, "--about", "Turns harbor logs into JSON",
 		"--listen", "127.0.0.1:0")
-	w.shows(pinnedLink + `(?s:.*)step [1-9]/90`)
-	w.shows(pinnedLink + `(?s:.*)step [78]\d/90`)
+	for tens := 1; tens < 9; tens++ {
+		w.shows(fmt.Sprintf(`%s(?s:.*)step [%d-9]\d/90`, pinnedLink, tens))
+	}
 	w.shows(`(?m)^try it `)
 	w.keyboard.WriteString("Pier 3, 23:51: Isolde (tanker, Stavanger), crew of 25.\n\x04")
 	has(t, strings.ReplaceAll(w.ends(exitOK), "\n", ""),
@@ -198,16 +199,16 @@ func TestFriendEntersLater(t *testing.T) {
 	w := owner.types(append(train, "--about", "About <i>this</i>", "--preview", hostile)...)
 	link := w.shows(pinnedLink + `(?s:.*)step \d+/100000 .* 1 peer`)
 	has(t, owner.types("invite").ends(exitOK), "members     "+link)
-	guest := friend.types(append([]string{"join", link, "--name", hostile}, onThisMachine...)...)
-	w.shows(regexp.QuoteMeta(link) + `(?s:.*)step \d+/100000 .* 2 peers`)
+	guest := friend.types(append([]string{"join", link, "--name", "<b>laptop"}, onThisMachine...)...)
 	guest.shows(`step \d+/100000 .* 2 peers`)
+	w.shows(regexp.QuoteMeta(link) + `(?s:.*)step \d+/100000 .* 2 peers`)
 	has(t, friend.types("invite", "--for", "members").ends(exitOK), "shoal:")
 	owner.types("status").ends(exitOK)
 	w.keyboard.WriteString("\x03")
 	has(t, strings.ReplaceAll(w.ends(exitInterrupted), "\n", ""), `--preview $'<b>\033]0;title\007\033[2J\302\23331m'`)
 	guest.ends(exitInterrupted)
 
-	for _, flag := range []string{"--about", "--by"} {
+	for _, flag := range []string{"--about", "--by", "--name"} {
 		has(t, owner.types(append(train, flag, hostile)...).ends(exitWrongInput), flag[2:])
 	}
 	w = owner.types(append(train, "--about", "Something else")...)
