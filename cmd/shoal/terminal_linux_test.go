@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
@@ -133,7 +134,7 @@ func (w *window) ends(code int) string {
 	if got := w.cmd.ProcessState.ExitCode(); got != code {
 		w.t.Fatalf("exit code %d, want %d:\n%s", got, code, all)
 	}
-	if strings.Contains(all, "�") {
+	if strings.Contains(all, "␛") || !utf8.ValidString(w.output()) {
 		w.t.Errorf("a control character has reached the terminal:\n%s", all)
 	}
 	return all

@@ -19,7 +19,7 @@ import (
 var ownCode = regexp.MustCompile(`^\x1b\[(?:(\d+)A|(J)|30;107m|32m|0m)`)
 
 // replay returns all rows that a terminal of that width and 24 rows has after out. The last 24 are on the screen. Any
-// other control character than the program's own becomes a visible "�".
+// other control character than the program's own becomes a visible "␛".
 func replay(out string, width int) []string {
 	rows, x, y := [][]rune{nil}, 0, 0
 	down := func() {
@@ -47,7 +47,7 @@ func replay(out string, width int) []string {
 			down()
 			continue
 		case r < ' ' || r >= 0x7f && r < 0xa0:
-			r = '�'
+			r = '␛'
 		}
 		if x == width {
 			down()

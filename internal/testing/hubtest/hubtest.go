@@ -68,7 +68,9 @@ func (h *Hub) PutFolder(model, dir string) string {
 	files := map[string][]byte{}
 	entries, err := os.ReadDir(dir)
 	for i := 0; err == nil && i < len(entries); i++ {
-		files[entries[i].Name()], err = os.ReadFile(filepath.Join(dir, entries[i].Name()))
+		if !entries[i].IsDir() { // Hugging Face's tool leaves a .cache
+			files[entries[i].Name()], err = os.ReadFile(filepath.Join(dir, entries[i].Name()))
+		}
 	}
 	if err != nil {
 		h.t.Fatal(err)
