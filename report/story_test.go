@@ -25,7 +25,7 @@ func TestWordsStayText(t *testing.T) {
 			Before: "before" + markup, Now: "now" + markup, Expected: "expected" + markup, Picture: "javascript:x"}}}
 		page, err := r.HTML()
 		var table strings.Builder
-		if err != nil || r.Table(&table, 200) != nil {
+		if err != nil || r.Table(&table, 60) != nil {
 			t.Fatal(err)
 		}
 		for _, word := range []string{"about", "by", "name", "note", "prompt", "before", "now", "expected"} {

@@ -58,6 +58,9 @@ func (r *Report) Table(w io.Writer, width int) error {
 		// In a pipeline, every leg computes every sample, from parameters of its own.
 		return r.pipeline() && (c.title == "share" || c.title == "borrowed")
 	})
+	if slices.ContainsFunc(r.Peers, func(p Peer) bool { return p.Name != "" }) {
+		shown[1].keep = 9 // unlike an id, a name says something
+	}
 	lines := fit(r, shown, r.Peers, width)
 	for _, p := range r.Peers {
 		if p.StandingBy {

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,8 +38,9 @@ type Config struct {
 	Kernel  string     // see cpu.Config.Path
 	Cores   int        // that the peer trains with
 	Memory  int64      // bytes of main memory that training leaves
-	Alive   func()     // called a few times a second while the run waits for answers
-	Always  bool       // for tests: there is no budget, and the run waits for all answers
+	Log     *slog.Logger
+	Alive   func() // called a few times a second while the run waits for answers
+	Always  bool   // for tests: there is no budget, and the run waits for all answers
 }
 
 // A quiz is the questions for one kind of model.
@@ -239,9 +241,14 @@ func (p *Previewer) ask(ctx context.Context, s pass) {
 	p.working.Go(func() {
 		defer p.busy.Store(false)
 		defer cancel()
-		if err := p.answerAll(ctx, s); err != nil && ctx.Err() == nil {
-			p.change(func(v *report.Previews) { v.Note = "the model could not be asked: " + err.Error() })
+		err := p.answerAll(ctx, s)
+		if err == nil || ctx.Err() != nil {
+			return
 		}
+		if p.cfg.Log.Warn("the model could not be asked", "err", err); !errors.Is(err, generate.ErrNotFinite) {
+			err = errors.New("see the log of the peer that started the run") // watchers must not learn its paths
+		}
+		p.change(func(v *report.Previews) { v.Note = "the model could not be asked: " + err.Error() })
 	})
 	if s.waited {
 		p.wait()

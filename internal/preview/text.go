@@ -72,7 +72,7 @@ func (q *texts) loadTokenizer(t *task.Task) (err error) {
 			q.template, err = q.template.Plain()
 		}
 		if err != nil {
-			return err
+			return errors.New("the model's chat template can't be read") // err may name a path
 		}
 		q.tok, q.system, q.options.Stop = q.template.Tokenizer, id.Chat.System, []int32{id.Chat.EndID}
 	case !id.Tokenized && t.Run.Data.Bytes(), t.Parent == nil && t.Run.Model.Vocab == 256:

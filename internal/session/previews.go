@@ -21,7 +21,7 @@ func (s *session) openPreviews() error {
 		spare = max(spare, s.memory/16)
 	}
 	p, err := preview.New(preview.Config{Task: t, Prompts: s.cfg.Prompts, Kernel: s.cfg.Kernel, Cores: s.cores(),
-		Memory: spare, Always: s.cfg.Hooks.EveryPreview, Alive: func() { s.node.Untimed() }})
+		Log: s.cfg.Log, Memory: spare, Always: s.cfg.Hooks.EveryPreview, Alive: func() { s.node.Untimed() }})
 	if err != nil {
 		return err
 	}
