@@ -56,7 +56,8 @@ func (s *Status) previews(b *bytes.Buffer) {
 		item.Prompt, item.Before, item.Now, asked = join(expected), join(before), join(now), "pictures"
 	}
 	for _, row := range [][2]string{{asked, item.Prompt}, {"before", item.Before}, {"answers", item.Now}} {
-		if text := cut(row[1], 2*(width-margin)-20); text != "" && row[0] == "answers" {
+		text := cut(strings.ReplaceAll(row[1], "\n", " "), 2*(width-margin)-20)
+		if text != "" && row[0] == "answers" {
 			paragraph(b, row[0], fmt.Sprintf("%s (step %d)", text, p.Step))
 		} else if text != "" {
 			paragraph(b, row[0], text)
