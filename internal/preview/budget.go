@@ -130,7 +130,7 @@ func (m *meter) stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped, m.latest = true, m.cost; m.pass.before {
-		m.before = m.spent
+		m.before, m.latest = m.spent, m.cost/2 // later passes have drafts, and are cut short if that doesn't help
 	}
 }
 

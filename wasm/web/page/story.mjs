@@ -23,7 +23,7 @@ function whenChanged(paint) {
 function guess({ picture, expected, before, now }) {
   const li = element('li', '');
   const alt = expected ? `A picture of: ${clean(expected)}` : 'A picture';
-  if (/^data:image\/png;base64,[\w+/=]+$/.test(picture))
+  if (/^data:image\/(png|jpeg);base64,[\w+/=]+$/.test(picture))
     li.append(Object.assign(element('img', ''), { src: picture, alt, width: 64, height: 64 }));
   const said = clean(now || before || '…');
   const b = element('b', '', said);
