@@ -36,6 +36,8 @@ export async function openCompute({workers, bytes, ops, exact = false, unshared 
     await c.start(workers, {module, ops, pages});
   } catch (e) {
     await c.close();
+    // WebKitGTK calls a page isolated, and yet refuses to pass its memory to a worker.
+    if (shared && e.name === "DataCloneError") return openCompute({workers, bytes, ops, exact, unshared: true, base});
     throw e;
   }
   return {
