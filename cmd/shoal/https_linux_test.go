@@ -20,10 +20,12 @@ import (
 	"testing"
 	"time"
 
+	"shoal"
 	"shoal/internal/chromium"
 	"shoal/internal/testing/browsertest"
 	"shoal/internal/testing/need"
 	"shoal/peer"
+	"shoal/status"
 	"shoal/wasm/web"
 )
 
@@ -258,6 +260,36 @@ func TestBrowsersAtRelay(t *testing.T) {
 			tab.line(t, "has "+hash[:12])
 		})
 	}
+}
+
+// A volunteer's tab computes for a site in a home. It waits through a pause, and comes back without a click.
+func TestVolunteerAtRelay(t *testing.T) {
+	needLong(t)
+	if !web.Built() {
+		need.Skip(t, "page", "the browser's peer is not embedded")
+	}
+	n, run := newSecureInternet(t, portwise, symmetric), smallRun(1_000_000)
+	run.Mesh.Timing, run.Trust.Volunteers = "wan", "unchecked"
+	run.Train.Batch, run.Train.Islands, run.Train.Inner = 64, 16, 5
+	_, at := n.relay(t)
+	tab, do := n.browser(t, 2, "chromium", needEngine(t, "chromium"))
+	args := []string{"up", writeRun(t, run), "--relay", at, "--checkpoint", t.TempDir(), "--cores", "1", "--slow=10"}
+	const label = "for volunteers' browsers: "
+	up := n.start(t, 1, args...)
+	printed := up.line(t, label+"https://"+testDomain)
+	do("open "+strings.TrimPrefix(printed, label), "join", "await Computing", "await Run paused", "await Computing")
+	tab.line(t, "has Computing")
+	up.cmd.Process.Signal(os.Interrupt)
+	up.end(t, patient)
+	tab.line(t, "has Run paused")
+	up = n.start(t, 1, append(args, "--resume")...)
+	up.line(t, printed)
+	tab.line(t, "has Computing")
+	up.until(t, "the tab has computed an island", func(s *shoal.Status) bool {
+		return slices.ContainsFunc(s.Islands.Devices, func(d status.Device) bool {
+			return d.Kind == "browser" && d.Role == "volunteer" && d.Here && d.Islands > 0
+		})
+	})
 }
 
 // needEngine returns the program that visit.mjs starts for an engine.

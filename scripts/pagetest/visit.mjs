@@ -11,6 +11,7 @@
 import { chromium, firefox } from 'playwright-core';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 
@@ -25,14 +26,22 @@ async function until(what, tried) {
   throw new Error(`timed out waiting for ${what}`);
 }
 
-async function playwright(type, profile, options) {
-  const context = await type.launchPersistentContext(profile, { executablePath, timeout: patience, ...options });
-  const page = await context.newPage();
+async function playwright(type, options) {
+  const browser = await type.launch({ timeout: patience, ...options });
+  const page = await browser.newPage();
   return {
     open: (url) => page.goto(url, { timeout: patience }),
     evaluate: (code) => page.evaluate(code),
-    close: () => context.close(),
+    close: () => browser.close(),
   };
+}
+
+/** Returns a program that starts Firefox with our certificates in Playwright's profile, which is its last argument. */
+function trustingFirefox() {
+  const path = `${process.env.HOME}/firefox.sh`;
+  const script = `#!/bin/sh\nfor profile; do :; done\ncp ~/.pki/nssdb/*.db "$profile"\nexec '${executablePath}' "$@"\n`;
+  writeFileSync(path, script, { mode: 0o700 });
+  return path;
 }
 
 /** Debian's WebKitGTK is not Playwright's build, so it is driven by WebDriver. It needs a display. */
@@ -67,8 +76,8 @@ async function webkit() {
 }
 
 const browser = await {
-  chromium: () => playwright(chromium, '', {}),
-  firefox: () => playwright(firefox, `${process.env.HOME}/.pki/nssdb`, { channel: 'moz-firefox' }),
+  chromium: () => playwright(chromium, { executablePath }),
+  firefox: () => playwright(firefox, { executablePath: trustingFirefox(), channel: 'moz-firefox' }),
   webkit,
 }[engine]();
 
@@ -84,7 +93,11 @@ const commands = {
         document.getElementById('main'))`),
     ),
   async await(text) {
-    await until(text, async () => (await browser.evaluate('document.body.textContent')).includes(text));
+    await until(text, async () => {
+      const word = await browser.evaluate(`document.getElementById('word').textContent`);
+      if (['Stopped', 'Refused'].includes(word)) throw new Error(`${word} before it had ${text}`);
+      return (await browser.evaluate('document.body.textContent')).includes(text);
+    });
     console.log(`has ${text}`);
   },
 };
