@@ -97,7 +97,7 @@ func peersSeen(views []report.View, islands *status.Islands) int {
 
 // aboutTask describes the task to a prospective peer, given the run's current status.
 func aboutTask(t *task.Task, s *Status) (AboutRun, AboutJoining) {
-	r, members := t.Run, s.InView()
+	r := t.Run
 	run := AboutRun{ID: s.RunID, Name: r.Name, Model: task.ModelInWords(r), Data: r.Data.Source, Steps: r.Train.Steps,
 		Strategy: s.Strategy, Precision: r.Precision.Params + "/" + r.Precision.Reduce}
 	for _, u := range t.Layout().Units {
@@ -113,7 +113,7 @@ func aboutTask(t *task.Task, s *Status) (AboutRun, AboutJoining) {
 	if t.Islands() != nil {
 		j = joiningIslands(t, s)
 	} else {
-		j = joiningShards(t, members+1, run.Parameters)
+		j = joiningShards(t, max(2, s.InView()+1, len(s.Members)+s.Missing), run.Parameters)
 	}
 	j.DownloadBytes += dataBytes(t, r.Train.Steps-s.Step)
 	if j.WorkFLOPs *= sampleFLOPs(t, run.Parameters+run.BaseParameters); j.WorkFLOPs == 0 {

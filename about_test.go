@@ -39,3 +39,22 @@ func TestPeersSeenCountsDevices(t *testing.T) {
 		t.Errorf("%d peers without islands and %d with them, want 2 and 3", without, with)
 	}
 }
+
+// A run that waits for its peers has no view yet, but a joiner still pays for its share, the data and each step.
+func TestAboutCountsAllThatAJoinerFetches(t *testing.T) {
+	r, err := runfile.Parse([]byte("model: {type: gpt, vocab: 256, context: 16, dim: 32, depth: 2, heads: 2}\n" +
+		"data: {source: text, path: examples/harbour.txt}\ntrain: {steps: 10, batch: 4, microbatch: 1}\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := task.New(t.Context(), r, task.Inputs{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer text.Close()
+	run, j := aboutTask(text, &Status{Members: []status.Member{{Rank: -1}}, Missing: 1})
+	if n := run.Parameters; j.DownloadBytes != 12*n+text.Manifest.Files[0].Size || j.StepBytes < 8*n ||
+		j.WorkFLOPs != float64(6*16*n) || j.WorkSamples != 4 {
+		t.Errorf("%+v of %d parameters", j, n)
+	}
+}

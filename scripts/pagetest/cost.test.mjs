@@ -22,10 +22,11 @@ const wire = () => Number(readFileSync('/proc/net/dev', 'utf8').match(/lo: *(\d+
 const sizes = (text) =>
   [...text.matchAll(/([\d.]+) ([KMG])iB/g)].map(([, n, unit]) => n * 1024 ** (1 + 'KMG'.indexOf(unit)));
 
-const data = `data: {source: text, path: ${fileURLToPath(new URL('../../examples/harbour.txt', import.meta.url))}}\n`;
+const text = fileURLToPath(new URL('../../examples/harbour.txt', import.meta.url));
+const data = `data: {source: text, path: ${text}, eval: 8}\n`;
 
 async function measure(t, run) {
-  const daemon = await startRun(run, '--peers', '2', '--slow', '4'); // slow, so that the tab gets an equal share
+  const daemon = await startRun(run, '--peers', '2', '--slow', '30'); // so that the tab gets its share
   t.after(() => daemon.stop());
   const browser = await launch();
   t.after(() => browser.close());
@@ -60,7 +61,7 @@ if (!process.env.SHOAL_ALONE) {
     const parent = await startRun(`name: base\n${model}${data}train: {steps: 1, batch: 1, microbatch: 1}\n`);
     t.after(() => parent.stop());
     assert.equal(await parent.gone, 0, parent.lines.join('\n'));
-    const train = 'train: {steps: 8, batch: 4, microbatch: 1, eval_every: 0}\n';
+    const train = 'train: {steps: 6, batch: 2, microbatch: 1, eval_every: 0}\nmesh: {standby: never}\n';
     await measure(t, `model: {from: ${parent.folder}/base, context: 16}\nlora: {rank: 4}\n${data}${train}`);
   });
 

@@ -159,6 +159,35 @@ test(
   },
 );
 
+test('a reload rejoins, and open pages return after a pause without a click', { timeout: 400000 }, async (t) => {
+  let host = await startDaemon();
+  t.after(() => host.stop());
+  const browser = await launch();
+  t.after(() => browser.close());
+  const [tab, watcher] = [await openPage(browser, host.address), await browser.newPage()];
+  watcher.setDefaultTimeout(patience);
+  await tab.click('#share-link');
+  await watcher.goto(await tab.inputValue('#watch-link'));
+  await tab.click('#share-link');
+  await tab.click('#limits summary');
+  await tab.fill('#device', 'kitchen');
+  await tab.click('#main');
+  await works(tab, 0);
+  await watcher.waitForSelector('#helped bdi:text("kitchen")');
+  const had = await samples(tab);
+  await tab.reload();
+  await works(tab, had);
+
+  const resume = await host.pause();
+  await Promise.all([state(tab, 'Run paused'), state(watcher, 'Run paused')]);
+  const at = await step(watcher);
+  host = await resume();
+  await state(tab, 'Computing');
+  await watcher.waitForFunction((n) => document.querySelector('#progress').value > n, at);
+  await state(watcher, 'Watching');
+  assert.deepEqual(tab.said, []);
+});
+
 test('a tab that would make steps longer says that it stands by', { timeout: 400000 }, async () => {
   const [browser, quick] = await Promise.all([launch(), startDaemon('auto')]);
   try {

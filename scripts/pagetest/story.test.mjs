@@ -50,7 +50,7 @@ describe('the story', { concurrency: 4, timeout: 600000 }, () => {
       const [page] = await visit(t, answer, { hasTouch: true, isMobile: true });
       await word(page, 'Not joined');
       assert.equal(await page.textContent('#what'), 'Mara tunes SmolLM2-135M-Instruct on 360 chats.');
-      assert.match(await page.textContent('#cost'), /^265 MiB once, then up to 900 MiB until the end\. .*core/);
+      assert.match(await page.textContent('#cost'), /^265 MiB once, then about 900 MiB until the end\. .*core/);
       assert.match(await page.textContent('#slower'), /screen is locked/);
       for (const id of ['name', 'by', 'asked', 'before', 'now', 'main', 'cost']) {
         const box = await page.locator(`#${id}`).boundingBox();
@@ -199,7 +199,7 @@ describe('the story', { concurrency: 4, timeout: 600000 }, () => {
 
 test('a long run’s cost is given by the hour', () => {
   const [once, then] = cost(tuning('member', 40), 5 * 2 ** 20, 10 * 3600e3, 1);
-  assert.equal(once + then, '265 MiB once, then up to 90.0 MiB an hour. One core. Stop any time.');
+  assert.equal(once + then, '265 MiB once, then about 90.0 MiB an hour. One core. Stop any time.');
 });
 
 test('who would only stand by', () => {

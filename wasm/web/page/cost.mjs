@@ -46,7 +46,7 @@ export function cost({ joining, status }, program, timeLeft, cores) {
   const rest = Math.max(0, status.steps - status.step) * joining.step_bytes;
   const then = timeLeft > hour ? `${bytes((rest * hour) / timeLeft)} an hour` : `${bytes(rest)} until the end`;
   const computes = cores === 1 ? 'One core' : plural(cores, 'core');
-  return [`${bytes(program + joining.download_bytes)} once`, `, then up to ${then}. ${computes}. Stop any time.`];
+  return [`${bytes(program + joining.download_bytes)} once`, `, then about ${then}. ${computes}. Stop any time.`];
 }
 
 // A module with one function that uses f32x4.relaxed_madd.

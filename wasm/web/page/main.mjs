@@ -510,7 +510,8 @@ const result = () => report ?? info?.result;
 
 function outcome() {
   const { eval: final } = result() ?? {};
-  if (info?.role === 'member' && silent && !saved) return 'The trained model is with whoever started the run.';
+  if (info?.role === 'member' && !saved && (silent || (info.ended && !info.model)))
+    return 'The trained model is with whoever started the run.';
   if (!final || !['digits', 'mnist', 'images'].includes(info?.run.data)) return '';
   return `It gets ${percent(final.accuracy)} of unseen ${dataName(info.run)} right.`;
 }

@@ -252,7 +252,7 @@ func serveJSON(w http.ResponseWriter, r *http.Request, code int, text []byte) {
 	}
 	w.Header().Set("Content-Encoding", "gzip")
 	w.WriteHeader(code)
-	z := gzip.NewWriter(w)
+	z, _ := gzip.NewWriterLevel(w, gzip.HuffmanOnly) // without matches, the size can't betray a link to one who adds text
 	z.Write(text)
 	z.Close()
 }
