@@ -335,6 +335,7 @@ long-page: wasm build
 	$(call step,a tab's memory and a long pause,SHOAL_LONG=1 scripts/pagetest/run.sh long.test.mjs,node npm chromium)
 	$(call step,the true cost and all looks,SHOAL_LONG=1 scripts/pagetest/run.sh cost.test.mjs \
 		story.test.mjs,node npm chromium)
+	$(call step,a reload,SHOAL_LONG=1 scripts/pagetest/run.sh --test-name-pattern=reload real.test.mjs,node npm chromium)
 
 long-gguf:
 	$(call step,exported models in llama.cpp,$(GOTEST) -v -run '^Test(Tokens)?InLlamaCpp$$' ./internal/modeldir -llama)

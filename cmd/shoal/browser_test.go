@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -426,6 +427,30 @@ func TestPage(t *testing.T) {
 		t.Errorf("joining: %+v of %d parameters", j, about.Run.Parameters)
 	}
 	startProgram(t, "join", address, "--listen", "127.0.0.1:0").line(t, "step ")
+}
+
+// A program without the browser's peer builds it in a checkout, while it already serves the page.
+func TestPageBuildsThePeer(t *testing.T) {
+	needLong(t)
+	h, err := page.NewHandler(page.Config{Dist: os.DirFS(t.TempDir())})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop, err := h.BuildPeer(func(text string) { t.Error(text) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	s := httptest.NewServer(h)
+	defer s.Close()
+	for range time.Tick(200 * time.Millisecond) {
+		if _, text := askPage(t, s.URL+"/program.json", ""); !strings.Contains(text, `"building":true`) {
+			break
+		}
+	}
+	if code, text := askPage(t, s.URL+"/dist/build.mjs", ""); !h.CanJoin() || !strings.Contains(text, ".wasm") {
+		t.Errorf("after the build: %d, %s", code, text)
+	}
 }
 
 // A tab stores no files, so it must not complain when the run is stopped and saved.

@@ -159,7 +159,8 @@ test(
   },
 );
 
-test('a reload rejoins, and open pages return after a pause without a click', { timeout: 400000 }, async (t) => {
+const long = { timeout: 400000, skip: !process.env.SHOAL_LONG };
+test('a reload rejoins, and open pages return after a pause without a click', long, async (t) => {
   let host = await startDaemon();
   t.after(() => host.stop());
   const browser = await launch();
