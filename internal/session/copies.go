@@ -67,7 +67,9 @@ func (c *copies) spread(ctx context.Context, peers []swarm.Contact, wait time.Du
 		source.Read, all.Others[i].Source = read, source
 		asking.Go(func() {
 			var err error
-			if all.Others[i].Listings, err = c.client(limited, p).List(); err != nil {
+			lister := c.client(limited, p)
+			lister.Heard = nil // a dead member's key answers again if its run is resumed, and this start must stay stuck
+			if all.Others[i].Listings, err = lister.List(); err != nil {
 				all.Others[i].Silent = true
 				s.cfg.Log.Debug("a peer hasn't listed its checkpoints", "peer", p.Peer, "err", err)
 			}
