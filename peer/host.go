@@ -42,6 +42,7 @@ type Host struct {
 	maxPeers int
 	disc     discovery
 	daemon   *daemon
+	received func(bytes int) // see Counting; may be nil
 
 	run, provided atomic.Pointer[Link] // see Use and ProvideRun
 	reservations  reservations

@@ -51,6 +51,20 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 	if err := l.Check(); err != nil {
 		return fmt.Errorf("peer: advertise: %w", err)
 	}
+	if err := h.register(name, l.Peer); err != nil {
+		return err
+	}
+	h.Handle(lanProtocol, func(_ string, c net.Conn) {
+		defer c.Close()
+		if err := answerLAN(c, name, l.String()); err != nil {
+			h.log.Warn("did not give out the link", "to", c.RemoteAddr(), "err", err)
+		}
+	})
+	return nil
+}
+
+// register publishes the records of a peer that has this host's addresses.
+func (h *Host) register(name, id string) error {
 	h.disc.mu.Lock()
 	defer h.disc.mu.Unlock()
 	if h.disc.lan {
@@ -60,7 +74,7 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 	if err != nil {
 		return fmt.Errorf("peer: advertise: %w", err)
 	}
-	ips, records := lanRecords(name, l.Peer, dialable(addrs))
+	ips, records := lanRecords(name, id, dialable(addrs))
 	instance := rand.Text()
 	server, err := zeroconf.RegisterProxy(instance, lanService, lanDomain, lanPort, instance, ips, records, nil,
 		zeroconf.TTL(lanTTL))
@@ -72,12 +86,6 @@ func (h *Host) AdvertiseLAN(name string, l Link) error {
 		return ErrClosed
 	}
 	h.disc.lan = true
-	h.Handle(lanProtocol, func(_ string, c net.Conn) {
-		defer c.Close()
-		if err := answerLAN(c, name, l.String()); err != nil {
-			h.log.Warn("did not give out the link", "to", c.RemoteAddr(), "err", err)
-		}
-	})
 	return nil
 }
 
@@ -116,7 +124,7 @@ func parseLANRecords(records []string) (name string, id peer.ID, addrs []ma.Mult
 			}
 		}
 	}
-	return name, id, addrs, CheckLANName(name) == nil && id != "" && len(addrs) > 0
+	return name, id, addrs, (CheckLANName(name) == nil || name == selfName) && id != "" && len(addrs) > 0
 }
 
 // answerLAN sends the link if the asker is on the same network and gives the right name.
@@ -182,7 +190,7 @@ func (h *Host) FindLAN(ctx context.Context, name string, onOthers func(names []s
 			return Link{}, fmt.Errorf("look for run %s on the local network: %w", name, ErrAmbiguous)
 		}
 		for _, p := range found {
-			if p.name != name && len(others) < maxLANPeers {
+			if p.name != name && p.name != selfName && len(others) < maxLANPeers {
 				others[p.name] = true
 			}
 		}

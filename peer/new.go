@@ -39,6 +39,7 @@ func New(ctx context.Context, c Config) (*Host, error) {
 		return nil, err
 	}
 	out := newHost(h, id, s)
+	out.received, _ = ctx.Value(countKey{}).(func(int))
 	if err := out.startDaemon(s); err != nil {
 		out.Close()
 		return nil, err

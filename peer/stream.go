@@ -44,6 +44,9 @@ func (c *streamConn) Read(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	n, err := c.s.Read(p)
+	if c.host.received != nil {
+		c.host.received(n)
+	}
 	return n, c.explain("read from", err)
 }
 

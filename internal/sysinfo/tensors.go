@@ -12,6 +12,9 @@ func ForTensors(processes int) int64 { return forTensors(Memory(), int64(process
 // ForProcess returns about how much memory a process takes that holds this many bytes of tensors.
 func ForProcess(tensors int64) int64 { return programBytes + tensors + tensors/(marginShare-1) }
 
+// TensorsWithin returns how many bytes of tensors a process should offer that may take this much memory in all.
+func TensorsWithin(memory int64) int64 { return forTensors(memory, 1) }
+
 func forTensors(memory, processes int64) int64 {
 	left := besideProgram(memory, processes)
 	return (left - left/marginShare) / processes
