@@ -254,7 +254,7 @@ RACE := $(GOTEST) -race -gcflags='shoal/kernel/...=-race=false -d=checkptr=0' \
 # The packages in which goroutines meet.
 CONCURRENT := . ./fsdp ./peer ./swarm ./testnet $(addprefix ./internal/,checkpoint dataserve durable mirror round \
 	modeldir predict safetensors session source task testing/memnet wirebench) \
-	$(addprefix ./cmd/shoal/internal/,localapi metrics tab)
+	$(addprefix ./cmd/shoal/internal/,localapi metrics tab team)
 check-race:
 	$(call step,quick tests with the race detector,$(RACE) -p 4 -short $(CONCURRENT) ./kernel/cpu/internal/workers,cc)
 
@@ -316,7 +316,7 @@ FILES_long-seeds    := evenings
 FILES_long-deaths   := deaths faults starts starved survive
 FILES_long-recovery := checkpoint from_linux lost modelfolder partition_linux run_linux
 FILES_long-homes    := crowd_linux find_linux homes_linux netns_linux portmap_linux slowlan_linux
-FILES_long-routers  := forgetful_linux
+FILES_long-routers  := forgetful_linux lend lend_linux
 FILES_long-https    := https_linux
 FILES_long-tabs     := browser islands islands_linux
 FILES_long-runs     := $(filter-out export $(foreach part,$(PROCESSES),$(FILES_$(part))), \

@@ -28,6 +28,7 @@ packages() {
 	WebKitWebDriver) echo webkit2gtk-driver ;; # these three only for make long-https
 	Xvfb) echo xvfb ;;
 	certutil) echo libnss3-tools ;;
+	systemd-analyze) echo systemd ;; # never installed unasked
 	slurmd) echo slurmctld slurmd slurm-client ;; # never installed unasked, because these start services
 	esac
 }

@@ -54,6 +54,9 @@ type Status struct {
 	Faults  []Fault  `json:"faults"`  // recent removals, oldest first
 	Banned  []Ban    `json:"banned"`  // peers that may not join, oldest first
 
+	// Lending says what a `shoal lend` process is doing while it is in no run. All fields of a run are empty then.
+	Lending string `json:"lending,omitempty"`
+
 	Islands *Islands `json:"islands,omitempty"` // nil unless the run trains on islands
 
 	Traffic     []Traffic `json:"traffic"`

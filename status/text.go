@@ -36,6 +36,12 @@ func Sort(members []Member) {
 // from other peers never reach the terminal.
 func (s *Status) Write(w io.Writer) error {
 	var b bytes.Buffer
+	if s.Lending != "" {
+		paragraph(&b, "here", fmt.Sprintf("shoal lend, process %d", s.PID))
+		paragraph(&b, "now", s.Lending)
+		_, err := w.Write(b.Bytes())
+		return err
+	}
 	paragraph(&b, "run", fmt.Sprintf("%s  %s", s.Name, cut(s.RunID, 16)))
 	if s.About != "" {
 		paragraph(&b, "about", s.About)

@@ -24,7 +24,7 @@ type group struct {
 
 var commandGroups = []group{
 	{"Train", []string{"train", "show", "up", "run", "testnet", "init", "plan"}},
-	{"Join", []string{"invite", "join", "doctor", "relay"}},
+	{"Join", []string{"invite", "join", "lend", "doctor", "relay"}},
 	{"Watch and repair a run", []string{"status", "pause", "checkpoint", "check", "recover", "readmit"}},
 	{"Use a model", []string{"chat", "sample", "eval", "merge", "export", "tokens"}},
 	{"Tools", []string{"devices", "cache", "bench", "completion", "version"}},
@@ -37,8 +37,8 @@ var flagGroups = []group{
 	{"Text", []string{"prompt", "system", "no-history", "tokens", "temperature", "top-k", "top-p"}},
 	{"Training", []string{"steps", "epochs", "batch", "context", "seed", "islands", "strategy", "reshard", "recompute",
 		"packing", "timeout"}},
-	{"Peers", []string{"token-file", "peers", "rank", "at", "job", "wait", "here", "weights", "browsers", "workers",
-		"worker-speed"}},
+	{"Peers", []string{"token-file", "peers", "team", "rank", "at", "job", "wait", "here", "weights", "browsers",
+		"workers", "worker-speed"}},
 	{"Hardware", []string{"memory", "cores", "device", "kernel", "compute-only"}},
 	{"Output", []string{"out", "checkpoint", "save-every", "checkpoint-every", "resume", "report", "plan", "json"}},
 	{"Network", []string{"link", "wifi", "latency", "lan", "via", "relay", "page", "listen", "announce",

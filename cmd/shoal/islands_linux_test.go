@@ -116,8 +116,8 @@ func TestIslandsOnLinksAlone(t *testing.T) {
 	}
 }
 
-// team is a daemon on machine 0 of a network, and the devices that join it from machine 1.
-type team struct {
+// crew is a daemon on machine 0 of a network, and the devices that join it from machine 1.
+type crew struct {
 	lan        *lan
 	hold       func(device int) []string // the command that limits a device's processor time
 	daemons    int
@@ -128,7 +128,7 @@ type team struct {
 func onCore(device int) []string { return []string{"taskset", "-c", strconv.Itoa(device)} }
 
 // train returns the report, and the bytes that machine 1 sent and received after the first round.
-func (m team) train(t *testing.T, run *shoal.RunFile) (r *shoal.Report, traffic int64) {
+func (m crew) train(t *testing.T, run *shoal.RunFile) (r *shoal.Report, traffic int64) {
 	t.Helper()
 	start := func(device int, line ...string) *program {
 		there := []string{"ip", "netns", "exec", m.lan.machines[min(device, 1)], "env", "XDG_CACHE_HOME=" + t.TempDir()}
@@ -168,7 +168,7 @@ func (m team) train(t *testing.T, run *shoal.RunFile) (r *shoal.Report, traffic 
 	return r, traffic
 }
 
-func (m team) traffic() int64 {
+func (m crew) traffic() int64 {
 	l := slowLAN{lan: m.lan}
 	return l.carried(m.lan.machines[1], "shoal0") + l.carried(m.lan.hub, port(1))
 }
@@ -176,10 +176,10 @@ func (m team) traffic() int64 {
 func TestIslandsOnLinksTwoHomes(t *testing.T) {
 	run := shakespeare(t)
 	l := newSlowLAN(t, 2, "20mbit", 50*time.Millisecond)
-	alone, _ := team{lan: l.lan, hold: onCore}.train(t, run)
+	alone, _ := crew{lan: l.lan, hold: onCore}.train(t, run)
 	run = withIslands(run, 2, 30, 2100)
 	run.Train.LR = 4e-3
-	both, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, run)
+	both, _ := crew{lan: l.lan, hold: onCore, daemons: 1}.train(t, run)
 	ratio := both.WallSeconds / alone.WallSeconds
 	t.Logf("alone: loss %.4f in %.0f s; two homes: %.4f in %.0f s, which is %.2f of that time",
 		alone.Eval.Loss, alone.WallSeconds, both.Eval.Loss, both.WallSeconds, ratio)
@@ -194,9 +194,9 @@ func TestIslandsOnLinksTab(t *testing.T) {
 	run.Data.Eval, run.Train.Steps = 0, 120
 	l := newLAN(t, 2)
 	l.limit("100mbit", 0, 1)
-	alone, _ := team{lan: l, hold: onCore}.train(t, run)
+	alone, _ := crew{lan: l, hold: onCore}.train(t, run)
 	run = withIslands(run, 4, 30, 360)
-	both, _ := team{lan: l, hold: onCore, tabs: 1}.train(t, run)
+	both, _ := crew{lan: l, hold: onCore, tabs: 1}.train(t, run)
 	ratio := alone.WallSeconds / float64(alone.Steps) / (both.WallSeconds / float64(both.Steps))
 	if t.Logf("with a tab: %.2f times the steps a second", ratio); ratio < 1.15 {
 		t.Error("want at least 1.15")
@@ -220,12 +220,12 @@ func TestIslandsOnLinksLoRA(t *testing.T) {
 	run.Train.Batch, run.Train.Microbatch, run.Train.EvalEvery, run.Train.Keep, run.Data.Eval = 32, 2, 0, "last", 0
 	l, half := newLAN(t, 2), halfCores(t, 4)
 	l.limit("1gbit", 0, 1)
-	alone, _ := team{lan: l, hold: half}.train(t, run)
+	alone, _ := crew{lan: l, hold: half}.train(t, run)
 	for trust, want := range map[string]float64{"unchecked": 1.6, "twice": 1.3} {
 		const inner, rounds = 2, 3
 		run := withIslands(run, 16, inner, rounds*inner)
 		run.Trust.Volunteers = trust
-		r, traffic := team{lan: l, hold: half, tabs: 3, volunteers: true}.train(t, run)
+		r, traffic := crew{lan: l, hold: half, tabs: 3, volunteers: true}.train(t, run)
 		ratio, each := laterSteps(alone)/laterSteps(r), float64(traffic)/3/(rounds-1)/1e6
 		if t.Logf("%s: %.2f times one daemon; %.1f MB a round and tab", trust, ratio, each); ratio < want || each >= 10 {
 			t.Errorf("want at least %v, and under 10 MB", want)

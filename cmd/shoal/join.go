@@ -13,6 +13,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
+	"shoal/cmd/shoal/internal/team"
 	"shoal/internal/checkpoint"
 	"shoal/internal/text"
 	"shoal/peer"
@@ -143,6 +144,9 @@ func linkIn(ctx context.Context, args []string) (string, error) {
 	link := bareLink(strings.Join(args, " "))
 	if link == "" {
 		return "", wrongInput{errors.New("the link is empty, copy the one that `shoal up` printed")}
+	}
+	if strings.HasPrefix(link, team.Prefix) {
+		return "", wrongInput{errors.New("this link is for all runs of a team: use `shoal lend LINK`")}
 	}
 	address, err := url.Parse(link)
 	if err != nil || address.Scheme != "http" && address.Scheme != "https" {

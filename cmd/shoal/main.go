@@ -162,7 +162,7 @@ func (a *app) root() *cobra.Command {
 	}
 	root.PersistentFlags().BoolVar(&a.verbose, "verbose", false, "write a detailed log to stderr")
 	root.AddCommand(a.trainCommand(), cached(a.initCommand()), a.upCommand(), a.joinCommand(), a.runCommand(),
-		a.inviteCommand(),
+		a.withTeam(a.inviteCommand()), a.lendCommand(),
 		a.relayCommand(), a.doctorCommand(), a.testnetCommand(), cached(a.showCommand()), cached(a.planCommand()),
 		a.chatCommand(), a.sampleCommand(), a.evalCommand(), a.mergeCommand(), a.exportCommand(), a.tokensCommand(),
 		a.checkpointCommand(), a.checkCommand(), a.devicesCommand(), a.statusCommand(), a.recoverCommand(),

@@ -36,6 +36,7 @@ type nodeFlags struct {
 	metrics          string
 	track            trackFlags
 	story            storyFlags
+	team             teamFlag
 	page             string
 	public           publicFlags
 	publicAbout      bool
@@ -85,6 +86,7 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 		n.public.add(f)
 		f.BoolVar(&n.publicAbout, "public-about", false,
 			"show the run's about text in previews of the page's links; anybody can then read it, without a link")
+		n.team.add(cmd)
 		f.BoolVar(&n.newLinks, "new-links", false, "when the run resumes, end all its earlier links and print new ones")
 	}
 	f.StringVar(&n.identity, "identity", "",
@@ -114,6 +116,9 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 }
 
 func (n *nodeFlags) config(a *app) (shoal.Config, error) {
+	if err := n.team.open(&n.relay); err != nil {
+		return shoal.Config{}, err
+	}
 	return shoal.Config{
 		Memory: int64(n.memory), Cores: n.cores, Kernel: n.kernel, Device: n.device,
 		Listen: n.listen, Announce: n.announce, Identity: n.identity, Out: n.out, Checkpoint: n.checkpoint,
@@ -196,7 +201,9 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	folders := newSpareCheckpoints(&cfg, obs)
 	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
+	endTeam := n.team.announce(ctx, &cfg, obs)
 	r, err := shoal.Run(running, cfg)
+	endTeam()
 	end()
 	n.site.End(r, err)
 	invite.public.stop()

@@ -116,6 +116,8 @@ func unknownCommand(cmd *cobra.Command, typed string) string {
 		near = "up " + typed
 	case strings.HasPrefix(typed, "shoal:"):
 		near = "join LINK"
+	case strings.HasPrefix(typed, "shoal-team:"):
+		near = "lend LINK"
 	}
 	if near == "" {
 		return ""

@@ -77,7 +77,7 @@ func TestWaysOnLinksTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := newSlowLAN(t, 2, "50mbit", 2500*time.Microsecond)
-	alone, _ := team{lan: l.lan, hold: onCore}.train(t, &run)
+	alone, _ := crew{lan: l.lan, hold: onCore}.train(t, &run)
 	table := fmt.Sprintln(alone.ModelParameters, "parameters")
 	row := func(name string, r *shoal.Report) {
 		rest, _ := r.Measured()
@@ -95,12 +95,12 @@ func TestWaysOnLinksTable(t *testing.T) {
 		if way.Mesh.Strategy = name; name == "naive" {
 			way.Mesh.Strategy, way.Mesh.InFlight = "pipeline", 1
 		}
-		r, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, &way)
+		r, _ := crew{lan: l.lan, hold: onCore, daemons: 1}.train(t, &way)
 		if row(name, r); r.StateHash != alone.StateHash {
 			t.Errorf("%s has another hash", name)
 		}
 	}
-	r, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, withIslands(&run, 2, 10, 30))
+	r, _ := crew{lan: l.lan, hold: onCore, daemons: 1}.train(t, withIslands(&run, 2, 10, 30))
 	row("islands", r)
 	t.Log(table)
 }
@@ -108,11 +108,11 @@ func TestWaysOnLinksTable(t *testing.T) {
 func TestWaysOnLinksPipeline(t *testing.T) {
 	run := inMicrobatches(t, 8, 4)
 	l := newSlowLAN(t, 2, "20mbit", 5*time.Millisecond)
-	alone, _ := team{lan: l.lan, hold: onCore}.train(t, run)
-	both, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, piped(run))
+	alone, _ := crew{lan: l.lan, hold: onCore}.train(t, run)
+	both, _ := crew{lan: l.lan, hold: onCore, daemons: 1}.train(t, piped(run))
 	checkPlan(t, piped(run), both, nil, "--peers", "2", "--here", "2", "--link", "20Mbit", "--latency", "5ms")
 	run.Train.Steps, run.Train.Warmup, run.Mesh.Backups, run.Mesh.Standby = 2, 0, 0, "never"
-	sharded, _ := team{lan: newLAN(t, 2), hold: onCore, daemons: 1}.train(t, run)
+	sharded, _ := crew{lan: newLAN(t, 2), hold: onCore, daemons: 1}.train(t, run)
 
 	bytes, theirs := sent(both), sent(sharded)
 	speed, memory := laterSteps(alone)/laterSteps(both), float64(largest(both))/float64(largest(alone))
@@ -132,8 +132,8 @@ func TestWaysOnLinksSlowPeer(t *testing.T) {
 	hold := func(device int) []string {
 		return [][]string{onCore(0), append(enterGroup(slow), onCore(1)...)}[device]
 	}
-	alone, _ := team{lan: l, hold: hold}.train(t, run)
-	both, _ := team{lan: l, hold: hold, daemons: 1}.train(t, piped(run))
+	alone, _ := crew{lan: l, hold: hold}.train(t, run)
+	both, _ := crew{lan: l, hold: hold, daemons: 1}.train(t, piped(run))
 	speed := laterSteps(alone) / laterSteps(both)
 	if t.Logf("%.2f times the fast peer alone; the slow one has %s", speed, both.Peers[1].Legs); speed < 1.1 {
 		t.Error("want at least 1.1")
@@ -141,7 +141,7 @@ func TestWaysOnLinksSlowPeer(t *testing.T) {
 }
 
 func TestWaysOnLinksPartOfTheBase(t *testing.T) {
-	r, _ := team{lan: newLAN(t, 2), hold: onCore, daemons: 1}.train(t, piped(inMicrobatches(t, 2, 1, "--lora")))
+	r, _ := crew{lan: newLAN(t, 2), hold: onCore, daemons: 1}.train(t, piped(inMicrobatches(t, 2, 1, "--lora")))
 	share := float64(r.Peers[1].ParentBytes) / (2 * 134_515_008)
 	if t.Logf("the joiner has %s, and fetched %.0f%% of the base", r.Peers[1].Legs, 100*share); share == 0 || share > 0.6 {
 		t.Error("want at most 60%")
@@ -164,8 +164,8 @@ func TestWaysOnLinksTwoHomes(t *testing.T) {
 			}
 			run.Train.Steps, run.Train.Warmup, run.Train.EvalEvery, run.Data.Eval = 3, 1, 0, 2
 			l := newSlowLAN(t, 2, "20mbit", 50*time.Millisecond)
-			alone, _ := team{lan: l.lan, hold: onCore}.train(t, &run)
-			both, _ := team{lan: l.lan, hold: onCore, daemons: 1}.train(t, &run)
+			alone, _ := crew{lan: l.lan, hold: onCore}.train(t, &run)
+			both, _ := crew{lan: l.lan, hold: onCore, daemons: 1}.train(t, &run)
 			speed := laterSteps(alone) / laterSteps(both)
 			t.Logf("%s with a batch of %d: %.2f times as fast; held-out loss %.4f, and %.4f alone", both.Strategy,
 				run.Train.Batch, speed, both.Eval.Loss, alone.Eval.Loss)

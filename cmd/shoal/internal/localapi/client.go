@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"shoal/status"
@@ -20,7 +21,7 @@ const maxAnswer = 4 << 20 // bytes
 var ErrNone = errors.New("none of your processes on this machine is in a run")
 
 // Pick returns the processes whose run id starts with run and whose process id is pid. A pid of 0 matches any process.
-// Pick fails if none matches.
+// Pick fails if none matches. A lender that is in no run counts only if no other process does.
 func Pick(list []Process, pid int, run string) ([]Process, error) {
 	if len(list) == 0 {
 		return nil, ErrNone
@@ -31,7 +32,10 @@ func Pick(list []Process, pid int, run string) ([]Process, error) {
 			fit = append(fit, p)
 		}
 	}
-	switch {
+	idle := func(p Process) bool { return p.RunID == "" }
+	switch inRuns := slices.DeleteFunc(slices.Clone(fit), idle); {
+	case len(inRuns) > 0:
+		return inRuns, nil
 	case len(fit) > 0:
 		return fit, nil
 	case pid != 0 && run == "":
