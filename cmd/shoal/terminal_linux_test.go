@@ -164,7 +164,7 @@ func TestOneCommand(t *testing.T) {
 	}
 }
 
-// The same with the README's command and question.
+// The same with the README's command and question, and the steps that it says are enough.
 func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 	const name = "HuggingFaceTB/SmolLM2-135M-Instruct"
 	folder := reftest.Model(t, "SmolLM2-135M-Instruct")
@@ -175,10 +175,10 @@ func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	saveAs(t, u.home, "log.jsonl", string(chats))
-	w := u.types("train", "log.jsonl", "--from", name, "--about", "Turns harbor logs into JSON",
+	w := u.types("train", "log.jsonl", "--from", name, "--about", "Turns harbor logs into JSON", "--steps", "30",
 		"--listen", "127.0.0.1:0")
-	for tens := 1; tens < 9; tens++ {
-		w.shows(fmt.Sprintf(`%s(?s:.*)step [%d-9]\d/90`, pinnedLink, tens))
+	for tens := 1; tens < 3; tens++ {
+		w.shows(fmt.Sprintf(`%s(?s:.*)step [%d-9]\d/30`, pinnedLink, tens))
 	}
 	w.shows(`(?m)^try it `)
 	w.keyboard.WriteString("Pier 3, 23:51: Isolde (tanker, Stavanger), crew of 25.\n\x04")

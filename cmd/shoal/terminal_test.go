@@ -32,7 +32,11 @@ func replay(out string, width int) []string {
 		if i < next {
 			continue
 		}
-		if m := ownCode.FindStringSubmatch(out[i:min(len(out), i+12)]); m != nil {
+		var m []string
+		if r == '\x1b' {
+			m = ownCode.FindStringSubmatch(out[i:min(len(out), i+12)])
+		}
+		if m != nil {
 			up, _ := strconv.Atoi(m[1])
 			if next, y = i+len(m[0]), max(0, len(rows)-24, y-up); m[2] != "" {
 				rows, rows[y] = rows[:y+1], rows[y][:min(x, len(rows[y]))]
