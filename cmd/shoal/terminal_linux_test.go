@@ -164,7 +164,7 @@ func TestOneCommand(t *testing.T) {
 	}
 }
 
-// The same with the README's command and question, and the steps that it says are enough.
+// The same with the README's command and question.
 func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 	const name = "HuggingFaceTB/SmolLM2-135M-Instruct"
 	folder := reftest.Model(t, "SmolLM2-135M-Instruct")
