@@ -204,7 +204,7 @@ test('a long run’s cost is given by the hour', () => {
 
 test('who would only stand by', () => {
   assert.equal(whyInVain(tuning('member', 40), 4e10), '');
-  assert.match(whyInVain(tuning('member', 40), 2e9), /needs about 40 s .* in 3 s$/);
+  assert.match(whyInVain(tuning('member', 40), 2e9), /needs at least 20 s .* in 3.3 s$/);
   assert.equal(whyInVain(tuning('member', 0), 2e9), '', 'the run’s pace is not known');
   assert.equal(whyInVain(tuning('member', 40), 0), '', 'the test has failed');
   assert.match(whyInVain(tuning('volunteer', 0), 4e12), /second one/);

@@ -4,7 +4,6 @@ import { bytes, duration, plural } from './format.mjs';
 
 const large = 32 * 2 ** 20; // bytes of a download that is worth a test of the device
 const trialTime = 2000; // milliseconds
-const efficiency = 0.5; // training's speed, compared with that of one product
 const hour = 3600e3;
 
 /** Whether to test the device before joining. */
@@ -30,12 +29,13 @@ export function whyInVain({ joining, status, role }, flops) {
   const checkers = islands?.devices.filter((d) => d.here && !d.out && d.role !== 'site');
   if (role === 'volunteer' && islands?.volunteers === 'twice' && checkers.length === 0)
     return 'the run checks each volunteer against a second one, and there is none yet';
-  const [takes, has] = [joining.work_flops / (efficiency * flops), joining.work_samples / rate];
+  // Training is slower than the test, so a device gets the benefit of the doubt.
+  const [takes, has] = [joining.work_flops / flops, joining.work_samples / rate];
   if (!(flops > 0 && rate > 0 && takes > has)) return '';
-  const time = (s) => (s < 1 ? 'less than a second' : duration(1000 * s));
+  const time = (s) => (s < 10 ? `${Number(s.toPrecision(2))} s` : duration(1000 * s));
   return islands
-    ? `this device needs about ${time(takes)} for an island, and the others finish a round in ${time(has)}`
-    : `this device needs about ${time(takes)} for a piece of a step, and the others finish it all in ${time(has)}`;
+    ? `this device needs at least ${time(takes)} for an island, and the others finish a round in ${time(has)}`
+    : `this device needs at least ${time(takes)} for a piece of a step, and the others finish it all in ${time(has)}`;
 }
 
 /**
