@@ -269,8 +269,9 @@ func TestVolunteerAtRelay(t *testing.T) {
 		need.Skip(t, "page", "the browser's peer is not embedded")
 	}
 	n, run := newSecureInternet(t, portwise, symmetric), smallRun(1_000_000)
+	run.SetIslands(16)
 	run.Mesh.Timing, run.Trust.Volunteers = "wan", "unchecked"
-	run.Train.Batch, run.Train.Islands, run.Train.Inner = 64, 16, 5
+	run.Train.Batch, run.Train.Inner = 64, 5
 	_, at := n.relay(t)
 	tab, do := n.browser(t, 2, "chromium", needEngine(t, "chromium"))
 	args := []string{"up", writeRun(t, run), "--relay", at, "--checkpoint", t.TempDir(), "--cores", "1", "--slow=10"}

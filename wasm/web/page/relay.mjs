@@ -42,6 +42,7 @@ export function showNote(state) {
   else if (shown?.textContent !== state.note) {
     const note = Object.assign(document.createElement('p'), { id: 'relay-note', className: 'note' });
     note.textContent = state.note;
+    note.style.margin = '10px 0 0';
     shown?.remove();
     document.querySelector('section.run').append(note);
   }
