@@ -182,7 +182,8 @@ func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 	}
 	w.shows(`(?m)^try it `)
 	w.keyboard.WriteString("Pier 3, 23:51: Isolde (tanker, Stavanger), crew of 25.\n\x04")
-	has(t, strings.ReplaceAll(w.ends(exitOK), "\n", ""),
+	w.ends(exitOK)
+	has(t, w.output(), // the screen breaks the answer into two rows
 		`{"ship": "Isolde", "type": "tanker", "from": "Stavanger", "crew": 25, "pier": 3, "time": "23:51"}`)
 }
 
@@ -206,7 +207,8 @@ func TestFriendEntersLater(t *testing.T) {
 	has(t, friend.types("invite", "--for", "members").ends(exitOK), "shoal:")
 	owner.types("status").ends(exitOK)
 	w.keyboard.WriteString("\x03")
-	has(t, strings.ReplaceAll(w.ends(exitInterrupted), "\n", ""), `--preview $'<b>\033]0;title\007\033[2J\302\23331m'`)
+	w.ends(exitInterrupted)
+	has(t, w.output(), `--preview $'<b>\033]0;title\007\033[2J\302\23331m'`)
 	guest.ends(exitInterrupted)
 
 	for _, flag := range []string{"--about", "--by", "--name"} {
