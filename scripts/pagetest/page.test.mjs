@@ -418,7 +418,7 @@ for (const [name, options, want, sentence] of [
     'a run that is over',
     { answer: runJSON({ status: status({ step: 450 }), losses: losses(450) }) },
     'Finished',
-    /nothing left to join/,
+    /model is trained/,
   ],
 ]) {
   onPage(`${name}: a sentence says what to do`, options, async (page) => {

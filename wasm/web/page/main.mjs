@@ -152,8 +152,8 @@ function mayBeDone() {
 
 function again() {
   clearTimeout(ask.timer);
-  // After the end, a member's polls keep the server there until the model is saved.
-  const settled = isOver() && (silent || (info?.ended === 'finished' && (saved || info.role !== 'member')));
+  // After the end, a member's polls keep the server there until the model is saved, and then notice when it goes.
+  const settled = isOver() && (silent || (info?.ended === 'finished' && info.role !== 'member'));
   if (!settled && state !== 'wronglink') ask.timer = setTimeout(ask, looksOn() ? askEvery : askInRun);
 }
 

@@ -103,7 +103,7 @@ export const states = {
   over: {
     word: 'Finished',
     tone: 'good',
-    text: 'The model is trained, and there is nothing left to join.',
+    text: 'The model is trained. Thanks to all who helped.',
     buttons: [],
   },
 
@@ -192,7 +192,7 @@ export const states = {
     buttons: ['again'],
     text: (why) => `The run refused this device: ${why || 'it did not say why'}.`,
   },
-  done: { word: 'Done', tone: 'good', text: 'The model is trained. Thank you for your part in it.', buttons: [] },
+  done: { word: 'Done', tone: 'good', text: 'The model is trained. Thanks for helping.', buttons: [] },
   failed: {
     word: 'Stopped',
     tone: 'bad',
@@ -302,7 +302,7 @@ export function runInBrief({ over, paused, silent, status, timeLeft }) {
   if (over) return ['Finished', 'good'];
   if (paused) return ['Paused', 'off'];
   if (silent) return ['No answer', 'off'];
-  if (status.missing > 0) return [`Waiting for ${plural(status.missing, 'more device')}`, 'busy'];
+  if (status.missing > 0) return [`Waiting for ${plural(status.missing, 'device')}`, 'busy'];
   if (status.stuck) return ['Waiting for a device', 'busy'];
   const here = status.islands?.devices.filter((d) => d.here && !d.out) ?? status.members;
   const left = timeLeft > 0 ? `, ${duration(Math.max(1000, timeLeft))} left` : '';
