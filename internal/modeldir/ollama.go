@@ -122,4 +122,4 @@ func (c *companions) addModelfile(notice func(string)) {
 }
 
 const folderAdvice = "# ollama reads only some architectures from a folder like this one.\n" +
-	"# If it refuses this one or fails to run it, use `shoal export --gguf`.\n"
+	"# If it refuses this one or fails to run it, make a GGUF file with `shoal export`.\n"
