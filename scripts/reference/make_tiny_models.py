@@ -72,7 +72,7 @@ GRANITE: Config = {
 }
 
 
-def rope(kind: str, theta: float, **scaling: Any) -> Config:
+def rope(kind: str, theta: float, **scaling: object) -> Config:
     return {"rope_parameters": {"rope_type": kind, "rope_theta": theta, **scaling}}
 
 
