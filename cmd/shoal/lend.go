@@ -213,7 +213,7 @@ func (l *lending) join(ctx context.Context, j *team.Job) error {
 		return err
 	}
 	defer stopServing()
-	defer time.AfterFunc(time.Second, debug.FreeOSMemory) // by then nothing refers to the run
+	defer time.AfterFunc(time.Second, debug.FreeOSMemory)          // by then nothing refers to the run
 	defer context.AfterFunc(ctx, func() { extendDeadline(ctx) })() // handing over takes time
 	kept, folders := spareModel(&cfg, obs, ""), newSpareCheckpoints(&cfg, obs)
 	r, err := shoal.Run(peer.Counting(ctx, j.Received), cfg)
