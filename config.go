@@ -186,7 +186,7 @@ type Cluster struct {
 // session returns the internal configuration.
 func (c *Config) session() *session.Config {
 	s := c.copied()
-	s.Find = c.find
+	s.Find, s.Previews = c.find, c.Previews || len(c.Prompts) > 0
 	return s
 }
 
@@ -196,7 +196,7 @@ func (c *Config) copied() *session.Config {
 		RunFile: c.RunFile, Model: c.Model, Data: c.Data, Eval: c.Eval, Files: c.Files, Cache: c.Cache,
 		From: c.From, Adapter: c.Adapter,
 		Link: c.Link, Via: c.Via, LAN: c.LAN, Peers: c.Peers, ComputeOnly: c.ComputeOnly,
-		Name: c.Name, Previews: c.Previews || len(c.Prompts) > 0, Prompts: c.Prompts,
+		Name: c.Name, Previews: c.Previews, Prompts: c.Prompts,
 		Device: c.Device, Memory: c.Memory, Cores: c.Cores, Kernel: c.Kernel,
 		Listen: c.Listen, Announce: c.Announce, Identity: c.Identity,
 		Relay: c.Relay, MapPorts: c.MapPorts, Carry: c.Carry, Cluster: (*session.Cluster)(c.Cluster),

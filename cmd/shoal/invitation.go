@@ -73,7 +73,9 @@ func (in *invitation) ways(link string) ways {
 	if in.site != nil {
 		w.Pages = in.site.Addresses()
 	}
+	own := len(w.Pages)
 	w.Pages = in.public.before(w.Pages)
+	w.OnlyWatch = in.site != nil && own == len(w.Pages) && in.site.OnlyWatches()
 	return w
 }
 
@@ -166,6 +168,9 @@ func (w ways) best(role peer.Role) (link, use string) {
 	case role == peer.Watcher:
 		return address, "for browsers" + usableFrom[site]
 	case address != "" && (site >= run || site == peer.ThisNetwork && run == peer.OverIPv6):
+		if w.OnlyWatch {
+			return address, "for `shoal join`" + usableFrom[site] + ", or to watch"
+		}
 		return address, "for browsers and `shoal join`" + usableFrom[site]
 	case role == peer.Member && w.Short != "":
 		return w.Short, "for `shoal join`"

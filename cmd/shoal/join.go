@@ -148,6 +148,13 @@ func linkIn(ctx context.Context, args []string) (string, error) {
 	if strings.HasPrefix(link, team.Prefix) {
 		return "", wrongInput{errors.New("this link is for all runs of a team: use `shoal lend LINK`")}
 	}
+	if host, _, page := strings.Cut(link, "/#"); page && !strings.Contains(host, "/") { // as an address bar shows it
+		scheme := "https://"
+		if strings.Contains(host, ":") {
+			scheme = "http://"
+		}
+		link = scheme + link
+	}
 	address, err := url.Parse(link)
 	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
 		return link, nil

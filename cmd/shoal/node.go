@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -116,6 +117,9 @@ func (n *nodeFlags) add(cmd *cobra.Command) {
 }
 
 func (n *nodeFlags) config(a *app) (shoal.Config, error) {
+	if err := n.story.check(); err != nil {
+		return shoal.Config{}, err
+	}
 	if err := n.team.open(&n.relay); err != nil {
 		return shoal.Config{}, err
 	}
@@ -214,6 +218,10 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	if errors.As(err, &stopped) {
 		if stopped.Dir != "" && stopped.Dir != n.checkpoint {
 			folders.remember(checkpoint.FirstID(stopped.Dir), stopped.Dir)
+		}
+		if cfg.RunFile == nil && !stopped.Left && stopped.Step > 0 && ctx.Err() == nil {
+			fmt.Fprintln(a.progressTo(n.json), "the run is paused, and its owner will probably go on with it: to help then, "+
+				"add --wait 12h to the same `shoal join`")
 		}
 		err = a.endPaused(paused{stopped, cmp.Or(n.checkpoint, folders.current()), n.report, n.resumeCommand}, r, n.json)
 	}

@@ -59,7 +59,8 @@ func findStopped(run *shoal.RunFile, file, given string) (best stoppedRun) {
 			saved.Name = c.Name
 		}
 		found.same = err == nil && slices.Equal(saved.Result(), run.Result())
-		if found.step > 0 && saved.Name == run.Name &&
+		begun := found.step > 0 || found.same && given == "" && namedByDefault(dir, run) // by a process that was killed
+		if begun && saved.Name == run.Name &&
 			(found.same && !best.same || found.same == best.same && found.step > best.step) {
 			best = found
 		}
@@ -81,7 +82,7 @@ func (n *nodeFlags) tellAfresh(w io.Writer, run *shoal.RunFile, file string) {
 	found := findStopped(run, file, "")
 	what, command := "this run", ""
 	switch {
-	case found.dir == "":
+	case found.step == 0:
 		return
 	case found.same:
 		command, _, _ = strings.Cut(n.resumeCommand(found.dir), "\n") // the same `train` would start afresh again

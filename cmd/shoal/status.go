@@ -113,6 +113,6 @@ func severalError(list []localapi.Process) error {
 	if len(list) > most {
 		pids = append(pids, "...")
 	}
-	return wrongInput{fmt.Errorf("%d processes are in a run, choose one with --pid: %s",
+	return wrongInput{fmt.Errorf("%d processes are in a run, choose one with --pid: %s; `shoal status` lists them",
 		len(list), strings.Join(pids, ", "))}
 }

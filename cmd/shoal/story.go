@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -27,6 +30,18 @@ func (s *storyFlags) add(cmd *cobra.Command) {
 
 // previews returns Config.Previews. The peers of a testnet make none, because they are there to be measured.
 func (s *storyFlags) previews(child bool) bool { return s.usual && !child && len(s.prompts) == 0 }
+
+var pictureFile = regexp.MustCompile(`(?i)^\S+\.(png|jpe?g|gif|webp|bmp)$`)
+
+// check keeps the mistyped name of a picture from becoming a prompt.
+func (s *storyFlags) check() error {
+	for _, prompt := range s.prompts {
+		if _, err := os.Stat(prompt); err != nil && pictureFile.MatchString(prompt) {
+			return wrongInput{fmt.Errorf("--preview: %w: give a picture that is there, or a prompt", err)}
+		}
+	}
+	return nil
+}
 
 // chosen returns Config.Prompts.
 func (s *storyFlags) chosen() []string {

@@ -107,16 +107,18 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 	header := trainHeader(o)
 	path, run, dir, step := goOnFrom(header, n.checkpoint)
 	if cfg.RunFile = run; run != nil {
+		lock, err := durable.TryLock(dir, "train") // before any advice to delete it
+		if lock.Close(); errors.As(err, new(*durable.InUseError)) {
+			return wrongInput{fmt.Errorf("this run is going on already: %w", err)}
+		}
+		if err := retell(o.cmd, path, header, run); err != nil {
+			return err
+		}
 		parent := modelPaths{dir: run.Model.From, adapter: run.LoRA.From}
 		if err := parent.find(o.cmd); err != nil {
 			return err
 		}
 		run.Model.From, run.LoRA.From = parent.dir, parent.adapter
-		for name, words := range map[string]*string{"about": &run.About, "by": &run.By} { // they decide nothing
-			if f := o.cmd.Flag(name); f.Changed {
-				*words = f.Value.String()
-			}
-		}
 		cfg.Checkpoint, cfg.Resume = dir, true
 		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, delete %s\n",
 			step, run.Train.Steps, text.Line(dir))
@@ -149,6 +151,22 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 	return a.promptLoop(ctx, n.model)
 }
 
+// retell applies --about and --by to a run that goes on, since they decide nothing. It also keeps them in the run's
+// file, unless the user has edited that.
+func retell(cmd *cobra.Command, path, header string, run *shoal.RunFile) error {
+	before := append([]byte(header), runfile.Marshal(*run)...)
+	for name, words := range map[string]*string{"about": &run.About, "by": &run.By} {
+		if f := cmd.Flag(name); f.Changed {
+			*words = f.Value.String()
+		}
+	}
+	after := append([]byte(header), runfile.Marshal(*run)...)
+	if stored, _ := os.ReadFile(path); bytes.Equal(stored, before) && !bytes.Equal(after, before) && run.Validate() == nil {
+		return durable.Write(path, after, 0o666)
+	}
+	return nil
+}
+
 // trainHeader returns the first line of the run file that this command writes. It has all that decides the run, so the
 // same command finds that file again. --peers is left out, because a run may go on with other peers.
 func trainHeader(o *overrides) string {
@@ -178,7 +196,7 @@ func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string
 			continue
 		}
 		if r, err := runfile.Parse(content); err == nil {
-			if found := findStopped(&r, file, given); found.same && found.step > step {
+			if found := findStopped(&r, file, given); found.same && (run == nil || found.step > step) {
 				path, run, dir, step = file, &r, found.dir, found.step
 			}
 		}

@@ -152,7 +152,8 @@ func (l *Live) ShortLink() string {
 	return ""
 }
 
-var errNoMember = errors.New("this peer is not in the run yet, or only computes: ask another member")
+var errNoMember = errors.New(
+	"this peer is not in the run yet, or only computes: ask another member, or stop this one with Ctrl-C")
 
 // Recover continues a stuck run without its lost members.
 func (l *Live) Recover(ctx context.Context) error {

@@ -63,6 +63,9 @@ func (s *session) finish(rep *report.Report) error {
 			return err
 		}
 	}
+	if heir, ok := s.stop.successor(); ok && !keeps && !heir.Offer.Out {
+		s.notice("the trained model is on the machine of peer %s, since its owner has left", swarm.Short(heir.Peer))
+	}
 	s.checkpoints.removeUnasked()
 	if !keeps || s.out.Moved == nil || s.cfg.Out == "" {
 		return diverged(rep)

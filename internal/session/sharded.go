@@ -156,6 +156,7 @@ func (m *sharded) trainFrom(ctx context.Context, first swarm.Entry) (res *fsdp.R
 	}
 	if kind == "daemon" {
 		m.saver.Holder = engine
+		m.markStart()
 	}
 	err = m.s.stop.trainUntilOut(ctx, func(ctx context.Context) (paused bool, err error) {
 		if m.s.cfg.SpareCheckpoint != nil {
@@ -196,6 +197,17 @@ func (m *sharded) onView(v *swarm.View, payload []byte) {
 		m.views = [2]*swarm.View{m.views[1], v}
 	}
 	m.s.enterView(v, step)
+	m.markStart()
+}
+
+// markStart gives the starter its folder as soon as others could go on without it. If it dies before its first
+// checkpoint, that folder leads it back to them (docs/protocol.md, rule 56).
+func (m *sharded) markStart() {
+	s := m.s
+	if kind == "daemon" && m.saver != nil && m.saver.Dir == "" && s.started && s.task.SaveEvery > 0 && s.job == nil &&
+		m.peers() > 1 && !s.stop.begun() {
+		_ = m.saver.inFolder(0, func() error { return nil }) // the first checkpoint reports any error
+	}
 }
 
 // standingAfter returns where the run stands after an attempt.

@@ -198,7 +198,9 @@ export const states = {
     tone: 'bad',
     buttons: ['again'],
     text: (why) =>
-      `Something went wrong here: ${why || 'the program has ended'}. The others continue without this device.`,
+      /Failed to fetch|NetworkError|Load failed/.test(why)
+        ? 'The computer that serves this page doesn’t answer. Try again when it is back.'
+        : `Something went wrong here: ${why || 'the program has ended'}. The others continue without this device.`,
   },
 };
 

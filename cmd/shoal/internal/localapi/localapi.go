@@ -40,6 +40,8 @@ type Invitation struct {
 	LAN        string   `json:"lan"`        // the run's name on the local network, or empty
 	Pages      []string `json:"pages"`      // the page's addresses, without a code
 	Volunteers string   `json:"volunteers"` // trust.volunteers of the run file
+
+	OnlyWatch bool `json:"only_watch"` // the page lacks the browser's peer
 }
 
 // ErrNoInvitation is the answer of a peer through which nobody can join.

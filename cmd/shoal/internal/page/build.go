@@ -19,6 +19,9 @@ const buildAfter = 15 * time.Second
 // CanJoin reports whether the browser's peer is served. Without it, the page is only for watching.
 func (h *Handler) CanJoin() bool { return h.files.Load().peer }
 
+// OnlyWatches reports whether browsers can't join, now or after BuildPeer.
+func (h *Handler) OnlyWatches() bool { return !h.CanJoin() && !h.building.Load() }
+
 // BuildPeer builds the browser's peer in the background, unless it is there. That begins when somebody opens the page,
 // or after buildAfter. It tells notice if the build fails. Calling stop ends it.
 func (h *Handler) BuildPeer(notice func(text string)) (stop func(), err error) {
