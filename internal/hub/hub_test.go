@@ -216,7 +216,10 @@ func TestFaultsOfTheHub(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h, files := serve(t)
 			var left atomic.Int32
+			var one sync.Mutex // the client may ask again before a fault is counted
 			h.Meddle = func(w http.ResponseWriter, r *http.Request, content []byte) bool {
+				one.Lock()
+				defer one.Unlock()
 				return left.Load() > 0 && c.fault(w, r, content) && left.Add(-1) >= 0
 			}
 			left.Store(1000)
@@ -227,7 +230,9 @@ func TestFaultsOfTheHub(t *testing.T) {
 			if kept, _ := fs.Glob(os.DirFS(h.Cache), "*/snapshots/*/*"); len(kept) > 0 {
 				t.Errorf("the cache has %v", kept)
 			}
-			if left.Store(1); c.passes {
+			one.Lock()
+			left.Store(1)
+			if one.Unlock(); c.passes {
 				mustFetch(t, quick(), model, files)
 			}
 		})
