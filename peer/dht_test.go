@@ -334,7 +334,8 @@ func TestRecordStoreForgetsTheOldest(t *testing.T) {
 
 // A DHT record keeps a member's addresses long after its last connection, but Forget drops them at once.
 func TestForget(t *testing.T) {
-	member, other := newTestHost(t, Config{}), newTestHost(t, Config{})
+	// A connection over QUIC may come first on a busy machine, and leaves no port to remember.
+	member, other := newTestHost(t, Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}}), newTestHost(t, Config{})
 	l := provide(t, member, "run-1")
 	find(t, other, l, at(t, member))
 	id := member.host.ID()
