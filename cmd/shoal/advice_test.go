@@ -83,7 +83,9 @@ func (stuckRun) Status() shoal.Status { return shoal.Status{Stuck: setting.Resum
 
 func TestNoticesAndStatusNameFlags(t *testing.T) {
 	var out strings.Builder
-	(&display{w: &out}).Notice(setting.ResumeFromLast)
+	d := newDisplay(&out)
+	d.Notice(setting.ResumeFromLast)
+	d.Close()
 	for _, got := range []string{out.String(), liveWithFlags{stuckRun{}}.Status().Stuck} {
 		if !strings.Contains(got, "shoal up --resume") {
 			t.Errorf("%q doesn't name the flag", got)

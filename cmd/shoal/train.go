@@ -161,7 +161,8 @@ func retell(cmd *cobra.Command, path, header string, run *shoal.RunFile) error {
 		}
 	}
 	after := append([]byte(header), runfile.Marshal(*run)...)
-	if stored, _ := os.ReadFile(path); bytes.Equal(stored, before) && !bytes.Equal(after, before) && run.Validate() == nil {
+	stored, _ := os.ReadFile(path)
+	if bytes.Equal(stored, before) && !bytes.Equal(after, before) && run.Validate() == nil {
 		return durable.Write(path, after, 0o666)
 	}
 	return nil
