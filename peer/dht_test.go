@@ -334,8 +334,7 @@ func TestRecordStoreForgetsTheOldest(t *testing.T) {
 
 // A DHT record keeps a member's addresses long after its last connection, but Forget drops them at once.
 func TestForget(t *testing.T) {
-	// A connection over QUIC may come first on a busy machine, and leaves no port to remember.
-	member, other := newTestHost(t, Config{Listen: []string{"/ip4/127.0.0.1/tcp/0"}}), newTestHost(t, Config{})
+	member, other := newTestHost(t, Config{}), newTestHost(t, Config{})
 	l := provide(t, member, "run-1")
 	find(t, other, l, at(t, member))
 	id := member.host.ID()
