@@ -345,7 +345,7 @@ func TestForget(t *testing.T) {
 	addrs := store.Addrs(id)
 	good, _ := other.good.split(addrs)
 	if len(addrs) == 0 || len(good) == 0 || len(other.ends.ports(id, nil)) == 0 {
-		t.Fatal("the addresses are forgotten already")
+		t.Fatalf("the addresses are forgotten already: %v, %v, %v", addrs, good, other.ends.at)
 	}
 	other.Forget(member.Self())
 	good, _ = other.good.split(addrs)
