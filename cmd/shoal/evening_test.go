@@ -232,6 +232,9 @@ func TestEitherResumes(t *testing.T) {
 		return wholeStep(mine.dir+"/kept") > 0 && wholeStep(friend.private()) > 0
 	})
 	cutPower(t, up, join)
+	if err := os.Mkdir(friend.private()+"/step-000000190", 0o700); err != nil { // as if the cut came during a save
+		t.Fatal(err)
+	}
 	resume := friend.start(t, "join", link).line(t, "to resume ")
 	for _, p := range []*program{friend.paste(t, resume), mine.start(t, "up", file, "--checkpoint=kept", "--resume")} {
 		p.line(t, "resuming from the checkpoint of step ")

@@ -91,8 +91,12 @@ func (a *app) offerToResume(n *nodeFlags, cfg shoal.Config) {
 	dir, _ := privateFolder(cfg.Cache, l.Run)
 	dir = cmp.Or(cfg.Checkpoint, lastSavedIn(dir, l.Run))
 	if c := newest(dir); c != nil && checkpoint.FirstID(dir) == l.Run {
+		step, command := c.Step, n.resumeCommand(dir)
+		if whole := wholeStep(dir); whole > 0 { // a later one was cut short, and nobody may be left to bring the rest
+			step, command = whole, strings.Replace(command, " --peers 2", "", 1)
+		}
 		fmt.Fprintf(a.progressTo(n.json), "this peer has saved step %d of the run, and can resume it if nobody else does\n"+
-			"to resume   %s\n", c.Step, n.resumeCommand(dir))
+			"to resume   %s\n", step, command)
 	}
 }
 
