@@ -39,7 +39,7 @@ func (s *session) keepsModel() bool {
 
 // successor returns the peer that keeps the model if the last view goes on without this peer.
 func (p *stop) successor() (heir swarm.Member, ok bool) {
-	rest := slices.Clone(p.s.view.Load().Members)
+	rest := slices.Clone(p.s.inView())
 	rest = slices.DeleteFunc(rest, func(m swarm.Member) bool { return m.Peer == p.s.host.Self() })
 	if heirs := keepers(rest); len(heirs) > 0 {
 		return rest[heirs[0]], true

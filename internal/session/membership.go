@@ -73,6 +73,14 @@ func (s *session) finish(rep *report.Report) error {
 	return fmt.Errorf("the trained model is in %s, since %s can't take it: %w", s.out.Dir, s.cfg.Out, s.out.Moved)
 }
 
+// inView returns the members of the last view. A site may be stopped before it has seen one.
+func (s *session) inView() []swarm.Member {
+	if v := s.view.Load(); v != nil {
+		return v.Members
+	}
+	return nil
+}
+
 // enterView records a view whose first step is step.
 func (s *session) enterView(v *swarm.View, step int) {
 	s.forgetLost(v)

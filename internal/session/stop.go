@@ -104,7 +104,7 @@ func (p *stop) watch(ctx context.Context, halted, returned <-chan struct{}) erro
 // fails or pauses. It returns true if the peer stays instead, because the run pauses.
 func (p *stop) leave(why error, halted <-chan struct{}) (stays bool) {
 	s := p.s
-	others := len(s.view.Load().Members) > 1
+	others := len(s.inView()) > 1
 	s.mode.leave()
 	start := time.Now()
 	var staying <-chan struct{}
@@ -144,7 +144,7 @@ func (p *stop) tellLoss() {
 	s := p.s
 	p.tellHeir()
 	hasData := func(m swarm.Member) bool { return m.Offer.Data && m.Peer != s.host.Self() }
-	if s.hasFiles() && !slices.ContainsFunc(s.view.Load().Members, hasData) {
+	if s.hasFiles() && !slices.ContainsFunc(s.inView(), hasData) {
 		s.notice("no other peer has all the data, so the others may soon wait for it: this peer %s%s:PATH",
 			setting.JoinWithFiles, s.task.Run.Data.Source)
 	}
@@ -161,7 +161,7 @@ func (p *stop) awaitPause(ctx context.Context, returned <-chan struct{}) error {
 		case <-returned:
 			return nil
 		}
-		if ctx.Err() != nil && !p.agreed.Load() && len(p.s.view.Load().Members) > 1 {
+		if ctx.Err() != nil && !p.agreed.Load() && len(p.s.inView()) > 1 {
 			waited += swarm.Tick
 		}
 	}
