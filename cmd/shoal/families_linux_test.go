@@ -25,7 +25,9 @@ func TestFamiliesHaveOneHash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run := adapterRun(t, downloaded(t, name), "nf4", 2)
 			run.Data.Path, run.Data.Eval = strings.TrimPrefix(chats, "chat:"), 1
-			run.Train.Batch, run.Train.Microbatch, run.Mesh.Standby = 3, 1, "never"
+			// In the first step a peer counts as at most four times as slow as the fastest. So from nine microbatches on,
+			// even a tab that is still compiling gets one.
+			run.Train.Batch, run.Train.Microbatch, run.Mesh.Standby = 12, 1, "never"
 			whole := *run
 			whole.LoRA = shoal.RunFile{}.LoRA
 			for _, run := range []*shoal.RunFile{&whole, run} {
