@@ -90,6 +90,18 @@ func (m *metered) Write(p []byte) (int, error) {
 	return m.Stream.Write(p)
 }
 
+// Carry counts n bytes that this host passes on outside its circuits, and waits until Config.Carry allows them.
+func (h *Host) Carry(ctx context.Context, n int) error {
+	r := &h.daemon.relay
+	r.bytes.Add(int64(n))
+	for ; r.limit != nil && n > 0; n -= r.limit.Burst() {
+		if err := r.limit.WaitN(ctx, min(n, r.limit.Burst())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // newLimiter returns the limiter that all circuits share. Each takes its turn for a hundredth of a second's bytes, so
 // that none goes silent for long.
 func newLimiter(bytesPerSecond float64) *rate.Limiter {

@@ -97,6 +97,10 @@ func TestCarryLimit(t *testing.T) {
 	if got, took := echoed(t, a, b, bytes), time.Since(begin).Seconds(); got != bytes || took < 0.9*2*bytes/rate {
 		t.Errorf("%d bytes went there and back in %.2f s", got, took)
 	}
+	begin = time.Now()
+	if err := relay.Carry(t.Context(), bytes); err != nil || time.Since(begin).Seconds() < 0.9*bytes/rate {
+		t.Errorf("bytes outside a circuit passed in %v: %v", time.Since(begin), err)
+	}
 }
 
 // The relay can't read what it carries: the connection is authenticated and encrypted between its ends.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -229,8 +230,8 @@ func (n *secureInternet) browser(t *testing.T, i int, engine, path string) (p *p
 	return p, func(commands ...string) { fmt.Fprintln(in, strings.Join(commands, "\n")) }
 }
 
-// Each engine joins a run in one home from another, by the relay's https address. When the run's only daemon is gone,
-// that address still shows the result.
+// Each engine joins a run in one home from another, by the relay's https address, and saves the model. When the run's
+// only daemon is gone, that address still shows the result.
 func TestBrowsersAtRelay(t *testing.T) {
 	needLong(t)
 	if !web.Built() {
@@ -246,11 +247,18 @@ func TestBrowsersAtRelay(t *testing.T) {
 			tab, do := n.browser(t, 2, engine, needEngine(t, engine))
 			dir := t.TempDir()
 			up := n.start(t, 1, "up", writeRun(t, run), "--peers", "2", "--relay", at, "--report", dir,
-				"--cores", "1", "--memory", "256MiB")
+				"--cores", "1", "--memory", "256MiB", "--out", dir+"/tuned")
 			address := printedPage(t, up)
-			do("open "+address, "await "+about, "join", "await "+hash[:16])
+			do("open "+address, "await "+about, "join", "await "+hash[:16], "save "+dir+"/saved.zip")
 			tab.line(t, "has "+hash[:16])
+			tab.line(t, "saved")
 			ends(t, hash, up)
+			if engine == "chromium" {
+				saved, _ := os.ReadFile(dir + "/saved.zip")
+				if weights, err := os.ReadFile(dir + "/tuned/model.safetensors"); err != nil || !bytes.Contains(saved, weights) {
+					t.Errorf("the %d bytes that were saved lack the weights: %v", len(saved), err)
+				}
+			}
 			p := readReport(t, dir).Peers[1]
 			t.Logf("%s computed %d samples with %s; state hash %s", engine, p.Samples, p.Backend, hash)
 			if p.Kind != "browser" || p.Samples == 0 {

@@ -210,7 +210,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	endTeam()
 	end()
 	n.site.End(r, err)
-	invite.public.stop()
+	n.site.stopPosting()
 	folders.tidy(cfg.Checkpoint, r != nil && err == nil)
 	d.Close()
 	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))

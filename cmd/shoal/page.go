@@ -26,21 +26,39 @@ var buildsPeer = true
 // pageSite is a run's page. Its state is kept even without a server, because a relay may serve that.
 type pageSite struct {
 	page.Run
-	server    *page.Server // nil if there is none
-	secure    *page.Server // the same page at --domain, or nil
-	stopBuild func()
+	server      *page.Server // nil if there is none
+	secure      *page.Server // the same page at --domain, or nil
+	poster      *page.Poster // nil if no relay serves the page
+	stopBuild   func()
+	stopPosting func() // tells the relay how the run has ended
+}
+
+// startPosting keeps the page at the relay up to date, until stopPosting.
+func (s *pageSite) startPosting(ctx context.Context) {
+	if s.poster == nil {
+		return
+	}
+	stop := s.poster.Start()
+	s.stopPosting = func() {
+		if ctx.Err() != nil { // the interrupt that has ended the run
+			extendDeadline(ctx)
+		}
+		stop()
+	}
 }
 
 func (s *pageSite) close() {
-	if s.server.Close(); s.secure != nil {
-		s.secure.Close()
+	for _, server := range []*page.Server{s.server, s.secure} {
+		if server != nil {
+			server.Close()
+		}
 	}
 }
 
 // servePage serves the page for browsers at the --page address. The page shows the run as soon as this peer has joined
 // it. The server is nil if there is no page. Call closePage at the end.
 func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, error) {
-	site := &pageSite{stopBuild: func() {}}
+	site := &pageSite{stopBuild: func() {}, stopPosting: func() {}}
 	n.site = site
 	obs.add(func(l *shoal.Live) { site.Follow(l.About) })
 	if n.page == noPage {
@@ -87,29 +105,29 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 // closePage lets open pages see how the run has ended, and stops the server. If members may still want to save the
 // model, it stays until the program exits, so that it doesn't keep the user from trying the model.
 func (a *app) closePage(ctx context.Context, n *nodeFlags) {
-	site, s := n.site, n.site.server
-	if site.stopBuild(); s == nil {
-		return
-	}
+	site := n.site
+	site.stopBuild()
 	if dir := cmp.Or(n.model.adapter, n.model.dir); dir != "" {
-		s.OfferModel(dir, folderName(filepath.Base(absolute(dir))))
+		site.OfferModel(dir, folderName(filepath.Base(absolute(dir))))
 	}
-	if site.Ended() {
+	if site.server != nil && site.Ended() {
 		if ctx.Err() != nil { // the interrupt that paused the run
 			extendDeadline(ctx)
 		}
-		s.Linger(context.WithoutCancel(ctx))
+		site.server.Linger(context.WithoutCancel(ctx))
 	}
-	if !s.ModelWanted() {
+	if !site.ModelWanted() {
 		site.close()
 		return
 	}
+	site.startPosting(ctx)
 	a.atExit = append(a.atExit, func() {
-		if ctx.Err() == nil && s.ModelWanted() {
+		if ctx.Err() == nil && site.ModelWanted() {
 			fmt.Fprintf(a.stderr, "a member's page is open, so it stays for up to %.0f minutes to let them save the model "+
 				"(Ctrl-C ends that)\n", page.SaveTime.Minutes())
-			s.AwaitSaves(ctx)
+			site.AwaitSaves(ctx)
 		}
+		site.stopPosting()
 		site.close()
 	})
 }

@@ -92,7 +92,6 @@ func (a *app) serveDomain(ctx context.Context, p *publicFlags, h http.Handler) (
 // publicPage is a run's page on the internet: this peer's own, or else its relay's.
 type publicPage struct {
 	address atomic.Pointer[string] // without a code; nil if there is none, or none yet
-	stop    func()                 // tells the relay how the run has ended
 }
 
 // before returns a peer's addresses of the page, with the public one first.
@@ -104,9 +103,8 @@ func (p *publicPage) before(local []string) []string {
 }
 
 // publish gives the run's page its address on the internet, if the flags or the run's relay offer one. Call it after
-// servePage. Call p.stop when the run has ended.
+// servePage. Call n.site.stopPosting when the run has ended.
 func (a *app) publish(ctx context.Context, n *nodeFlags, cfg *shoal.Config, obs *observers, p *publicPage) error {
-	p.stop = func() {}
 	own, socket, err := n.public.check()
 	if err != nil {
 		return err
@@ -132,16 +130,10 @@ func (a *app) publish(ctx context.Context, n *nodeFlags, cfg *shoal.Config, obs 
 				if own != "" {
 					site.server.PassSockets(peer.WebSocketAt(l.Addrs))
 				}
-				if poster := n.poster(cfg, obs.live.Load(), l); poster != nil {
-					stop := poster.Start()
-					p.stop = func() {
-						if ctx.Err() != nil { // the interrupt that has ended the run
-							extendDeadline(ctx)
-						}
-						stop()
-					}
-					address = cmp.Or(own, poster.Address())
+				if site.poster = n.poster(cfg, obs.live.Load(), l); site.poster != nil {
+					address = cmp.Or(own, site.poster.Address())
 				}
+				site.startPosting(ctx)
 				if address != "" {
 					p.address.Store(&address)
 					site.SetAddress(address)

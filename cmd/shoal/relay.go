@@ -143,6 +143,7 @@ func (a *app) serveRelayPage(ctx context.Context, h *peer.Host, public *publicFl
 	if err != nil {
 		return nil, nil, fmt.Errorf("there is no folder for the runs' last states: %w", err)
 	}
+	site.Carry = h.Carry
 	if public.domain != "" {
 		server, err = a.serveDomain(ctx, public, site)
 	} else if server, err = page.Serve(pageAt, files, site); err != nil {

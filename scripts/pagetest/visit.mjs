@@ -7,6 +7,7 @@
 //   open URL    loads the page
 //   join        presses the button, once it is there
 //   await TEXT  waits until the page has the text, also in a closed <details>, and prints "has TEXT"
+//   save FILE   presses the button that saves the model, and prints "saved"; only Chromium's download goes to FILE
 
 import { chromium, firefox } from 'playwright-core';
 import { spawn } from 'node:child_process';
@@ -32,6 +33,7 @@ async function playwright(type, options) {
   return {
     open: (url) => page.goto(url, { timeout: patience }),
     evaluate: (code) => page.evaluate(code),
+    download: () => page.waitForEvent('download', { timeout: patience }),
     close: () => browser.close(),
   };
 }
@@ -81,17 +83,24 @@ const browser = await {
   webkit,
 }[engine]();
 
+const press = (id) =>
+  until(`the button "${id}"`, () =>
+    browser.evaluate(`(b => b.offsetParent && b.getAttribute('aria-disabled') === 'false' && (b.click(), true))(
+      document.getElementById('${id}'))`),
+  );
+
 const commands = {
   async open(url) {
     await browser.open('about:blank'); // or an address that differs only after the # would not be loaded
     await browser.open(url);
     if (!(await browser.evaluate('isSecureContext'))) throw new Error(`${url} is not a secure context`);
   },
-  join: () =>
-    until('the button', () =>
-      browser.evaluate(`(b => b.offsetParent && b.getAttribute('aria-disabled') === 'false' && (b.click(), true))(
-        document.getElementById('main'))`),
-    ),
+  join: () => press('main'),
+  async save(file) {
+    await Promise.all([engine === 'chromium' && browser.download().then((d) => d.saveAs(file)), press('save')]);
+    await until('the model', () => browser.evaluate(`document.getElementById('save').href.startsWith('blob:')`));
+    console.log('saved');
+  },
   async await(text) {
     await until(text, async () => {
       const word = await browser.evaluate(`document.getElementById('word').textContent`);

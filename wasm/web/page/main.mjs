@@ -25,6 +25,7 @@ import {
 import { bytes, clean, count, duration, nameOf, percent, plural, short, value } from './format.mjs';
 import { cost, hasRelaxedSIMD, needsTrial, trial, whyInVain } from './cost.mjs';
 import { showAnswers, showHelpers } from './story.mjs';
+import { saveButton } from './save.mjs';
 import { lossChart } from './chart.mjs';
 import { peerRing } from './ring.mjs';
 import { arcs, cells, deviceRows, finalStatus, roundName, roundProgress, rules } from './islands.mjs';
@@ -50,6 +51,7 @@ const relaxed = hasRelaxedSIMD();
 const aboutShoal = $('about-shoal').textContent;
 const chart = lossChart($('chart'));
 const ring = peerRing($('ring'));
+const saving = saveButton($('save'), soon);
 
 let link = null; // {text, run, secret}
 let state = 'asking',
@@ -60,7 +62,6 @@ let answered = 0; // when the daemon last answered
 let silent = false; // it did not answer the last poll
 let program = null; // the last /program.json
 let watch = ''; // the watchers' code
-let saved = false; // the user has saved the model
 let rejoin = false; // this tab was in the run before it was reloaded
 let lost = false; // the daemon stopped answering, and the run may be over
 let info = null; // the last /run.json
@@ -93,7 +94,7 @@ async function ask() {
   ask.at = performance.now();
   try {
     const [answer, built] = await Promise.all([
-      fetchState(link, { unsaved: !saved }),
+      fetchState(link, { unsaved: !saving.saved }),
       program?.ready || info?.link === '' ? program : fetchProgram(),
     ]);
     program = built ?? program;
@@ -510,8 +511,9 @@ const result = () => report ?? info?.result;
 
 function outcome() {
   const { eval: final } = result() ?? {};
-  if (info?.role === 'member' && !saved && (silent || (info.ended && !info.model)))
+  if (info?.role === 'member' && !saving.saved && (silent || (info.ended && !info.model)))
     return 'The trained model is with whoever started the run.';
+  if (saving.failed) return 'The download didn’t get through. Try again, or ask whoever started the run for the model.';
   if (!final || !['digits', 'mnist', 'images'].includes(info?.run.data)) return '';
   return `It gets ${percent(final.accuracy)} of unseen ${dataName(info.run)} right.`;
 }
@@ -578,12 +580,7 @@ function showRun() {
   const withheld = previews?.private ? ' The model’s answers are private, because they come from the data.' : '';
   if (info.link === '') text('about-shoal', `${aboutShoal} This address is for watching only.${withheld}`);
   $('share-link').hidden = watch === '';
-  const model = isOver() && !silent && info.model;
-  $('saving').hidden = !model;
-  if (model && /^[\w/-]+$/.test(model.url) && !model.url.startsWith('/')) {
-    $('save').href = model.url;
-    text('save', `Save the ${model.adapter ? 'adapter' : 'model'} (${bytes(model.bytes)})`);
-  }
+  saving.show(isOver() && !silent && info.model, link);
 }
 
 function memberRows(members, own) {
@@ -784,9 +781,6 @@ click('apply', () => {
   worker.postMessage({ type: 'settings', ...offer });
   $('memory').focus();
   soon();
-});
-click('save', () => {
-  saved = true;
 });
 click('share-link', () => {
   const open = $('shared').hidden;

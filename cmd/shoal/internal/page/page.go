@@ -40,9 +40,6 @@ const (
 	maxAnswers = 64               // concurrent requests
 )
 
-// SaveTime is how long the page stays after a run, for members who want to save the model.
-const SaveTime = 10 * time.Minute
-
 // policy allows only the page's own scripts and workers, and connections to peers at any address.
 const policy = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; worker-src 'self' blob:; " +
 	"style-src 'self'; img-src 'self' data:; font-src 'self'; manifest-src 'self'; " +
@@ -59,17 +56,14 @@ type Handler struct {
 	files    atomic.Pointer[fileSet]
 	answers  chan struct{} // semaphore for requests in flight
 	building atomic.Bool
-	visited  chan struct{} // gets a value when a page asks for the peer
-	model    atomic.Pointer[download]
-	saving   atomic.Int32                          // downloads of the model in flight
+	visited  chan struct{}                         // gets a value when a page asks for the peer
 	sockets  atomic.Pointer[httputil.ReverseProxy] // see PassSockets
 
-	mu     sync.Mutex
-	run    *Run
-	roles  map[string]peer.Role // by Authorization header; empty until the run exists
-	title  string               // for the previews of links; empty for the usual one
-	told   time.Time            // when run.json was last served
-	wanted time.Time            // the same, to a member's page that has not saved the model
+	mu    sync.Mutex
+	run   *Run
+	roles map[string]peer.Role // by Authorization header; empty until the run exists
+	title string               // for the previews of links; empty for the usual one
+	told  time.Time            // when run.json was last served
 }
 
 // NewHandler returns a Handler. See CanJoin for a program without the browser's peer.
@@ -116,25 +110,6 @@ func (h *Handler) Linger(ctx context.Context) {
 	}
 }
 
-// ModelWanted reports whether the model is being saved, or on offer to a member's page that is open.
-func (h *Handler) ModelWanted() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.saving.Load() > 0 || h.model.Load() != nil && !h.wanted.IsZero() && time.Since(h.wanted) <= openTime
-}
-
-// AwaitSaves waits as long as ModelWanted, or until ctx ends. After SaveTime it waits only for downloads in flight.
-func (h *Handler) AwaitSaves(ctx context.Context) {
-	until := time.Now().Add(SaveTime)
-	for h.ModelWanted() && (time.Now().Before(until) || h.saving.Load() > 0) {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // Authorization returns the value of the header that a request for run.json must carry.
 func Authorization(secret string) string {
 	sum := sha256.Sum256([]byte("shoal page\x00" + secret))
@@ -147,13 +122,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h.guard(w, r, func() {
 		h.mu.Lock()
-		title := h.title
+		title, run := h.title, h.run
 		h.mu.Unlock()
-		switch model := h.model.Load(); {
+		switch model := run.offered(); {
 		case r.URL.Path == "/run.json":
 			h.tell(w, r)
 		case model != nil && subtle.ConstantTimeCompare([]byte(r.URL.Path), []byte("/"+model.URL)) == 1:
-			h.serveModel(w, r, model)
+			run.serveModel(w, r, model)
 		default:
 			h.serveFile(w, r, title)
 		}
@@ -224,16 +199,16 @@ func (h *Handler) tell(w http.ResponseWriter, r *http.Request) {
 			role, known, h.told = its, true, time.Now()
 		}
 	}
-	if role == peer.Member && r.URL.Query().Has("unsaved") {
-		h.wanted = time.Now()
-	}
 	h.mu.Unlock()
+	if wantsModel(r, role) {
+		run.wanted.Store(new(time.Now()))
+	}
 	if run != nil && !known {
 		serveJSON(w, r, http.StatusUnauthorized, []byte(`{"error":"you need the run's link to see this"}`+"\n"))
 		return
 	}
 	if run != nil {
-		if state := run.encode(role, h.model.Load()); state != nil {
+		if state := run.State(role); state != nil {
 			serveJSON(w, r, http.StatusOK, state)
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"shoal/internal/text"
@@ -40,6 +41,7 @@ type Poster struct {
 	Stands func() bool
 
 	client   *http.Client // nil means the default
+	working  sync.WaitGroup
 	failures int
 	greeted  bool
 	stood    bool // Stands, when it was last asked
@@ -53,17 +55,16 @@ func (p *Poster) Address() string {
 	return p.Page + "?" + previewID(entryID(postKey(p.Links[0])))
 }
 
-// Start posts once, so that the address works when it is shown, and then goes on in the background. Calling stop posts
-// the last state.
+// Start posts once, so that the address works when it is shown, and then goes on in the background. Calling stop ends
+// any offer of the model, and posts the last state. Start may then be called again.
 func (p *Poster) Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.failures = patientFor - 1
-	wait, done := postEvery, make(chan struct{})
+	wait := postEvery
 	if p.Stands == nil {
 		wait = p.turn(ctx)
 	}
-	go func() {
-		defer close(done)
+	p.working.Go(func() {
 		for {
 			select {
 			case <-time.After(wait):
@@ -72,10 +73,11 @@ func (p *Poster) Start() (stop func()) {
 				return
 			}
 		}
-	}()
+	})
 	return func() {
 		cancel()
-		if <-done; p.Stands != nil && !p.stood && !p.Run.Ended() {
+		p.working.Wait()
+		if p.Run.model.Store(nil); p.Stands != nil && !p.stood && !p.Run.Ended() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), lastPostTime)
@@ -88,7 +90,7 @@ func (p *Poster) Start() (stop func()) {
 
 // turn posts if that is this peer's job, and returns the time until the next turn.
 func (p *Poster) turn(ctx context.Context) time.Duration {
-	if p.Stands != nil {
+	if p.Stands != nil && p.Run.offered() == nil {
 		if p.stood = p.Stands(); !p.stood {
 			return postEvery
 		}
@@ -111,37 +113,58 @@ func (p *Poster) turn(ctx context.Context) time.Duration {
 
 // send posts the run's state, and returns how long to wait before the next post.
 func (p *Poster) send(ctx context.Context, last bool) (time.Duration, error) {
-	ended := p.Run.Ended()
+	ended, model := p.Run.Ended(), p.Run.offered()
 	m := sealRun(p.Run.State, p.Links)
 	if m == nil {
 		return postEvery, nil
 	}
 	m.Version, m.Spare, m.Ended, m.Left = version.Version, p.Stands != nil, ended, last && !ended
+	m.Model = model != nil
 	m.Title = strings.ToValidUTF8(p.Title[:min(len(p.Title), maxTitle)], "")
 	body, _ := json.Marshal(m) // its types can't fail
 	wait := min(max(postEvery, time.Duration(len(body))*time.Second/postRate), postAtLeast)
 
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	q, err := http.NewRequestWithContext(ctx, http.MethodPut, p.Page+"run.json", bytes.NewReader(body))
+	code, answer, err := p.put(ctx, "run.json", body, askTime)
 	if err != nil {
 		return wait, err
+	}
+	var got receipt
+	if json.Unmarshal(answer, &got) != nil {
+		return postAtLeast, fmt.Errorf("the server answers with error %d: does it lead to `shoal relay`?", code)
+	}
+	p.greet(got)
+	p.Run.wantedAtRelay.Store(got.Wanted)
+	if code != http.StatusOK {
+		return postAtLeast, errors.New(text.Line(got.Error))
+	}
+	for i, ticket := range got.Tickets {
+		if model != nil && i < runTransfers {
+			p.Run.saving.Add(1)
+			p.working.Go(func() {
+				defer p.Run.saving.Add(-1)
+				p.sendModel(ctx, model, ticket)
+			})
+		}
+	}
+	return wait, nil
+}
+
+// put sends body to a path at the relay, and returns the HTTP status and the answer.
+func (p *Poster) put(ctx context.Context, path string, body []byte, limit time.Duration) (int, []byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	q, err := http.NewRequestWithContext(ctx, http.MethodPut, p.Page+path, bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
 	}
 	q.Header.Set("Authorization", Authorization(p.Links[0].Token))
 	answer, err := cmp.Or(p.client, http.DefaultClient).Do(q)
 	if err != nil {
-		return wait, errors.Unwrap(err) // without the address
+		return 0, nil, errors.Unwrap(err) // without the address
 	}
 	defer answer.Body.Close()
-	var got receipt
-	if json.NewDecoder(io.LimitReader(answer.Body, maxHeader)).Decode(&got) != nil {
-		return postAtLeast, fmt.Errorf("the server answers with error %d: does it lead to `shoal relay`?", answer.StatusCode)
-	}
-	p.greet(got)
-	if answer.StatusCode != http.StatusOK {
-		return postAtLeast, errors.New(text.Line(got.Error))
-	}
-	return wait, nil
+	body, err = io.ReadAll(io.LimitReader(answer.Body, maxHeader))
+	return answer.StatusCode, body, err
 }
 
 // greet tells the starter of the run, once, what may keep browsers out.

@@ -3,6 +3,7 @@
 package page
 
 import (
+	"context"
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
@@ -42,13 +43,17 @@ const (
 // Relay serves the page for the runs that have a relay's token. See [Note: a page at a relay].
 type Relay struct {
 	*Handler
+	// Carry waits until n bytes of a model may pass. It must be set before the first request.
+	Carry func(ctx context.Context, n int) error
+
 	token  string // as Authorization
 	dir    string
 	notice func(string)
 
-	mu     sync.Mutex
-	runs   map[string]*entry // by entryID
-	byDoor map[string]*entry
+	mu        sync.Mutex
+	runs      map[string]*entry // by entryID
+	byDoor    map[string]*entry
+	transfers map[string]*transfer // by ticket
 }
 
 // entry is a run at a relay. Its exported fields are what survives a restart.
@@ -59,9 +64,12 @@ type entry struct {
 	Doors   map[string]door `json:"doors"`
 	Last    []byte          `json:"last"` // the watchers' state
 
+	id      string
 	live    map[peer.Role][]byte // nil after liveTime
 	starter time.Time            // when the peer that started the run last posted
 	saved   time.Time            // Heard, as it is on disk
+	model   bool                 // the last post offered the trained model
+	wanted  time.Time            // when a page that wantsModel last asked
 }
 
 // NewRelay returns a Relay that serves the files of h, and keeps runs in dir. It tells notice if it can't save one.
@@ -76,7 +84,7 @@ func NewRelay(h *Handler, token, dir string, notice func(string)) (*Relay, error
 	}
 	h.answers = make(chan struct{}, relayAnswers)
 	r := &Relay{Handler: h, token: Authorization(token), dir: dir, notice: notice, runs: map[string]*entry{},
-		byDoor: map[string]*entry{}}
+		byDoor: map[string]*entry{}, transfers: map[string]*transfer{}}
 	for _, f := range files {
 		id, ok := strings.CutSuffix(f.Name(), ".json")
 		if !ok || len(id) != len(entryID("")) {
@@ -107,7 +115,7 @@ func (r *Relay) put(id string, e *entry) {
 		}
 	}
 	if delete(r.runs, id); e != nil {
-		r.runs[id] = e
+		r.runs[id], e.id = e, id
 		for name := range e.Doors {
 			r.byDoor[name] = e
 		}
@@ -148,13 +156,17 @@ func (r *Relay) Tidy() int {
 }
 
 func (r *Relay) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	switch {
+	switch ticket, model := strings.CutPrefix(q.URL.Path, "/"+modelPath); {
 	case r.passSocket(w, q):
+	case model && q.Method == http.MethodPut:
+		w.WriteHeader(r.takePiece(w, q, ticket))
+	case model:
+		r.guard(w, q, func() { r.passModel(w, q) })
 	case q.URL.Path != "/run.json":
 		r.ServeFiles(w, q, r.title(q.URL.RawQuery))
 	case q.Method == http.MethodPut:
 		answer := receipt{Version: version.Version, Joins: r.CanJoin()}
-		code, err := r.take(w, q)
+		code, err := r.take(w, q, &answer)
 		if err != nil {
 			answer.Error = err.Error()
 		}
@@ -182,7 +194,7 @@ func (r *Relay) title(query string) string {
 
 // tell serves a sealed state.
 func (r *Relay) tell(w http.ResponseWriter, q *http.Request) {
-	s := r.find(q.Header.Get("Authorization"))
+	s := r.find(q)
 	if s == nil {
 		serveJSON(w, q, http.StatusUnauthorized, []byte(`{"error":"you need the run's link to see this"}`+"\n"))
 		return
@@ -191,14 +203,18 @@ func (r *Relay) tell(w http.ResponseWriter, q *http.Request) {
 	serveJSON(w, q, http.StatusOK, data)
 }
 
-func (r *Relay) find(name string) *sealed {
+func (r *Relay) find(q *http.Request) *sealed {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	name := q.Header.Get("Authorization")
 	e := r.byDoor[name]
 	if e == nil {
 		return nil
 	}
 	d := e.Doors[name]
+	if wantsModel(q, d.Role) {
+		e.wanted = time.Now()
+	}
 	s := &sealed{Codes: d.Codes, State: e.Last, Heard: e.Heard.Unix(), Note: mismatch(version.Version, e.Version)}
 	if own := e.live[d.Role]; own != nil && time.Since(e.Heard) <= liveTime {
 		s.State, s.Live = own, true
@@ -215,8 +231,8 @@ func mismatch(relay, run string) string {
 		"if browsers can't join, use the same release for both", relay, run))
 }
 
-// take handles a post, and returns the HTTP status.
-func (r *Relay) take(w http.ResponseWriter, q *http.Request) (int, error) {
+// take handles a post, completes its receipt, and returns the HTTP status.
+func (r *Relay) take(w http.ResponseWriter, q *http.Request, answer *receipt) (int, error) {
 	if subtle.ConstantTimeCompare([]byte(q.Header.Get("Authorization")), []byte(r.token)) != 1 {
 		return http.StatusUnauthorized, peer.ErrWrongToken
 	}
@@ -230,7 +246,7 @@ func (r *Relay) take(w http.ResponseWriter, q *http.Request) (int, error) {
 	} else if err != nil {
 		return http.StatusBadRequest, fmt.Errorf("the relay can't read the run's state: %.200v", err)
 	}
-	return r.keep(&p)
+	return r.keep(&p, answer)
 }
 
 var errLarge = fmt.Errorf("the run's state is larger than the %d KiB that a relay keeps", MaxState>>10)
@@ -252,7 +268,7 @@ func (p *post) check() error {
 	return nil
 }
 
-func (r *Relay) keep(p *post) (int, error) {
+func (r *Relay) keep(p *post, answer *receipt) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	id, now := entryID(p.Key), time.Now()
@@ -268,7 +284,8 @@ func (r *Relay) keep(p *post) (int, error) {
 		}
 	}
 	e := &entry{Heard: now, Version: p.Version, Title: p.Title, Doors: p.Doors, Last: p.States[peer.Watcher],
-		live: p.States, saved: old.saved}
+		live: p.States, saved: old.saved, model: p.Model, wanted: old.wanted}
+	answer.Wanted = now.Sub(e.wanted) <= openTime
 	switch {
 	case p.Spare && now.Sub(old.starter) < takeoverTime:
 		return http.StatusConflict, errors.New("the peer that started the run is still there")
@@ -279,6 +296,9 @@ func (r *Relay) keep(p *post) (int, error) {
 	}
 	if r.put(id, e); p.Ended || now.Sub(e.saved) > saveEvery {
 		r.save(id, e)
+	}
+	if p.Model {
+		answer.Tickets = r.newTickets(id)
 	}
 	return http.StatusOK, nil
 }

@@ -4,6 +4,7 @@ package page
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,7 +33,8 @@ const relayToken = "k7qm-3xra-6d2f-ab4c"
 // testRelay is a Relay that clients reach without a network, and so inside a synctest bubble.
 type testRelay struct {
 	*Relay
-	t *testing.T
+	t       *testing.T
+	carried atomic.Int64
 
 	mu      sync.Mutex
 	notices []string // of the relay and of all posters
@@ -43,6 +46,10 @@ func newTestRelay(t *testing.T, dir string) *testRelay {
 	var err error
 	if r.Relay, err = NewRelay(handler(t), relayToken, dir, r.note); err != nil {
 		t.Fatal(err)
+	}
+	r.Carry = func(_ context.Context, n int) error {
+		r.carried.Add(int64(n))
+		return nil
 	}
 	return r
 }

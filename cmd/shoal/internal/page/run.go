@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"shoal"
 	"shoal/peer"
@@ -19,6 +21,11 @@ type Run struct {
 	ended   string             // see state.Ended
 	result  *result
 	address string
+
+	model         atomic.Pointer[download]
+	saving        atomic.Int32              // downloads of the model in flight
+	wanted        atomic.Pointer[time.Time] // when a page that wantsModel last asked this peer
+	wantedAtRelay atomic.Bool               // such a page is open at the relay
 }
 
 // state is the content of run.json. docs/browser.md explains it.
@@ -29,7 +36,7 @@ type state struct {
 	Ended   string    `json:"ended"`             // "paused", "finished", or "" as long as the run goes on
 	Result  *result   `json:"result,omitempty"`  // once it is finished
 	Address string    `json:"address,omitempty"` // for members: where other devices find this page
-	Model   *download `json:"model,omitempty"`   // for members, if this page's server has the trained model
+	Model   *download `json:"model,omitempty"`   // for members, while the trained model is on offer
 }
 
 type result struct {
@@ -73,9 +80,7 @@ func (r *Run) Ended() bool {
 
 // State returns run.json for those with a link of that role, or nil before this peer has joined. A watcher's has no
 // link and nothing of the data.
-func (r *Run) State(role peer.Role) []byte { return r.encode(role, nil) }
-
-func (r *Run) encode(role peer.Role, model *download) []byte {
+func (r *Run) State(role peer.Role) []byte {
 	r.mu.Lock()
 	about, address := r.about, r.address
 	s := state{Role: role.String(), Ended: r.ended, Result: r.result}
@@ -95,7 +100,7 @@ func (r *Run) encode(role peer.Role, model *download) []byte {
 		s.Status = s.Status.WithoutData()
 	}
 	if role == peer.Member {
-		s.Address, s.Model = address, model
+		s.Address, s.Model = address, r.offered()
 	}
 	text, err := json.Marshal(s)
 	if err != nil { // can't happen: numbers that may not be finite are report.Numbers

@@ -119,10 +119,10 @@ func modelFolder(t *testing.T) string {
 }
 
 func TestOnlyMembersSaveOnlyTheModel(t *testing.T) {
-	h, _ := shown(t)
-	h.OfferModel(modelFolder(t), "tuned")
+	h, run := shown(t)
+	run.OfferModel(modelFolder(t), "tuned")
 	for _, role := range []peer.Role{peer.Volunteer, peer.Watcher} {
-		if s := stateFor(t, h, role, "/run.json?unsaved"); s.Model != nil || h.ModelWanted() {
+		if s := stateFor(t, h, role, "/run.json?unsaved"); s.Model != nil || run.ModelWanted() {
 			t.Errorf("a %v is offered %+v", role, s.Model)
 		}
 	}
@@ -149,7 +149,7 @@ func TestOnlyMembersSaveOnlyTheModel(t *testing.T) {
 // After the run, the server waits for one more poll, but only if a page is watching. It waits longer for a member's.
 func TestLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, _ := shown(t)
+		h, run := shown(t)
 		look := func(path, secret string) {
 			r := httptest.NewRequest("GET", path, nil)
 			r.Header.Set("Authorization", Authorization(secret))
@@ -174,9 +174,9 @@ func TestLinger(t *testing.T) {
 		takes(t.Context(), h.Linger, "a page has looked long ago", 0)
 
 		look("/run.json?unsaved", member.Secret)
-		takes(t.Context(), h.AwaitSaves, "there is no model", 0)
-		h.OfferModel(modelFolder(t), "tuned")
-		takes(t.Context(), h.AwaitSaves, "a member has closed the page", openTime+time.Second)
+		takes(t.Context(), run.AwaitSaves, "there is no model", 0)
+		run.OfferModel(modelFolder(t), "tuned")
+		takes(t.Context(), run.AwaitSaves, "a member has closed the page", openTime+time.Second)
 		look("/run.json?unsaved", member.Secret)
 		open := make(chan struct{})
 		go func() {
@@ -186,7 +186,7 @@ func TestLinger(t *testing.T) {
 				look("/run.json?unsaved", member.Secret)
 			}
 		}()
-		takes(t.Context(), h.AwaitSaves, "a member keeps the page open", SaveTime)
+		takes(t.Context(), run.AwaitSaves, "a member keeps the page open", SaveTime)
 		<-open
 	})
 }

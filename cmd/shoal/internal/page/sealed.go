@@ -39,6 +39,7 @@ type post struct {
 	Spare   bool                 `json:"spare,omitempty"` // it counts only if the peer that started the run is gone
 	Ended   bool                 `json:"ended,omitempty"` // the run is paused or finished
 	Left    bool                 `json:"left,omitempty"`  // the sender has left, and the run may go on
+	Model   bool                 `json:"model,omitempty"` // the sender offers the trained model
 }
 
 type door struct {
@@ -51,6 +52,10 @@ type receipt struct {
 	Error   string `json:"error,omitempty"`
 	Version string `json:"version"`
 	Joins   bool   `json:"joins"` // the relay has the browser's peer
+
+	// See [Note: the model through a relay].
+	Wanted  bool     `json:"wanted,omitempty"` // a page that wantsModel is open
+	Tickets []string `json:"tickets,omitempty"`
 }
 
 // sealed is what a relay serves in place of run.json, as the field "sealed".
