@@ -4,7 +4,8 @@
 #   kubectl create configmap shoal --from-file=run.yaml=examples/digits.yaml
 #   kubectl apply -f examples/k8s.yaml
 #
-# Replace the image with one that has the program, and the claim with a volume that all pods can write to.
+# The image is the Dockerfile's: `docker build -t shoal .`. Load it onto the nodes, or push it to your registry and put
+# that name below. Replace the claim with a volume that all pods can write to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,9 +30,13 @@ spec:
       subdomain: shoal
       restartPolicy: OnFailure
       terminationGracePeriodSeconds: 300 # a stopped peer saves a checkpoint first
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 10001 # lets the image's user write to the volume
       containers:
         - name: peer
-          image: your-image-with-shoal
+          image: shoal
+          imagePullPolicy: IfNotPresent
           command: [shoal, run, /run-file/run.yaml, --token-file, /secret/token, --peers, "4",
             --checkpoint, /out/checkpoints, --report, /out/report, --out, /out/model]
           resources: # a peer offers 90% of its container's memory, or else of the whole node's
