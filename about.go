@@ -15,7 +15,7 @@ import (
 // maxLosses is the maximum number of points in About.Losses.
 const maxLosses = 500
 
-// About describes a run to someone who is considering joining it. docs/browser.md explains its JSON.
+// About describes a run to someone who is considering joining it. docs/internals/page.md explains its JSON.
 type About struct {
 	Run     AboutRun     `json:"run"`
 	Link    string       `json:"link"` // for joining via this peer; has its certificates and the run's secret

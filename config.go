@@ -67,7 +67,7 @@ type Config struct {
 	// Name is what others see this device as, in at most 40 characters. Watchers see it too. It may be empty.
 	Name string
 	// Previews makes the peer that starts the run ask the model a few questions, before training and at evaluations. The
-	// answers are in every member's Status and Report. They take at most 2% of the time; see docs/status.md.
+	// answers are in every member's Status and Report. They take at most 2% of the time; see docs/reference/status.md.
 	Previews bool
 	// Prompts are those questions, or picture files for a vision model: at most 8. Watchers see them and their answers.
 	// Without any, they come from the held-out data. Setting them implies Previews.

@@ -7,7 +7,7 @@ import (
 	"shoal/status"
 )
 
-// Status is a snapshot of a run as one peer sees it. See package [status] and docs/status.md for its fields.
+// Status is a snapshot of a run as one peer sees it. See package [status] and docs/reference/status.md for its fields.
 type Status = status.Status
 
 // Live observes and controls a run in progress (see Config.OnLive). Its methods may be called from any goroutine, even

@@ -15,7 +15,7 @@ import (
 )
 
 var numerics = flag.Bool("numerics", false,
-	"compare the formats of precision.reduce, for some minutes, and write the table to docs/numerics.md")
+	"compare the formats of precision.reduce, for some minutes, and write the table to docs/internals/numerics.md")
 
 // textRun returns a run that trains a small language model on the example text for seven epochs.
 func textRun(reduce string, seed uint64) *shoal.RunFile {
@@ -84,9 +84,9 @@ func TestNumerics(t *testing.T) {
 	writeNumerics(t, formats, got)
 }
 
-// writeNumerics puts the table between its two marks in docs/numerics.md.
+// writeNumerics puts the table between its two marks in docs/internals/numerics.md.
 func writeNumerics(t *testing.T, formats []string, got map[string]*finals) {
-	const file, begin, end = "docs/numerics.md", "<!-- table of make numerics -->\n", "<!-- end -->\n"
+	const file, begin, end = "docs/internals/numerics.md", "<!-- table of make numerics -->\n", "<!-- end -->\n"
 	var b strings.Builder
 	b.WriteString("\n| `precision.reduce` | loss, seeds 1, 2, 3 | mean | held-out loss, seeds 1, 2, 3 | mean " +
 		"| spread of seeds | retries |\n")

@@ -54,7 +54,7 @@ type PlanConfig struct {
 	measureFor time.Duration // how long to measure steps; tests shorten it
 }
 
-// Plan predicts what a run will need and how fast it will be. docs/plan.md explains its JSON.
+// Plan predicts what a run will need and how fast it will be. docs/reference/plan.md explains its JSON.
 type Plan struct {
 	Version         int    `json:"version"`
 	Run             string `json:"run"` // hash of the run file
@@ -125,7 +125,7 @@ type Plan struct {
 	Options PlanOptions `json:"options,omitzero"`
 }
 
-// The fields of these types are in docs/plan.md. PlanOptions.Sorted lists the options, the fastest first, and
+// The fields of these types are in docs/reference/plan.md. PlanOptions.Sorted lists the options, the fastest first, and
 // PlanOption.Apply returns the run file that trains that way.
 type (
 	PlanRounds  = predict.Rounds

@@ -7,8 +7,8 @@
 // [MakePlan] predicts what a run will need. [OpenTrained] and [Checkpoints] read the files that a run has written. To
 // train your own model, see package [shoal/model] and examples/ownmodel.
 //
-// This package is only the API. The implementation starts in internal/session; see docs/architecture.md for an
-// overview.
+// This package is only the API. The implementation starts in internal/session; see docs/internals/architecture.md for
+// an overview.
 package shoal
 
 import (
@@ -40,7 +40,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 // Dataset is a list of samples (see fsdp.Dataset).
 type Dataset = fsdp.Dataset
 
-// RunFile is a parsed run file. See package [runfile] for its fields and docs/run-file.md for its keys.
+// RunFile is a parsed run file. See package [runfile] for its fields and docs/reference/run-file.md for its keys.
 type RunFile = runfile.Run
 
 // ParseRunFile parses a run file (YAML). Missing keys get their defaults. An unknown key or an invalid value is an
@@ -54,8 +54,8 @@ func ParseRunFile(text []byte) (RunFile, error) {
 }
 
 // FineTune prepares a draft whose model.from is set, and leaves any other alone. It takes the architecture from that
-// model, and replaces the defaults with those for a short fine-tuning run (see docs/run-file.md). It may read the data.
-// It replaces a name or an adapter in model.from by folders, as [FindModel] does.
+// model, and replaces the defaults with those for a short fine-tuning run (see docs/reference/run-file.md). It may read
+// the data. It replaces a name or an adapter in model.from by folders, as [FindModel] does.
 // Call it after setting all keys; the draft's Run method then reports any that contradict the model.
 func FineTune(ctx context.Context, d *runfile.Draft) error {
 	err := findIn(ctx, d)
@@ -68,7 +68,7 @@ func FineTune(ctx context.Context, d *runfile.Draft) error {
 	return nil
 }
 
-// Report is the result of a run. See package [report] and docs/report.md for its fields.
+// Report is the result of a run. See package [report] and docs/reference/report.md for its fields.
 type Report = report.Report
 
 // Phase is a string that says what a run is currently doing.

@@ -30,7 +30,7 @@ func allComputed(t *testing.T, want []int64, run func() *shoal.Report) *shoal.Re
 	return nil
 }
 
-// TestReceivedBytes compares the bytes counted on the peers' streams with the formula in docs/costs.md.
+// TestReceivedBytes compares the bytes counted on the peers' streams with the formula in docs/reference/costs.md.
 func TestReceivedBytes(t *testing.T) {
 	skipIfShort(t)
 	for _, c := range []struct{ strategy, reshard, reduce string }{

@@ -1,4 +1,4 @@
-# Two steps of a vision transformer with 64 million parameters, for measuring memory use. See docs/costs.md.
+# Two steps of a vision transformer with 64 million parameters, for measuring memory use. See docs/reference/costs.md.
 name: 64m
 model: {type: vit, image: 28, patch: 7, channels: 1, dim: 512, depth: 20, heads: 8, classes: 10}
 data: {source: digits, eval: 16}

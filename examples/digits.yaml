@@ -1,6 +1,6 @@
 # The default run: a vision transformer of 12 blocks learns drawn digits, in a minute or two on a laptop.
 #   shoal up examples/digits.yaml --peers 3
-# docs/run-file.md explains every key. Omitted keys have their default values.
+# docs/reference/run-file.md explains every key. Omitted keys have their default values.
 
 name: digits
 model: {type: vit, image: 28, patch: 7, channels: 1, dim: 64, depth: 12, heads: 4, classes: 10}

@@ -1,6 +1,6 @@
 # A byte-level language model that trains in seconds: a tiny GPT learns the text next to this file.
 #   shoal testnet --run examples/harbour.yaml
-# docs/data.md has more on files.
+# docs/reference/data.md has more on files.
 
 name: harbour
 model: {type: gpt, vocab: 256, context: 64, dim: 64, depth: 4, heads: 4}

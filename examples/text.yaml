@@ -1,6 +1,6 @@
 # A byte-level language model: a small GPT learns to continue a text of a megabyte or more, in minutes on a laptop.
 #   shoal testnet --run examples/text.yaml --data text:FILE
-# docs/data.md has more on files.
+# docs/reference/data.md has more on files.
 
 name: text
 model: {type: gpt, vocab: 256, context: 64, dim: 128, depth: 4, heads: 4}

@@ -25,7 +25,7 @@ type PartBase interface {
 }
 
 // keepBase gets this member's part of the base. A fill counts only if its receiver was ready, so no heir has adapters
-// without their weights (docs/protocol.md, rule 61).
+// without their weights (docs/internals/protocol.md, rule 61).
 func (a *attempt) keepBase() error {
 	e := a.e
 	b, ok := e.cfg.Base.(PartBase)

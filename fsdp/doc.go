@@ -11,7 +11,7 @@
 //
 // A step takes one or more attempts. An attempt may end at any point, for example when a member dies. Nobody changes
 // any parameters before the log commits the step, and by then everybody has what the update needs. The rules are in
-// docs/protocol.md.
+// docs/internals/protocol.md.
 //
 // # Files
 //

@@ -1,7 +1,8 @@
 package fsdp
 
 // With Hyper.EvalEvery, an evaluation is an attempt of its own, which comes before the step's first training attempt
-// and ends with a Retry (docs/protocol.md, rule 33). Without it, the run's last attempt does the only evaluation.
+// and ends with a Retry (docs/internals/protocol.md, rule 33). Without it, the run's last attempt does the only
+// evaluation.
 
 // Evaluation is the result on the held-out samples after Step steps. It consists of exact sums, so it doesn't depend on
 // who computed what.
@@ -123,7 +124,7 @@ func (e *Engine) recordEvaluation(o *Outcome) {
 	}
 }
 
-// keepBest copies the trained parameters of every range held here (docs/protocol.md, rule 34).
+// keepBest copies the trained parameters of every range held here (docs/internals/protocol.md, rule 34).
 func (e *Engine) keepBest() {
 	for _, u := range e.units {
 		for _, h := range u.holdings() {

@@ -3,7 +3,7 @@ package fsdp
 import "slices"
 
 // A member can save what it holds without the log and without any other member. Such parts of one step are a checkpoint
-// if they cover the model (docs/protocol.md, rule 52).
+// if they cover the model (docs/internals/protocol.md, rule 52).
 
 // Held describes what SaveHeld has saved.
 type Held struct {

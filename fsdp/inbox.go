@@ -9,7 +9,7 @@ import (
 )
 
 // In a pipeline, activations and their gradients are taken as they arrive, and wait here for their turn. Only the first
-// leg holds microbatches back, so no two members can wait for each other (docs/protocol.md, rule 58).
+// leg holds microbatches back, so no two members can wait for each other (docs/internals/protocol.md, rule 58).
 
 // flow is a member's part in the pipeline during one attempt.
 type flow struct {

@@ -10,7 +10,7 @@ import (
 	"shoal/model/vit"
 )
 
-// perParameter returns the bytes at rest per parameter that docs/costs.md promises for n equal members.
+// perParameter returns the bytes at rest per parameter that docs/reference/costs.md promises for n equal members.
 func perParameter(s Strategy, n int) float64 {
 	if n == 1 {
 		return 4 + 4 + 8 // a lone member shards nothing
@@ -24,7 +24,7 @@ func perParameter(s Strategy, n int) float64 {
 	}[s]
 }
 
-// Memory at rest falls as 1/N under fsdp, and as docs/costs.md says under the other strategies, within 10%.
+// Memory at rest falls as 1/N under fsdp, and as docs/reference/costs.md says under the other strategies, within 10%.
 func TestMemoryFallsWithMembers(t *testing.T) {
 	skipIfShort(t)
 	m, err := vit.New(vit.Config{Image: 14, Patch: 7, Channels: 1, Dim: 48, Depth: 3, Heads: 2, Classes: 5})

@@ -143,7 +143,7 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-// However the leaves are divided among members, the hash equals the tree defined in docs/report.md.
+// However the leaves are divided among members, the hash equals the tree defined in docs/reference/formats.md.
 func TestHashTree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, n := range []int{1, 255, 256, 257, 512, 700, 1024, 5 * 256, 6*256 + 1, 13 * 256} {

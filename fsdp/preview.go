@@ -8,7 +8,7 @@ import (
 )
 
 // A run may show people what its model can do, and whose work it is. Nothing in this file changes a parameter
-// (docs/protocol.md, rule 63).
+// (docs/internals/protocol.md, rule 63).
 
 // A Viewer looks at the whole model now and then. Only the engine's goroutine calls it.
 type Viewer interface {

@@ -183,7 +183,7 @@ func CheckPipeline(c *Config) error {
 }
 
 // offRoute describes how a Ready of a training step contradicts the route, or returns "". The last leg counts the
-// samples and the loss, and only a unit's owner has its gradients (docs/protocol.md, rule 59).
+// samples and the loss, and only a unit's owner has its gradients (docs/internals/protocol.md, rule 59).
 func (d *Decider) offRoute(a *Attempt, rank int, m *ready) string {
 	legs, err := d.Layout.Route(a.Owner)
 	if err != nil {

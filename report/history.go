@@ -1,6 +1,6 @@
 package report
 
-// StepEval is the result on held-out samples after a step. See train.eval_every in docs/run-file.md.
+// StepEval is the result on held-out samples after a step. See train.eval_every in docs/reference/run-file.md.
 type StepEval struct {
 	Step      int     `json:"step"` // 0 means before the first step
 	Loss      Number  `json:"loss"` // mean per label

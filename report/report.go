@@ -2,7 +2,7 @@
 //
 // shoal.Run returns a [Report] with the losses, the state hash, and each peer's memory, traffic and time.
 // [Report.Table] prints it for a terminal. [Report.Write] saves it as report.json, report.html and loss.svg. To read
-// report.json back, unmarshal it into a Report. docs/report.md explains every JSON field.
+// report.json back, unmarshal it into a Report. docs/reference/report.md explains every JSON field.
 //
 // [Report.HTML] and [Report.Write] are not available in WebAssembly builds.
 package report

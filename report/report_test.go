@@ -89,7 +89,7 @@ func fieldsOf(t reflect.Type, prefix string) []string {
 }
 
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "docs", "report.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "reference", "report.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,8 @@ func TestDocumentation(t *testing.T) {
 		got = append(got, string(m[1]))
 	}
 	if want := fieldsOf(reflect.TypeFor[Report](), ""); !slices.Equal(got, want) {
-		t.Errorf("docs/report.md has the fields\n%s\nthe report has\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("docs/reference/report.md has the fields\n%s\nthe report has\n%s",
+			strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package runfile reads, validates and writes run files: the YAML documents that say what a run trains, and how.
-// docs/run-file.md lists every key with its default and its allowed values.
+// docs/reference/run-file.md lists every key with its default and its allowed values.
 //
 // [Parse] turns a file into a [Run], and [Marshal] turns a Run back into a file. To build a run in Go, change the
 // result of [Default] and call [Run.Validate].

@@ -70,7 +70,7 @@ func TestFieldsCoverTheStruct(t *testing.T) {
 
 // The documentation has one row for each key, with its default and what is allowed.
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "docs", "run-file.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "reference", "run-file.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,11 +86,11 @@ func TestDocumentation(t *testing.T) {
 	}
 	if !slices.Equal(rows, want) {
 		lacking := slices.DeleteFunc(want, func(row string) bool { return slices.Contains(rows, row) })
-		t.Errorf("docs/run-file.md has other rows, or another order. It lacks:\n%s", strings.Join(lacking, "\n"))
+		t.Errorf("docs/reference/run-file.md has other rows, or another order. It lacks:\n%s", strings.Join(lacking, "\n"))
 	}
 	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1) {
 		if _, err := Parse(block[1]); err != nil {
-			t.Errorf("an example in docs/run-file.md: %v\n%s", err, block[1])
+			t.Errorf("an example in docs/reference/run-file.md: %v\n%s", err, block[1])
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (r Run) Result() []string {
 // Marshal formats r as a run file with a comment on each key. If r is valid, [Parse] reads it back unchanged.
 func Marshal(r Run) []byte {
 	var b bytes.Buffer
-	b.WriteString("# A Shoal run file. `shoal init` shows the defaults; docs/run-file.md explains each key.\n\n")
+	b.WriteString("# A Shoal run file. `shoal init` shows the defaults; docs/reference/run-file.md explains each key.\n\n")
 	section := ""
 	for _, f := range fields(&r) {
 		if f.off || f.local && f.zero() || f.remark && f.text() == "" {

@@ -6,5 +6,5 @@
 // `shoal status`.
 //
 // A Status is plain data and doesn't change as the run continues. Its JSON form is stable within one [Version].
-// docs/status.md describes every field. For the results of a finished run, see package [shoal/report].
+// docs/reference/status.md describes every field. For the results of a finished run, see package [shoal/report].
 package status

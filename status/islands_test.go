@@ -44,12 +44,12 @@ func written(t *testing.T, s *Status) string {
 
 func TestWriteOnIslands(t *testing.T) {
 	got := written(t, onIslands())
-	text, err := os.ReadFile(filepath.Join("..", "docs", "status.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "reference", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(text), "```\n"+got+"```\n") {
-		t.Errorf("docs/status.md does not show\n%s", got)
+		t.Errorf("docs/reference/status.md does not show\n%s", got)
 	}
 }
 

@@ -45,12 +45,12 @@ func TestWrite(t *testing.T) {
 	if err := example().Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join("..", "docs", "status.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "reference", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Contains(text, []byte("```\n"+b.String()+"```\n")) {
-		t.Errorf("docs/status.md does not show\n%s", b.String())
+		t.Errorf("docs/reference/status.md does not show\n%s", b.String())
 	}
 }
 
@@ -187,9 +187,9 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-// docs/status.md has a row for each field.
+// docs/reference/status.md has a row for each field.
 func TestDocumentation(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "docs", "status.md"))
+	text, err := os.ReadFile(filepath.Join("..", "docs", "reference", "status.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func TestDocumentation(t *testing.T) {
 		for _, f := range reflect.VisibleFields(of) {
 			name := strings.TrimSuffix(f.Tag.Get("json"), ",omitempty")
 			if !f.Anonymous && !bytes.Contains(text, []byte("\n| `"+name+"` |")) {
-				t.Errorf("docs/status.md has no row for %s of %s", name, of.Name())
+				t.Errorf("docs/reference/status.md has no row for %s of %s", name, of.Name())
 			}
 		}
 	}

@@ -161,7 +161,7 @@ func (n *Node) refuseInvited(m *wire.Control) string {
 }
 
 // answerHello accepts a member's stream. A former member is told of its removal, since the log no longer reaches it
-// (docs/protocol.md, rule 16). A member whose admission isn't known here yet is refused, and will try again.
+// (docs/internals/protocol.md, rule 16). A member whose admission isn't known here yet is refused, and will try again.
 func (n *Node) answerHello(peer string, m *wire.Control) *wire.Control {
 	now := n.known.Load()
 	if why := n.refuseMember(now, peer, m); why != "" {

@@ -9,7 +9,7 @@
 //
 // A broken data stream is no evidence of death. It is simply reopened, on another path if necessary. A member
 // that can't finish an attempt sends no Ready and waits for the log's decision. If the log has no quorum, the run waits
-// until the voters return or someone calls Node.Recover. The rules are in docs/protocol.md.
+// until the voters return or someone calls Node.Recover. The rules are in docs/internals/protocol.md.
 //
 // # Using a Node
 //

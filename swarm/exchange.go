@@ -99,11 +99,13 @@ func (c *exchangeConfig) validate() error {
 // [Note: flow control] The exchange buffers only one chunk per busy stream; a sender's queue points into the caller's
 // memory. Gradients are added on arrival, so their stream never waits. A chunk stays unread, and blocks its sender, if
 // it belongs to a later attempt or to an all-gather that the receiver hasn't posted. This can't deadlock, because all
-// members post their collectives in the same order and each pair has its own streams (docs/protocol.md, rule 25).
+// members post their collectives in the same order and each pair has its own streams (docs/internals/protocol.md, rule
+// 25).
 //
 // [Note: once] A part is sent as chunks in offset order. The receiver tracks its progress and acknowledges the complete
 // part. When a stream breaks, the sender redials and resends the attempt's unacknowledged parts from the start, and the
-// receiver drops the chunks that it already has. So no chunk is lost or added twice (docs/protocol.md, rule 4).
+// receiver drops the chunks that it already has. So no chunk is lost or added twice (docs/internals/protocol.md, rule
+// 4).
 //
 // [Note: borrowed memory] Senders and readers touch the caller's memory only between enter and leave, which count the
 // goroutines inside an attempt. begin, close and a failed wait first end the attempt, so that no goroutine can enter,

@@ -42,7 +42,7 @@ func (n *Node) step(m *wire.Control) {
 }
 
 // tick advances the core's clock. After a gap it first handles the waiting messages and restarts the deadlines, so that
-// no other member is blamed for the silence (docs/protocol.md, rule 14).
+// no other member is blamed for the silence (docs/internals/protocol.md, rule 14).
 func (n *Node) tick(since time.Duration) {
 	if since > maxGap*n.cfg.Tick {
 		for len(n.inbox) > 0 {

@@ -30,10 +30,10 @@ func (b *ballot) below(generation, id uint64) bool {
 	return !b.open() || b.generation < generation || b.generation == generation && b.id <= id
 }
 
-// Recover starts a new generation of the run's log, with this member as the only voter (docs/protocol.md, rule 19). It
-// works only while the run is stuck. It continues from the most advanced log among the reachable members. If they don't
-// hold the whole model, it goes back to the newest checkpoint that one of them can read. Unreachable members count as
-// dead. If they return, they are told so and may join again.
+// Recover starts a new generation of the run's log, with this member as the only voter (docs/internals/protocol.md,
+// rule 19). It works only while the run is stuck. It continues from the most advanced log among the reachable members.
+// If they don't hold the whole model, it goes back to the newest checkpoint that one of them can read. Unreachable
+// members count as dead. If they return, they are told so and may join again.
 //
 // Two rounds ensure that concurrent recoveries among connected members produce one log. In the first, each member hands
 // over its log, stops extending it, and promises to follow only this caller or one with a higher (generation, member

@@ -8,7 +8,7 @@ import (
 
 // ErrRefused is wrapped by Open's error when a peer's process has ended: its machine refuses connections at the
 // addresses where the peer was reached before. A Transport must be certain of this, because the member then counts as
-// dead at once (docs/protocol.md, rule 13).
+// dead at once (docs/internals/protocol.md, rule 13).
 var ErrRefused = errors.New("swarm: connection refused")
 
 // ErrNoRun is wrapped by Open's error when a peer has no handler for the protocol. The peer is in no run, is about to

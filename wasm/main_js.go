@@ -1,5 +1,5 @@
 // Command wasm is the peer that runs in a browser's worker or in Node. It wraps package shoal in JSON messages, which
-// docs/browser.md lists.
+// docs/internals/page.md lists.
 //
 // web/peer.mjs and web/shoal-peer.mjs start it. They first set globalThis.shoalPeer.post, the function that takes its
 // messages. The program then sets globalThis.shoalPeer.receive, which takes commands.

@@ -21,7 +21,7 @@ var (
 	faultSeed  = flag.Uint64("faults-seed", 1, "seed for choosing those cells")
 )
 
-// TestFaults tests a sample of the cells in docs/faults.md. `make measure WHAT=faults` tests them all.
+// TestFaults tests a sample of the cells in docs/reference/faults.md. `make measure WHAT=faults` tests them all.
 func TestFaults(t *testing.T) {
 	speed.Mark(t)
 	if *faultCells == "" {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// These tests check the promises in docs/install.md.
+// These tests check the promises in docs/install.md and docs/reference/files.md.
 
 func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {

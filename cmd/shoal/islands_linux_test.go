@@ -18,7 +18,7 @@ import (
 	"shoal/testnet"
 )
 
-// These tests make the figures in docs/internet.md. `make measure WHAT=islands` runs them.
+// These tests make the figures in docs/reference/islands.md. `make measure WHAT=islands` runs them.
 
 // shakespeare returns examples/text.yaml on Tiny Shakespeare.
 func shakespeare(t *testing.T) *shoal.RunFile {

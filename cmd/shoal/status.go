@@ -82,7 +82,7 @@ func (a *app) statusCommand() *cobra.Command {
 		},
 	}
 	c.add(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object; docs/status.md describes its fields")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object; docs/reference/status.md describes its fields")
 	return cmd
 }
 

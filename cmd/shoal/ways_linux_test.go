@@ -14,7 +14,7 @@ import (
 	"shoal/runfile"
 )
 
-// These tests make the figures in docs/ways.md and docs/pipeline.md. `make measure WHAT=ways` runs them.
+// These tests make the figures in docs/reference/ways.md. `make measure WHAT=ways` runs them.
 
 // longText returns the path of a text that fills all batches of these runs.
 func longText(t *testing.T) string {

@@ -1,4 +1,5 @@
-# Training settings for the spirals. The program supplies the model and the data. docs/run-file.md explains every key.
+# Training settings for the spirals. The program supplies the model and the data. docs/reference/run-file.md explains
+# every key.
 name: spirals
 model: {type: custom}
 data: {source: custom}

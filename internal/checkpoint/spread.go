@@ -17,7 +17,7 @@ import (
 )
 
 // The files of a checkpoint may be spread over the folders of several peers. Each peer then reads what it needs from
-// whoever has it (docs/protocol.md, rule 54).
+// whoever has it (docs/internals/protocol.md, rule 54).
 
 // Listing is what a folder has of one step.
 type Listing struct {

@@ -1,5 +1,5 @@
 // Package family holds all that Shoal knows about each built-in type of model, as one record in one table. Other
-// packages ask here, and never compare model.type with a name. docs/extending.md says how to add a family.
+// packages ask here, and never compare model.type with a name. docs/internals/extending.md says how to add a family.
 //
 //	family.go  the record and the table
 //	shape.go   a model's sizes

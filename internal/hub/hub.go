@@ -1,7 +1,8 @@
 //go:build !js
 
 // Package hub fetches the files of a model from Hugging Face. It shares its cache, its locks and its environment
-// variables with their Python client, so neither program fetches what the other has. docs/hub.md has the rules.
+// variables with their Python client, so neither program fetches what the other has. docs/reference/hub.md has the
+// rules.
 package hub
 
 import (

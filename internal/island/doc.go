@@ -8,7 +8,7 @@
 // An island has no state of its own. Its Result depends only on the run file, the Start and its number, so any device
 // can compute it, and two devices must get the same bytes.
 //
-// docs/numerics.md specifies all of this. It is what `precision.outer: int4` means, so it must never change.
+// docs/internals/numerics.md specifies all of this. It is what `precision.outer: int4` means, so it must never change.
 //
 //	run.go       the rounds, and how the parameters are cut into blocks and pieces
 //	start.go     what a round begins with

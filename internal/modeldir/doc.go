@@ -1,5 +1,5 @@
 // Package modeldir writes the folder of a trained model, and runs the model in such a folder or in one from Hugging
-// Face. docs/model.md describes the format.
+// Face. docs/reference/model.md describes the format.
 //
 //	config.go      config.json
 //	companions.go  the other files beside the weights

@@ -168,8 +168,8 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// inheritGroups gives each group without an owner to a backup that has all of it (docs/protocol.md, rule 57). It
-// returns the ranges of the groups that have none. load is the elements that each rank owns.
+// inheritGroups gives each group without an owner to a backup that has all of it (docs/internals/protocol.md, rule 57).
+// It returns the ranges of the groups that have none. load is the elements that each rank owns.
 func (m *Map) inheritGroups(ranges []Range, peers []Peer, load []int64) (lost []int) {
 	for _, g := range groupsOf(ranges) {
 		if m.Owner[g.first] >= 0 {

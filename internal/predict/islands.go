@@ -116,7 +116,7 @@ func (h help) finish(sites, islands int, each float64) (seconds float64, deliver
 }
 
 // worth estimates how many plain steps teach a model as much as one step on islands. The curve is fitted to runs of a
-// small GPT; see docs/internet.md. Larger models are reported to lose less.
+// small GPT; see docs/reference/islands.md. Larger models are reported to lose less.
 func worth(islands, inner int) float64 {
 	byIslands := 0.64 * math.Pow(float64(islands)/2, -0.25)
 	if inner <= 30 {

@@ -1,5 +1,5 @@
 // Package round runs the rounds of a run on islands: it decides who computes which island, checks the results, and
-// moves them between peers. The arithmetic is in internal/island, and the rules are in docs/protocol.md.
+// moves them between peers. The arithmetic is in internal/island, and the rules are in docs/internals/protocol.md.
 //
 // A [Site] is a member of the run's log. It keeps the start of the round, and every round waits for it. Every other
 // device is a worker ([Peer.Work]): it is attached to one site, computes islands, and may vanish at any moment. Each

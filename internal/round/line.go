@@ -6,7 +6,7 @@ import (
 )
 
 // A round waits for every site, so one slow line holds up all of them. The board finds such a site from the times that
-// the sites report, and asks it to become a worker (docs/protocol.md, rule 51).
+// the sites report, and asks it to become a worker (docs/internals/protocol.md, rule 51).
 
 const (
 	lineRounds = 2           // in a row, so that a hiccup changes nothing

@@ -12,7 +12,7 @@ import (
 
 var rulesOff = flag.Bool("rules", false, "turn each rule off once, which takes a few minutes")
 
-// An edit turns off a rule of docs/protocol.md. The named test must then fail.
+// An edit turns off a rule of docs/internals/protocol.md. The named test must then fail.
 type edit struct {
 	rule, test     string
 	file, old, new string

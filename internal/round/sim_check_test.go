@@ -9,7 +9,7 @@ import (
 	"shoal/swarm"
 )
 
-// This file checks the invariants for islands in docs/protocol.md, by their numbers. 8 to 10 need particular
+// This file checks the invariants for islands in docs/internals/protocol.md, by their numbers. 8 to 10 need particular
 // schedules. So TestVolunteersLeaveTheLogAlone, TestWrongVolunteer and TestOneIslandLate check them.
 
 func (m *sim) broken(invariant int, format string, args ...any) {

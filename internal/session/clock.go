@@ -9,8 +9,8 @@ import (
 // timeForSaving is the largest share of the time that checkpoints by the clock may take, as its reciprocal.
 const timeForSaving = 20
 
-// saveClock says when a checkpoint is due by the clock (docs/protocol.md, rule 53). Only the leader's is asked, but
-// every member keeps one, so that a new leader goes on where the old one stopped.
+// saveClock says when a checkpoint is due by the clock (docs/internals/protocol.md, rule 53). Only the leader's is
+// asked, but every member keeps one, so that a new leader goes on where the old one stopped.
 type saveClock struct {
 	say func(string)
 

@@ -23,7 +23,7 @@ const (
 )
 
 // copies is this peer's part in keeping checkpoint files in more than one place, and in reading them from wherever they
-// are (docs/protocol.md, rule 54).
+// are (docs/internals/protocol.md, rule 54).
 type copies struct {
 	s      *session
 	server *mirror.Server // nil in a browser

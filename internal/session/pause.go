@@ -74,7 +74,7 @@ type ownState struct {
 }
 
 // saveOnTheWayOut saves this peer's state by itself, if training has ended with an error that leaves the state good and
-// the others may lack it (docs/protocol.md, rule 52). It returns the error to end with.
+// the others may lack it (docs/internals/protocol.md, rule 52). It returns the error to end with.
 func (k *saver) saveOnTheWayOut(err error, own ownState) error {
 	s := k.session
 	p := &s.stop

@@ -25,7 +25,7 @@ const (
 )
 
 // A process is what outlasts a session. A run may have several starts, each with a log of its own, and a peer has one
-// session in each start that it takes part in (docs/protocol.md, rule 55).
+// session in each start that it takes part in (docs/internals/protocol.md, rule 55).
 type process struct {
 	host     *peer.Host
 	live     *Live

@@ -81,7 +81,7 @@ func (k *checkpoints) resumeFrom(c *checkpoint.Checkpoint) {
 }
 
 // overtake makes a peer that was about to join begin a start of its own, if it has a checkpoint that is ahead of the
-// run. The members then move to that start, as they do to any that is ahead (docs/protocol.md, rule 56).
+// run. The members then move to that start, as they do to any that is ahead (docs/internals/protocol.md, rule 56).
 func (k *checkpoints) overtake(ctx context.Context, start *entry) (err error) {
 	s := k.s
 	if start.Run != nil || s.job != nil {

@@ -201,7 +201,7 @@ func (m *sharded) onView(v *swarm.View, payload []byte) {
 }
 
 // markStart gives the starter its folder as soon as others could go on without it. If it dies before its first
-// checkpoint, that folder leads it back to them (docs/protocol.md, rule 56).
+// checkpoint, that folder leads it back to them (docs/internals/protocol.md, rule 56).
 func (m *sharded) markStart() {
 	s := m.s
 	if kind == "daemon" && m.saver != nil && m.saver.Dir == "" && s.started && s.task.SaveEvery > 0 && s.job == nil &&

@@ -26,7 +26,7 @@ const (
 var errBehind = errors.New("it moves to another start of the run, which is ahead")
 
 // starts keeps in touch with the daemons that this peer has lost, and moves it to another start of the run if its own
-// is behind (docs/protocol.md, rule 56).
+// is behind (docs/internals/protocol.md, rule 56).
 type starts struct {
 	s     *session
 	leave func(error)               // cancels the session

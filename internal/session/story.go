@@ -18,7 +18,7 @@ import (
 
 // A story is what a run shows to people besides its figures: whose work it is, and what the model has answered. It is
 // part of the history, so late joiners fetch it and checkpoints keep it. Members also send each other parts of it, as
-// notes in the log (docs/protocol.md, rule 64).
+// notes in the log (docs/internals/protocol.md, rule 64).
 type story struct {
 	// Credits has neither Share nor Here. If the log has credits of its own, these are from before this start.
 	Credits  []report.Contributor `json:"credits,omitempty"`

@@ -9,8 +9,8 @@ import (
 )
 
 // A pipeline often can't do without a peer: the others lack the memory, or its part of a checkpoint. The log then ends.
-// But the peer that started the run resumes it at once, and all wait for the vacancy to be filled (docs/protocol.md,
-// rule 62).
+// But the peer that started the run resumes it at once, and all wait for the vacancy to be filled
+// (docs/internals/protocol.md, rule 62).
 
 // waitsForPeers reports whether this peer waits for missing peers and memory, instead of failing. A testnet and a
 // cluster have nobody else to wait for.

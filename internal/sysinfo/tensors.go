@@ -1,6 +1,6 @@
 package sysinfo
 
-// A process can't use all of its memory for tensors. docs/costs.md has the measurements behind these numbers.
+// A process can't use all of its memory for tensors. docs/reference/costs.md has the measurements behind these numbers.
 const (
 	programBytes = 64 << 20 // the program itself, with its connections
 	marginShare  = 10       // a tenth is reserved for data in transit, garbage, and buffers kept for reuse

@@ -10,8 +10,8 @@ import (
 // forecastSteps limits how many steps the traffic is averaged over. The rotation of work repeats sooner than that.
 const forecastSteps = 128
 
-// Forecast is the memory and traffic that the formulas in docs/costs.md predict, assuming that one view lasts for the
-// whole run.
+// Forecast is the memory and traffic that the formulas in docs/reference/costs.md predict, assuming that one view lasts
+// for the whole run.
 type Forecast struct {
 	Rest     int64   // bytes held between steps, with Task.Base; maximum over the members
 	Need     int64   // peak bytes without activations; maximum over the members

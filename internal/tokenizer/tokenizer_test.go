@@ -73,7 +73,7 @@ func (k kinds) compare(t *testing.T) {
 }
 
 // isNewDigit reports whether r is one of two digits of Unicode 16 in the cases, and unknown to this version of Go.
-// docs/data.md states this limit.
+// docs/reference/data.md states this limit.
 func isNewDigit(r rune) bool { return (r == 0x10d43 || r == 0x16d79) && !unicode.IsNumber(r) }
 
 func TestKinds(t *testing.T) { decode[kinds](gunzip("testdata/kinds.json.gz")).compare(t) }

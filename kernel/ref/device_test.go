@@ -16,7 +16,8 @@ func TestSuite(t *testing.T) {
 	kerneltest.Run(t, func(*testing.T) kernel.Device { return ref.New() })
 }
 
-// The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
+// The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/internals/numerics.md with
+// it.
 func TestFingerprintIsPinned(t *testing.T) {
 	const want = "81166a541279705e"
 	d := ref.New()

@@ -1,6 +1,6 @@
 // Package ref is the specification of the ops. It defines what every exact backend computes, bit for bit in float32. It
-// is plain, sequential, scalar Go, and it is slow. docs/numerics.md explains the rules; kernel/kerneltest compares
-// other devices with this one.
+// is plain, sequential, scalar Go, and it is slow. docs/internals/numerics.md explains the rules; kernel/kerneltest
+// compares other devices with this one.
 //
 // A chain is a sum whose terms are added one at a time, in a fixed order. Three rules hold everywhere. First, dot
 // products in MatMul and attention are chains of FMA in order of increasing k. Second, every other operation is rounded

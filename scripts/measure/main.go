@@ -39,7 +39,7 @@ type measurement struct {
 
 var measurements = []measurement{
 	{"compute", compute.Setup, "", "products, ops and training steps against OpenBLAS and PyTorch"},
-	{"models", models.Setup, "../speed.md", "training steps of pretrained models against transformers"},
+	{"models", models.Setup, "../reference/speed.md", "training steps of pretrained models against transformers"},
 	{"wire", wire.Setup, "", "streams and collectives against plain TCP and gloo"},
 	{"mesh", mesh.Setup, "", "several peers against one peer, DDP and FSDP2"},
 	{"browser", browser.Setup, "browser.md", "a browser against other web libraries and native code"},

@@ -8,7 +8,8 @@ import (
 )
 
 // A member that receives an invalid frame can't finish the attempt, so it accuses the sender. Nobody else has seen the
-// frame, and the receiver may be the broken one. The leader therefore judges like this (docs/protocol.md, rule 29):
+// frame, and the receiver may be the broken one. The leader therefore judges like this (docs/internals/protocol.md,
+// rule 29):
 //
 //   - A member that two others accuse is banned.
 //   - A member that is the only accuser of two others is banned.

@@ -51,7 +51,7 @@ func (c *Core) membersChanged(before []Member, why string) {
 	}
 	for _, m := range before {
 		if _, ok := c.st.find(m.ID); !ok && c.isLeader() && m.ID != c.cfg.ID {
-			c.sayGone(m.ID, why) // the log no longer reaches it (docs/protocol.md, rule 16)
+			c.sayGone(m.ID, why) // the log no longer reaches it (docs/internals/protocol.md, rule 16)
 		}
 	}
 	c.syncPeers()
@@ -121,8 +121,8 @@ func (c *Core) restore(s *raftpb.Snapshot) {
 }
 
 // jump switches to a later state without applying the entries in between, and emits one Entry that sums them up
-// (docs/protocol.md, rule 23). This member may have missed any number of View and Late entries. Unless it stands by, it
-// has missed at most one Commit, Retry or Done, because those wait for its Ready.
+// (docs/internals/protocol.md, rule 23). This member may have missed any number of View and Late entries. Unless it
+// stands by, it has missed at most one Commit, Retry or Done, because those wait for its Ready.
 func (c *Core) jump(st *state) {
 	before := c.st
 	c.st = st

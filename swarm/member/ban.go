@@ -9,7 +9,7 @@ import (
 )
 
 // A member that is shown to be at fault is banned. The entry that removes it also blocks its peer id until another
-// member readmits it. A member that was only lost or late may join again (docs/protocol.md, rule 27).
+// member readmits it. A member that was only lost or late may join again (docs/internals/protocol.md, rule 27).
 
 // maxBans is how many bans the log remembers. Beyond that, each new ban lifts the oldest.
 const maxBans = 256

@@ -1,7 +1,7 @@
 package member
 
-// broken turns off single rules of docs/protocol.md, so that TestRulesMatter can show that the simulation notices. Only
-// tests set it.
+// broken turns off single rules of docs/internals/protocol.md, so that TestRulesMatter can show that the simulation
+// notices. Only tests set it.
 type broken struct {
 	noFence    bool // rule 1: an entry takes effect even if its fence is stale
 	early      bool // rule 2: a leader proposes before it has applied an entry of its own term

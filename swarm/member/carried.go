@@ -8,8 +8,8 @@ import (
 )
 
 // If most of a member's connections are carried, each of its bytes also crosses somebody else's line, and it is cut off
-// when that peer dies. So it gets a smaller share of the model, and it votes only if others can't (docs/protocol.md,
-// rule 35).
+// when that peer dies. So it gets a smaller share of the model, and it votes only if others can't
+// (docs/internals/protocol.md, rule 35).
 
 // steady is how many ticks a member's paths must stay the same before the others are told. A circuit usually lasts only
 // until a direct connection is made.

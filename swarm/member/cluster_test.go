@@ -385,7 +385,7 @@ func (s *cluster) silence(ids ...uint64) {
 	}
 }
 
-// wake resumes a stopped process (docs/protocol.md, rule 14).
+// wake resumes a stopped process (docs/internals/protocol.md, rule 14).
 func (s *cluster) wake(id uint64) {
 	s.dead[id] = false
 	s.cores[id].Resume()

@@ -360,7 +360,7 @@ func (c *Core) SetReady(fence uint64, payload []byte) error {
 }
 
 // sendReady sends this member's Ready to each new leader, and repeats it until the leader confirms it
-// (docs/protocol.md, rule 5).
+// (docs/internals/protocol.md, rule 5).
 func (c *Core) sendReady() {
 	lead := c.Leader()
 	if !c.own.set || c.own.fence != c.st.Fence || lead == 0 || lead == c.cfg.ID || c.over {
@@ -456,7 +456,7 @@ func (c *Core) catchPanic() {
 }
 
 // Finished reports whether this process may exit: the run is over, and every other member either knows that or is
-// unreachable (docs/protocol.md, rule 24).
+// unreachable (docs/internals/protocol.md, rule 24).
 func (c *Core) Finished() bool {
 	if !c.over {
 		return false

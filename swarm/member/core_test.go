@@ -99,7 +99,7 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// Only the first entry that follows a fence counts (docs/protocol.md, rule 1).
+// Only the first entry that follows a fence counts (docs/internals/protocol.md, rule 1).
 func TestOneFence(t *testing.T) {
 	st := &state{Peers: 3, Members: []Member{daemon(1), daemon(2), daemon(3)}}
 	w := func(n int) []int64 { return make([]int64, n) }
@@ -157,7 +157,7 @@ func TestOneFence(t *testing.T) {
 }
 
 // The leader receives every Ready but is cut off before it sends the Commit. The members repeat their Ready to the next
-// leader (docs/protocol.md, rule 5).
+// leader (docs/internals/protocol.md, rule 5).
 func TestLeaderChangeBetweenReadyAndCommit(t *testing.T) {
 	s := newCluster(t, 5)
 	s.decided = endAt(10)
@@ -237,8 +237,8 @@ func TestUnreliableMessages(t *testing.T) {
 	}
 }
 
-// A dropped change of voters is proposed again until it takes effect (docs/protocol.md, rule 18). Here Raft drops it
-// because another change is pending.
+// A dropped change of voters is proposed again until it takes effect (docs/internals/protocol.md, rule 18). Here Raft
+// drops it because another change is pending.
 func TestJointChangeVanishes(t *testing.T) {
 	s := newCluster(t, 3)
 	s.open(1, nil)
@@ -384,7 +384,7 @@ func TestContradictionIsAnError(t *testing.T) {
 	}
 }
 
-// No member exits while another live one has yet to learn that the run is over (docs/protocol.md, rule 24).
+// No member exits while another live one has yet to learn that the run is over (docs/internals/protocol.md, rule 24).
 func TestFinishedWaitsForEverybody(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train, s.decided = false, endAt(0)

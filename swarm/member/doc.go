@@ -2,7 +2,7 @@
 //
 // A death is decided in liveness.go: Core.lost detects it, and the leader proposes a view without the member in
 // Core.removeDead. Core.act in lead.go lists everything else that the leader does. The rules behind the code are in
-// docs/protocol.md.
+// docs/internals/protocol.md.
 //
 // The package is a pure core on top of Raft, with no goroutine, clock or I/O. One goroutine owns a Core and loops:
 //

@@ -7,7 +7,7 @@ import (
 )
 
 // A removed member no longer receives the log, so the others have to tell it that it was removed. Such a claim from one
-// ordinary member is only a hint (docs/protocol.md, rule 30).
+// ordinary member is only a hint (docs/internals/protocol.md, rule 30).
 
 // Removed reports whether id is a former member. A caller that hears from one, even in a handshake, should reply with a
 // ControlGone that carries Applied and Generation.

@@ -30,7 +30,8 @@ func (c *Core) isLeader() bool {
 }
 
 // act performs the leader's next action and reports whether there was one. A leader does nothing until it has applied
-// an entry of its own term, because only then does it know what its predecessor decided (docs/protocol.md, rule 2).
+// an entry of its own term, because only then does it know what its predecessor decided (docs/internals/protocol.md,
+// rule 2).
 func (c *Core) act() bool {
 	if !c.isLeader() || c.over && c.endAt == 0 {
 		return false

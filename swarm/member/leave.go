@@ -17,7 +17,7 @@ func (c *Core) Leave(reason string) {
 }
 
 // LeaveOrStay is like Leave, unless all the other daemons turn out to be leaving too. Nobody could take over then, so
-// this member stays after all, and the caller can save the run (docs/protocol.md, rule 36).
+// this member stays after all, and the caller can save the run (docs/internals/protocol.md, rule 36).
 func (c *Core) LeaveOrStay(reason string) {
 	if c.mayStay = true; !c.stays {
 		c.Leave(reason)

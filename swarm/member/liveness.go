@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// This file decides that a member is dead (docs/protocol.md, rules 13 and 14). Every member runs the failure detector,
-// Core.lost. The leader acts on it in Core.removeDead, and the death is final once the log commits that view.
+// This file decides that a member is dead (docs/internals/protocol.md, rules 13 and 14). Every member runs the failure
+// detector, Core.lost. The leader acts on it in Core.removeDead, and the death is final once the log commits that view.
 
 // Timing holds the protocol's time limits, in ticks. A Core counts only the ticks that it executes, so time in which
 // the process is stopped doesn't count. Fields left at zero get the values of LAN.
@@ -108,7 +108,7 @@ func (c *Core) lostAfter(dead []Member) int {
 func (c *Core) Lost(id uint64) bool { return c.peers[id] != nil && c.lost(c.peers[id]) }
 
 // replacesDead reports whether m is a restart of a member that no longer answers. If so, it marks the old member as
-// dead (docs/protocol.md, rule 13). m can join once the old member is removed.
+// dead (docs/internals/protocol.md, rule 13). m can join once the old member is removed.
 func (c *Core) replacesDead(m Member) bool {
 	for _, o := range c.st.Members {
 		if p := c.peers[o.ID]; o.Peer == m.Peer && o.ID != m.ID && p != nil && (p.down > 0 || c.lost(p)) {
@@ -178,8 +178,8 @@ func (c *Core) Alive(id uint64) {
 }
 
 // Resume restarts all deadlines after a gap in which the process didn't run. Call it after passing every message
-// received during the gap to Step (docs/protocol.md, rule 14). Further calls are ignored for a while; otherwise a
-// process that stalls repeatedly would never detect a death.
+// received during the gap to Step (docs/internals/protocol.md, rule 14). Further calls are ignored for a while;
+// otherwise a process that stalls repeatedly would never detect a death.
 func (c *Core) Resume() {
 	if c.cfg.broken.noResume || c.resumed > 0 && c.tick < c.resumed+2*c.limit(c.cfg.Timing.Suspect) {
 		return

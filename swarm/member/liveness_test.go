@@ -178,8 +178,8 @@ func TestQuorumLostAndBack(t *testing.T) {
 	}
 }
 
-// The last holder of a range is never removed (docs/protocol.md, rule 8). If it comes back, the run continues. If not,
-// the run ends after LostAfter ticks and tells the user how to resume.
+// The last holder of a range is never removed (docs/internals/protocol.md, rule 8). If it comes back, the run
+// continues. If not, the run ends after LostAfter ticks and tells the user how to resume.
 func TestLastHolder(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		s := newCluster(t, 4)
@@ -323,7 +323,7 @@ func TestNewIncarnation(t *testing.T) {
 	}
 }
 
-// A leader that is stopped, once for a long time or repeatedly, expels nobody (docs/protocol.md, rule 14).
+// A leader that is stopped, once for a long time or repeatedly, expels nobody (docs/internals/protocol.md, rule 14).
 func TestTickGap(t *testing.T) {
 	s := newCluster(t, 3)
 	s.train = false

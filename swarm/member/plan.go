@@ -152,7 +152,7 @@ func (p *plan) without(gone []Member) bool {
 }
 
 // regroup adds newcomers, drops leaving members, or changes owners once all fills are done. These changes wait for a
-// Commit, so that they never abort an attempt (docs/protocol.md, rule 17).
+// Commit, so that they never abort an attempt (docs/internals/protocol.md, rule 17).
 func (p *plan) regroup() {
 	arrived, left := p.c.arrived(), p.leaving()
 	switch {

@@ -27,9 +27,9 @@ func Recoveries(generation uint64) uint64 { return generation >> 32 }
 // and a frame identifies its attempt by the fence alone.
 const skipped = 1 << 20
 
-// Recovered builds a new generation of a log that has permanently lost its quorum (docs/protocol.md, rule 19). It takes
-// the most advanced of the survivors' snapshots and adds a view of the live members, with self as the only voter. Every
-// survivor must Adopt the result.
+// Recovered builds a new generation of a log that has permanently lost its quorum (docs/internals/protocol.md, rule
+// 19). It takes the most advanced of the survivors' snapshots and adds a view of the live members, with self as the
+// only voter. Every survivor must Adopt the result.
 //
 // If the survivors don't hold every range, the run goes back to the newest checkpoint that one of them can read. reads
 // maps each member id to the newest checkpoint that the member can read.

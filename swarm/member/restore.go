@@ -9,8 +9,8 @@ import (
 )
 
 // When a range has no holder left, the run goes back to the newest checkpoint that a live member can read
-// (docs/protocol.md, rules 8 and 22). The log records which checkpoints are complete, and each member's heartbeat says
-// which one it can read.
+// (docs/internals/protocol.md, rules 8 and 22). The log records which checkpoints are complete, and each member's
+// heartbeat says which one it can read.
 //
 // A Restore is a View whose members all load that checkpoint, just as in a resumed run. It discards later decisions and
 // cancels all fills. A member that can't read the checkpoint stays in the run and enters the view with the next Commit.

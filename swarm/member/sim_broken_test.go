@@ -9,7 +9,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// TestRulesMatter turns off one rule of docs/protocol.md at a time, and expects the simulation to find a violation.
+// TestRulesMatter turns off one rule of docs/internals/protocol.md at a time, and expects the simulation to find a
+// violation.
 func TestRulesMatter(t *testing.T) {
 	for _, x := range []struct {
 		name   string

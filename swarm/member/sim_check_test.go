@@ -11,7 +11,7 @@ import (
 // chronicle is the simulation's reference copy of the log. The first member to apply an entry records it, and all the
 // others are compared with that.
 //
-// These functions assert the invariants of docs/protocol.md:
+// These functions assert the invariants of docs/internals/protocol.md:
 //
 //	1   compareLog (raft's entries), entry (what members were told)
 //	2   final: one Commit for each step, equal to the one-member run's; score: the values at the end

@@ -245,7 +245,8 @@ func (en *engine) owe(rank int, f frame) {
 	en.send(id, f)
 }
 
-// take accepts a frame of the current fence, keeps a newer one and drops an older one (docs/protocol.md, rule 3).
+// take accepts a frame of the current fence, keeps a newer one and drops an older one (docs/internals/protocol.md, rule
+// 3).
 func (en *engine) take(f *frame) {
 	switch {
 	case en.done || en.att != nil && f.fence < en.att.fence:
@@ -287,7 +288,7 @@ func (en *engine) accept(f *frame) {
 	}
 }
 
-// add counts a member's microbatches once, however often they arrive (docs/protocol.md, rule 4).
+// add counts a member's microbatches once, however often they arrive (docs/internals/protocol.md, rule 4).
 func (en *engine) add(f *frame) {
 	a := en.att
 	if a.sources[f.from] {

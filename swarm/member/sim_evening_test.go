@@ -13,8 +13,8 @@ const (
 	lateDecision = 10
 )
 
-// wayOut is how far a process is on its way out (docs/protocol.md, rules 36 and 52). Each field is the tick at which
-// something began, or 0.
+// wayOut is how far a process is on its way out (docs/internals/protocol.md, rules 36 and 52). Each field is the tick
+// at which something began, or 0.
 type wayOut struct {
 	interrupted, pausing, givenUp int
 }

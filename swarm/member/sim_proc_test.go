@@ -221,8 +221,8 @@ func (p *proc) readable() {
 	p.core.SetSaved(name)
 }
 
-// halt simulates SIGSTOP, and resume SIGCONT. resume delivers the waiting input before the next tick (docs/protocol.md,
-// rule 14).
+// halt simulates SIGSTOP, and resume SIGCONT. resume delivers the waiting input before the next tick
+// (docs/internals/protocol.md, rule 14).
 func (p *proc) halt() {
 	if p.runs() {
 		p.w.note("%d is stopped", p.id)

@@ -343,7 +343,7 @@ func (d *schedule) kill(p *proc) {
 }
 
 // disaster kills every holder of one range, provided that the survivors have a quorum and a checkpoint. They must then
-// go back to that checkpoint (docs/protocol.md, rule 8).
+// go back to that checkpoint (docs/internals/protocol.md, rule 8).
 func (d *schedule) disaster() {
 	m := d.newest
 	var victims []*proc
@@ -366,7 +366,7 @@ func (d *schedule) disaster() {
 }
 
 // massacre kills enough voters to lose the quorum, but leaves every range a holder. The survivors then recover the log
-// (docs/protocol.md, rule 19).
+// (docs/internals/protocol.md, rule 19).
 func (d *schedule) massacre() bool {
 	var victims []*proc
 	daemons := 0
@@ -549,7 +549,7 @@ func layout(m place.Map) (s string) {
 	return s
 }
 
-// TestSchedules runs random schedules and asserts the invariants of docs/protocol.md after each event.
+// TestSchedules runs random schedules and asserts the invariants of docs/internals/protocol.md after each event.
 func TestSchedules(t *testing.T) {
 	n, first := *schedules, *seedFlag
 	switch {

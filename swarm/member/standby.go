@@ -7,9 +7,9 @@ import (
 	"shoal/internal/place"
 )
 
-// A slow member stands by if the others can do without it (docs/protocol.md, rule 31). It stays in the view and follows
-// the log, but it holds nothing, and a step waits for it only if it has work. Decision.Slow names the slow members,
-// based on step times. A newcomer is judged by its Offer.Rate instead.
+// A slow member stands by if the others can do without it (docs/internals/protocol.md, rule 31). It stays in the view
+// and follows the log, but it holds nothing, and a step waits for it only if it has work. Decision.Slow names the slow
+// members, based on step times. A newcomer is judged by its Offer.Rate instead.
 
 // A newcomer counts as slow if the median daemon's rate is more than slowRate times its own.
 const slowRate = 4

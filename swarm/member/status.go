@@ -51,7 +51,8 @@ func (c *Core) Redundancy() int {
 	return c.st.have.Redundancy(c.placePeers(c.st.ViewIDs))
 }
 
-// Promise returns how many simultaneous deaths the run survives, no matter who dies (docs/protocol.md, rule 18).
+// Promise returns how many simultaneous deaths the run survives, no matter who dies (docs/internals/protocol.md, rule
+// 18).
 func (c *Core) Promise() int {
 	return min(c.Redundancy(), (len(c.conf.GetVoters())-1)/2)
 }

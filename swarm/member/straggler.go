@@ -106,8 +106,9 @@ func (c *Core) watchProgress() {
 	}
 }
 
-// deadline returns how long an attempt with the given load may take at first (docs/protocol.md, rule 15). p.recent must
-// not be empty. A small load doesn't shorten it, because a part of each step's time doesn't depend on the load.
+// deadline returns how long an attempt with the given load may take at first (docs/internals/protocol.md, rule 15).
+// p.recent must not be empty. A small load doesn't shorten it, because a part of each step's time doesn't depend on the
+// load.
 func (p *pace) deadline(least uint64, load int64) uint64 {
 	const longest = 1 << 40 // leaves room for the doublings
 	ticks := 3 * slices.Max(p.recent)
@@ -140,7 +141,7 @@ func (c *Core) overdue() bool {
 		return p.held >= c.pace.deadline(least, p.most)
 	}
 	late := slices.DeleteFunc(c.late(), func(rank int) bool {
-		// In a split by layers, nobody else can do its work (docs/protocol.md, rule 60).
+		// In a split by layers, nobody else can do its work (docs/internals/protocol.md, rule 60).
 		hasWorkToLose := c.st.Work[rank] >= 0 && place.TieOf(c.st.ranges) != place.ByGroup
 		return !hangs(rank) && (!missed(c.pace.load) || !hasWorkToLose)
 	})

@@ -13,7 +13,7 @@ type stuck struct {
 }
 
 // watch checks whether the run is stuck, and emits Stuck when the reason changes. Missing voters alone never end the
-// run, because they may come back (docs/protocol.md, rule 19).
+// run, because they may come back (docs/internals/protocol.md, rule 19).
 func (c *Core) watch() {
 	if c.over {
 		return

@@ -138,8 +138,8 @@ func moves(from, to []uint64) []int {
 }
 
 // onlyHolders checks that every holder of a range in the new placement also held it in the old one. This keeps a view
-// from inventing a holder or dropping a range's last one (docs/protocol.md, rules 6 and 8). The last two arguments list
-// the members of the old and the new view.
+// from inventing a holder or dropping a range's last one (docs/internals/protocol.md, rules 6 and 8). The last two
+// arguments list the members of the old and the new view.
 func onlyHolders(before, now place.Map, from, to []uint64) error {
 	old := moves(to, from)
 	for i := range now.Owner {

@@ -85,7 +85,7 @@ func TestListsFromTheNetwork(t *testing.T) {
 	}
 }
 
-// A view may name only existing holders, and no range loses its last one (docs/protocol.md, rules 6 and 8).
+// A view may name only existing holders, and no range loses its last one (docs/internals/protocol.md, rules 6 and 8).
 func TestOnlyHoldersOwn(t *testing.T) {
 	m := func(owner int, backups ...int) place.Map {
 		return place.Map{Owner: []int{owner, 1}, Backups: [][]int{backups, nil}}

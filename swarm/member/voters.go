@@ -9,7 +9,7 @@ import (
 )
 
 // confRetry is how many ticks the leader waits for a configuration change before it proposes it again. Raft silently
-// drops a change while another is pending (docs/protocol.md, rule 18).
+// drops a change while another is pending (docs/internals/protocol.md, rule 18).
 const confRetry = 5
 
 // reconfigure proposes one joint change that brings Raft's voters and learners in line with the member list. Every

@@ -1,4 +1,5 @@
-// The peer's worker: a page starts it as new Worker("/peer.mjs", {type: "module"}). docs/browser.md lists the messages.
+// The peer's worker: a page starts it as new Worker("/peer.mjs", {type: "module"}). docs/internals/page.md lists the
+// messages.
 import { startPeer } from "./start.mjs";
 import { wasm } from "./dist/build.mjs";
 import { openCompute } from "/kernel/web/compute.mjs";

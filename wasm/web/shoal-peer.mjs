@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // The browser's peer without a page: node shoal-peer.mjs LINK [--cores N] [--memory 512MiB] [--json]
-// Ctrl-C hands over and leaves the run. See docs/browser.md.
+// Ctrl-C hands over and leaves the run. See docs/reference/browser.md.
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { connect } from "node:net";

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestOutsideProgram follows docs/install.md: it builds and runs the page's program in a module outside this one,
+// TestOutsideProgram follows docs/library.md: it builds and runs the page's program in a module outside this one,
 // using the page's commands.
 func TestOutsideProgram(t *testing.T) {
 	if testing.Short() {
@@ -18,7 +18,7 @@ func TestOutsideProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := readTree(t)["docs/install.md"]
+	page := readTree(t)["docs/library.md"]
 	program := codeBlock(t, page, "As a Go library", "go")
 	want := codeBlock(t, page, "As a Go library", "text")
 
@@ -33,7 +33,7 @@ func TestOutsideProgram(t *testing.T) {
 				got = runCommand(t, dir, checkout, line)
 			}
 			if got != want {
-				t.Errorf("the program printed %q, but docs/install.md shows %q", got, want)
+				t.Errorf("the program printed %q, but docs/library.md shows %q", got, want)
 			}
 		})
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	protocolPage = "docs/protocol.md"
+	protocolPage = "docs/internals/protocol.md"
 	protocolSelf = "internal/testing/repotest/protocol_test.go" // contains bad citations on purpose
 )
 
@@ -66,12 +66,12 @@ func TestProtocolRulesHaveTests(t *testing.T) {
 
 func TestProtocolFindsDeadCitations(t *testing.T) {
 	for text, want := range map[string][]string{
-		"docs/protocol.md, rule 5 and invariant 2": nil,
-		"Rules 0, 5 and 6":                         {"rule 0", "rule 6"},
-		"invariant 3":                              {"invariant 3"},
-		"// see rule\n\t// 7":                      {"rule 7"},
-		"docs/protocol.md 9":                       {"protocol.md 9"},
-		"PROTOCOL.md 1":                            {"PROTOCOL.md"},
+		"docs/internals/protocol.md, rule 5 and invariant 2": nil,
+		"Rules 0, 5 and 6":             {"rule 0", "rule 6"},
+		"invariant 3":                  {"invariant 3"},
+		"// see rule\n\t// 7":          {"rule 7"},
+		"docs/internals/protocol.md 9": {"protocol.md 9"},
+		"PROTOCOL.md 1":                {"PROTOCOL.md"},
 	} {
 		if got := protocolDeadCitations(text, 5, 2); !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, want %q", text, got, want)

@@ -15,7 +15,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// The targets. See docs/speed.md.
+// The targets. See docs/reference/speed.md.
 const (
 	largeOfOpenBLAS, smallOfOpenBLAS = 0.90, 0.80
 	largeOfPeak                      = 0.85

@@ -61,7 +61,7 @@ type point struct {
 	resident   float64 // peak resident size of a process
 	received   float64 // mean over all peers
 	computed   float64 // fraction of the steps in which a peer computed
-	formula    float64 // received as predicted by docs/costs.md; an idle peer gathers nothing and sends no gradient
+	formula    float64 // received, by docs/reference/costs.md; an idle peer gathers nothing and sends no gradient
 	control    float64 // the part of received that is log entries, views and heartbeats
 	backend    string
 }

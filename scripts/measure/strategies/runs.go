@@ -132,7 +132,7 @@ func (r *runner) memory(ctx context.Context) ([]held, error) {
 	return all, nil
 }
 
-// perParameter returns the bytes at rest per model parameter that docs/costs.md promises for n equal peers.
+// perParameter returns the bytes at rest per model parameter that docs/reference/costs.md promises for n equal peers.
 func perParameter(strategy string, n int) float64 {
 	share := 1 / float64(n)
 	switch {
@@ -153,7 +153,7 @@ func (h *held) check(n int) error {
 	want := perParameter(h.strategy, n) * float64(h.parameters)
 	for rank, got := range h.bytes[n] {
 		if math.Abs(float64(got)-want) > 0.1*want {
-			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/costs.md says %.0f",
+			return fmt.Errorf("%s with %d peers: rank %d holds %d bytes at rest, docs/reference/costs.md says %.0f",
 				h.strategy, n, rank, got, want)
 		}
 	}

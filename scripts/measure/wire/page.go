@@ -10,7 +10,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// The targets. See docs/speed.md.
+// The targets. See docs/reference/speed.md.
 const (
 	timesGloo = 2.0  // at most
 	nearOfTCP = 0.45 // at least

@@ -17,9 +17,9 @@ export function request(path, headers = {}) {
 }
 
 /**
- * Returns {status, state} for the invitation that readLink has read. state is run.json (see docs/browser.md) if status
- * is 200. 401 means that the invitation is unknown, and 503 that the run has not started. It throws as request does.
- * unsaved tells the server that this page may still want to save the model.
+ * Returns {status, state} for the invitation that readLink has read. state is run.json (see docs/internals/page.md) if
+ * status is 200. 401 means that the invitation is unknown, and 503 that the run has not started. It throws as request
+ * does. unsaved tells the server that this page may still want to save the model.
  */
 export async function fetchState(link, { unsaved = false } = {}) {
   const answer = await request(`run.json${unsaved ? '?unsaved' : ''}`, {

@@ -1,4 +1,4 @@
-// Package metrics exports a run's status to Prometheus. docs/status.md describes every metric.
+// Package metrics exports a run's status to Prometheus. docs/reference/metrics.md describes every metric.
 package metrics
 
 import (

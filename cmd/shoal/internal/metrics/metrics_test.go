@@ -141,7 +141,7 @@ func TestConventions(t *testing.T) {
 			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
 	}
-	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "status.md"))
+	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "reference", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,11 +153,11 @@ func TestConventions(t *testing.T) {
 		rows++
 		row := fmt.Sprintf("\n| `%s` | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), f.GetHelp())
 		if !strings.Contains(string(doc), row) {
-			t.Errorf("docs/status.md lacks the row%s", row)
+			t.Errorf("docs/reference/metrics.md lacks the row%s", row)
 		}
 	}
 	if n := strings.Count(string(doc), "\n| `shoal_"); n != rows {
-		t.Errorf("docs/status.md has %d metrics, there are %d", n, rows)
+		t.Errorf("docs/reference/metrics.md has %d metrics, there are %d", n, rows)
 	}
 }
 

@@ -1,7 +1,7 @@
 //go:build !js
 
 // Package page serves what a browser needs to watch or join a run: the page, the peer and the kernels. It also serves
-// the run's progress to clients that know its secret. See docs/browser.md.
+// the run's progress to clients that know its secret. See docs/internals/page.md.
 package page
 
 import (

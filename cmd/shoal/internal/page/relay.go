@@ -20,7 +20,7 @@ import (
 	"shoal/peer"
 )
 
-// What a relay keeps at most. docs/homes.md states these limits.
+// What a relay keeps at most. docs/reference/relay.md states these limits.
 const (
 	MaxRuns  = 128
 	MaxState = 256 << 10 // bytes of one sealed state

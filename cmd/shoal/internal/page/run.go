@@ -21,7 +21,7 @@ type Run struct {
 	address string
 }
 
-// state is the content of run.json. docs/browser.md explains it.
+// state is the content of run.json. docs/internals/page.md explains it.
 type state struct {
 	shoal.About
 	Role    string    `json:"role"`

@@ -273,7 +273,7 @@ func (l *Lender) watchOwner(ctx context.Context, j *Job, stuck *atomic.Bool) {
 }
 
 // replacedBy reports whether a stuck job should make way for a. If the owner has resumed the same run, a member stays:
-// the two starts decide which joins the other (docs/protocol.md, rule 56).
+// the two starts decide which joins the other (docs/internals/protocol.md, rule 56).
 func (j *Job) replacedBy(a *Announcement) bool {
 	return runOf(a) != runOf(&j.Announcement) || j.Islands && a.Start != j.Start
 }
