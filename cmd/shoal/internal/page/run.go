@@ -28,7 +28,7 @@ type Run struct {
 	wantedAtRelay atomic.Bool               // such a page is open at the relay
 }
 
-// state is the content of run.json. docs/browser.md explains it.
+// state is the content of run.json. docs/internals/page.md explains it.
 type state struct {
 	shoal.About
 	Role    string    `json:"role"`
