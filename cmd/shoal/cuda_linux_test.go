@@ -110,8 +110,8 @@ func TestDevicesWithGPU(t *testing.T) {
 		folder, settings string
 		want             []string
 	}{
-		{driver, "devices=2 capability=75", []string{"cuda:0   can't be used", "cuda:1   cuda/exact ",
-			"compute capability 7.5, the kernels need 8.0", driver + "/libcuda.so.1"}},
+		{driver, "devices=2 capability=52", []string{"cuda:0   can't be used", "cuda:1   cuda/exact ",
+			"compute capability 5.2, the kernels need 6.0", driver + "/libcuda.so.1"}},
 		{damaged, "", []string{"libcuda.so.1: file too short"}},
 	} {
 		t.Setenv("LD_LIBRARY_PATH", c.folder)
@@ -150,9 +150,9 @@ func TestSeveralGPUs(t *testing.T) {
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	for _, c := range []struct{ settings, want string }{
-		{"devices=2 capability=75", "computing on GPU 1, test driver"},
-		{"devices=2 capability=75", "compute capability 7.5, the kernels need 8.0 (2020) or higher; another peer, process "},
-		{"devices=2 capability=75 machine=2", "computing on GPU 1, test driver"},
+		{"devices=2 capability=52", "computing on GPU 1, test driver"},
+		{"devices=2 capability=52", "the kernels need 6.0 or higher: use a GTX 10 or later; another peer, process "},
+		{"devices=2 capability=52 machine=2", "computing on GPU 1, test driver"},
 	} {
 		t.Setenv("SHOAL_TESTDRIVER", c.settings)
 		up := startProgram(t, "up", file, "--peers", "2", "--listen", "127.0.0.1:0") // holds its GPU while it waits

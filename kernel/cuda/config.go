@@ -6,7 +6,7 @@ type Config struct {
 
 	// Fast computes products and attention on tensor cores, rounding operands to bf16 and summing in float32. The
 	// results then differ from kernel/ref, within the bounds of kerneltest.RunFast. cuBLAS is used if it is installed
-	// and faster.
+	// and faster. It has no effect unless Info.HasBF16.
 	Fast bool
 
 	// OwnKernels stops Fast from using cuBLAS, so that results don't depend on what is installed.
@@ -23,3 +23,6 @@ type Info struct {
 	Driver          int    // newest version of CUDA that the driver knows, as 1000*major + 10*minor
 	Library         string // path of the driver library
 }
+
+// HasBF16 reports whether the GPU has the tensor cores that Config.Fast needs.
+func (i Info) HasBF16() bool { return i.Capability >= 80 }

@@ -14,11 +14,14 @@ import (
 	"shoal/kernel/host"
 )
 
+//go:embed kernels-sm60.ptx
+var ptxSM60 string
+
 //go:embed kernels-sm80.ptx
-var ptx string
+var ptxSM80 string
 
 // capability is the lowest Info.Capability that the kernels run on.
-const capability = 80
+const capability = 60
 
 // Device implements kernel.Device. Like every kernel.Device it is for one goroutine at a time.
 type Device struct {
@@ -63,7 +66,7 @@ func Open(c Config) (*Device, error) {
 		return nil, fmt.Errorf("cuda: GPU %d: %w", c.Index, err)
 	}
 	if g.info.Capability < capability {
-		return nil, g.named(fmt.Errorf("compute capability %d.%d, the kernels need %d.%d (2020) or higher",
+		return nil, g.named(fmt.Errorf("compute capability %d.%d, the kernels need %d.%d or higher: use a GTX 10 or later",
 			g.info.Capability/10, g.info.Capability%10, capability/10, capability%10))
 	}
 	if g.context, err = d.Retain(g.device); err != nil {
@@ -71,7 +74,7 @@ func Open(c Config) (*Device, error) {
 	}
 	g.do(g.prepare)
 	var raw kernel.Ops = ops{card: g}
-	if c.Fast && g.err == nil {
+	if c.Fast && g.info.HasBF16() && g.err == nil {
 		raw = newFastOps(ops{card: g}, c)
 	}
 	if err := g.err; err != nil {
@@ -83,6 +86,10 @@ func Open(c Config) (*Device, error) {
 
 // prepare creates the resources that live as long as the device.
 func (g *card) prepare() (err error) {
+	ptx := ptxSM60
+	if g.info.HasBF16() {
+		ptx = ptxSM80
+	}
 	if g.module, err = g.driver.Load(ptx); err != nil {
 		return err
 	}
@@ -126,7 +133,7 @@ func (d *Device) Name() string {
 	return "cuda/exact"
 }
 
-// Fast describes the backend that computes products if Config.Fast was set. Otherwise it returns "".
+// Fast describes the backend that computes products if Config.Fast took effect. Otherwise it returns "".
 func (d *Device) Fast() string { return d.fast }
 
 // Fail implements kernel.Host.

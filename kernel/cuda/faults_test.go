@@ -27,7 +27,7 @@ func TestOpenSaysWhyNot(t *testing.T) {
 	}{
 		{"devices=0", 0, "CUDA_ERROR_NO_DEVICE (100): the driver finds no GPU"},
 		{"devices=2", 2, "GPU 2: cuDeviceGet: CUDA_ERROR_INVALID_DEVICE (101): there is no GPU with this index"},
-		{"capability=75", 0, "compute capability 7.5, the kernels need 8.0"},
+		{"capability=52", 0, "compute capability 5.2, the kernels need 6.0"},
 		{"version=10020", 0, "the driver is too old for the kernels: update it"},
 		{"pinned=5000000", 0, "cuMemHostAlloc: CUDA_ERROR_OUT_OF_MEMORY (2)"},
 	} {

@@ -4,13 +4,13 @@
 # different PTX. The output is reproducible only with the major version of clang set below.
 #
 # Files named *_sm90a.cu run only on that GPU generation and form one module. All other kernels form a second module.
+# A third, for GPUs before sm_80, leaves out *_bf16.cu, which needs newer tensor cores.
 set -eu
 export LC_ALL=C # fixes the order of files
 cd "$(dirname "$0")"
 version=19
 sources="generate.sh $(echo kernels/*.h kernels/*.cu)"
-modules=kernels-sm80.ptx
-ls kernels/*_sm90a.cu >/dev/null 2>&1 && modules="$modules kernels-sm90a.ptx"
+modules="kernels-sm60.ptx kernels-sm80.ptx kernels-sm90a.ptx"
 sum() { if command -v sha256sum >/dev/null; then sha256sum "$@"; else shasum -a 256 "$@"; fi; }
 
 if [ "${1:-}" = --check ]; then
@@ -32,10 +32,9 @@ trap 'rm -rf "$tmp"' EXIT
 # units ARCHITECTURE prints a source that includes all files of that architecture's module.
 units() {
 	for f in kernels/*.cu; do
-		case $f in *_sm90a.cu) of=sm90a ;; *) of=sm80 ;; esac
-		[ $of = "$1" ] && echo "#include \"$f\""
+		case $f in *_sm90a.cu) of=sm90a ;; *_bf16.cu) of=sm80 ;; *) of="sm60 sm80" ;; esac
+		case $of in *"$1"*) echo "#include \"$f\"" ;; esac
 	done
-	return 0
 }
 # build ARCHITECTURE GPU PTX_VERSION compiles a module and stamps it with the hash of the sources.
 build() {
@@ -56,8 +55,9 @@ exact() {
 		END { exit bad }' "$1" >&2
 }
 
+build sm60 sm_60 70
 build sm80 sm_80 70
-case $modules in *sm90a*) build sm90a sm_90a 80 ;; esac
+build sm90a sm_90a 80
 for m in $modules; do
 	exact "$tmp/$m"
 	if [ "${1:-}" = --check ]; then

@@ -24,7 +24,7 @@ func (k *kernel) faults() (list []error) {
 		list = append(list, fmt.Errorf("%s on %s spills %d bytes of registers per thread: use smaller tiles or fewer threads",
 			k.name, k.card, k.spilled))
 	}
-	if product && k.loop.share() < leastShare {
+	if product && !dropped(k.card) && k.loop.share() < leastShare {
 		list = append(list, fmt.Errorf("%s on %s: %d of the %d cycles of its inner loop multiply, want %.0f%%",
 			k.name, k.card, k.loop.multiplying, k.loop.length, 100*leastShare))
 	}

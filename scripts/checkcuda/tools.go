@@ -11,12 +11,14 @@ import (
 )
 
 // tools holds the paths of the CUDA tools installed from PyPI.
-type tools struct{ python, ptxas, nvdisasm string }
+type tools struct{ python, ptxas, ptxas12, nvdisasm string }
 
 func findTools(venv string) (*tools, error) {
 	t := &tools{python: filepath.Join(venv, "bin/python")}
-	for name, at := range map[string]*string{"ptxas": &t.ptxas, "nvdisasm": &t.nvdisasm} {
-		found, err := filepath.Glob(filepath.Join(venv, "lib/python*/site-packages/nvidia/*/bin", name))
+	for name, at := range map[string]*string{
+"cu13/bin/ptxas": &t.ptxas, "cu13/bin/nvdisasm": &t.nvdisasm, "cuda_nvcc/bin/ptxas": &t.ptxas12,
+} {
+		found, err := filepath.Glob(filepath.Join(venv, "lib/python*/site-packages/nvidia", name))
 		if err != nil || len(found) != 1 {
 			return nil, fmt.Errorf("%s has no %s: run `make check-cuda` to install it", venv, name)
 		}
@@ -25,13 +27,20 @@ func findTools(venv string) (*tools, error) {
 	return t, nil
 }
 
-// cards returns the GPU generations that a module targets: A100, H100 and RTX 50, or only H100.
+// cards returns the GPU generations that a module targets. NVRTC compiles for the first.
 func cards(module string) []string {
-	if strings.Contains(module, "sm90a") {
-		return []string{"sm_90a"}
+	switch {
+	case strings.Contains(module, "sm90a"):
+		return []string{"sm_90a"} // H100
+	case strings.Contains(module, "sm60"):
+		return []string{"sm_75", "sm_60", "sm_61", "sm_70"} // T4 and RTX 20, P100, GTX 10, V100
 	}
-	return []string{"sm_80", "sm_90", "sm_120"}
+	return []string{"sm_80", "sm_86", "sm_90", "sm_120"} // A100, RTX 30, H100, RTX 50
 }
+
+// dropped reports whether a generation needs the assembler of CUDA 12. That comes without a disassembler, so the loops
+// of its kernels are unknown.
+func dropped(card string) bool { return card == "sm_60" || card == "sm_61" || card == "sm_70" }
 
 // assemble assembles a module as the GPU's driver would.
 func (t *tools) assemble(ctx context.Context, module, card string) ([]*kernel, error) {
@@ -43,13 +52,20 @@ func (t *tools) assemble(ctx context.Context, module, card string) ([]*kernel, e
 	if err := cubin.Close(); err != nil {
 		return nil, err
 	}
-	_, stderrText, err := output(exec.CommandContext(ctx, t.ptxas, "-v", "-arch="+card, "-o", cubin.Name(), module))
+	ptxas := t.ptxas
+	if dropped(card) {
+		ptxas = t.ptxas12
+	}
+	_, stderrText, err := output(exec.CommandContext(ctx, ptxas, "-v", "-arch="+card, "-o", cubin.Name(), module))
 	if err != nil {
 		return nil, err
 	}
 	list, err := parseKernels(card, stderrText)
 	if err != nil {
 		return nil, fmt.Errorf("ptxas on %s for %s: %w", module, card, err)
+	}
+	if dropped(card) {
+		return list, nil
 	}
 	code, _, err := output(exec.CommandContext(ctx, t.nvdisasm, "-c", cubin.Name()))
 	if err != nil {
@@ -72,10 +88,10 @@ func (t *tools) compareCompilers(ctx context.Context, module string) error {
 	if err != nil {
 		return err
 	}
-	special := strings.Contains(module, "sm90a")
+	special, old := strings.Contains(module, "sm90a"), strings.Contains(module, "sm60")
 	var source strings.Builder
 	for _, f := range files {
-		if strings.HasSuffix(f, "_sm90a.cu") == special {
+		if strings.HasSuffix(f, "_sm90a.cu") == special && !(old && strings.HasSuffix(f, "_bf16.cu")) {
 			fmt.Fprintf(&source, "#include %q\n", f)
 		}
 	}

@@ -96,12 +96,18 @@ template <i32 n> INLINE void copy_async_all(u32x4 *shared, const u32x4 *global) 
   i32 first = thread() / 32 * 32 * n + thread() % 32;
   copy_async_from<n>(shared_address(shared + first), global + first);
 }
-// copy_async_word copies 4 bytes.
+// copy_async_word copies 4 bytes. Before sm_80 it is a load and a store, which leave nothing to wait for.
+#if __CUDA_ARCH__ >= 800
 INLINE void copy_async_word(void *shared, const void *global) {
   asm volatile("cp.async.ca.shared.global [%0], [%1], 4;" ::"r"(shared_address(shared)), "l"(global) : "memory");
 }
 INLINE void copy_commit() { asm volatile("cp.async.commit_group;" ::: "memory"); }
 template <int n> INLINE void copy_wait() { asm volatile("cp.async.wait_group %0;" ::"n"(n) : "memory"); }
+#else
+INLINE void copy_async_word(void *shared, const void *global) { *(float *)shared = *(const float *)global; }
+INLINE void copy_commit() {}
+template <int n> INLINE void copy_wait() {}
+#endif
 
 // Fragment loads for tensor cores (sm_80). A warp loads four 8x8 bf16 matrices, and r[i] is this thread's part of
 // matrix i. Each thread supplies the address of one row, eight threads per matrix. load_transposed transposes each

@@ -22,7 +22,7 @@ var advice = map[int]string{
 	46:  "another program has exclusive use of the GPU: close it (nvidia-smi lists it)",
 	100: "the driver finds no GPU: see what nvidia-smi says, and whether CUDA_VISIBLE_DEVICES hides it",
 	101: "there is no GPU with this index: nvidia-smi -L lists them, from 0",
-	209: "this GPU is too old: it must have compute capability 8.0 (2020) or higher",
+	209: "this GPU is too old: it must have compute capability 6.0 (GTX 10) or higher",
 	218: "the driver can't compile the kernels for this GPU: update the driver",
 	221: "the driver's kernel compiler, libnvidia-ptxjitcompiler, is missing: " +
 		"install it (on Debian, the package libnvidia-ptxjitcompiler1)",
