@@ -282,6 +282,7 @@ check-cuda:
 
 long-kernels:
 	$(call step,all WebAssembly kernels,$(GOTEST) ./kernel/wasm/bits && $(GOTEST) ./kernel/wasm -long)
+	$(call step,old and faulty GPUs,$(GOTEST) ./kernel/cuda -run 'OldGPUs|Proof|CuBLAS' -long,Linux)
 	$(call step,kernels with the race detector, \
 		$(GOTEST) -race ./kernel/cpu/... -run 'Split|Workers|Helpers|Suite/^-3$$|Suite/^-4$$/each',cc)
 

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"hash"
 	"math"
 )
 
@@ -13,19 +12,20 @@ import (
 // uses it to admit peers. It takes tens of milliseconds and frees all the memory it allocates.
 func Fingerprint(d Device) (string, error) {
 	return fingerprint(d, (*probe).basicOps, (*probe).activations, (*probe).norms, (*probe).groupedAttention,
-		(*probe).dequantize, (*probe).scales, (*probe).windows)
+		(*probe).dequantize, (*probe).scales, (*probe).windows, (*probe).tinyProducts)
 }
 
 // fingerprint hashes the results of the given parts of a probe.
 func fingerprint(d Device, parts ...func(*probe)) (string, error) {
-	p := &probe{d: d, h: sha256.New()}
+	h := sha256.New()
+	p := &probe{d: d, keep: func(raw []byte) { h.Write(raw) }}
 	for _, part := range parts {
 		part(p)
 	}
 	if err := d.Sync(); err != nil {
 		return "", fmt.Errorf("fingerprint of %s: %w", d.Name(), err)
 	}
-	return hex.EncodeToString(p.h.Sum(nil)[:8]), nil
+	return hex.EncodeToString(h.Sum(nil)[:8]), nil
 }
 
 // UpdateFingerprint is like Fingerprint but covers only AdamW. Peers that hold the same shard must agree on AdamW even
@@ -33,7 +33,7 @@ func fingerprint(d Device, parts ...func(*probe)) (string, error) {
 func UpdateFingerprint(d Device) (string, error) { return fingerprint(d, (*probe).adamW) }
 
 func (p *probe) adamW() {
-	const n = 1003
+	n := p.size(1003, 1103)
 	for _, typ := range []DType{F32, I32} {
 		params, m, v, sum := p.floats(n), p.floats(n), p.floats(n), p.floats(n)
 		if typ == I32 {
@@ -47,12 +47,21 @@ func (p *probe) adamW() {
 	}
 }
 
-// probe makes inputs from a counter, and hashes outputs.
+// probe makes inputs from a counter, and passes outputs to keep.
 type probe struct {
 	d       Device
-	h       hash.Hash
+	keep    func(raw []byte)
+	large   bool // only in a Proof
+	inputs  inputs
 	counter uint64
 	live    []Buffer
+}
+
+func (p *probe) size(small, large int) int {
+	if p.large {
+		return large
+	}
+	return small
 }
 
 func (p *probe) bits() uint64 {
@@ -88,6 +97,7 @@ func (p *probe) floats(n int) Buffer {
 		case 3:
 			x[i] *= 16
 		}
+		x[i] = p.inputs.change(x[i], len(p.live))
 	}
 	b := p.out(n)
 	p.d.Upload(b, Bytes(x))
@@ -105,7 +115,7 @@ func (p *probe) ints(n, lo, hi int) Buffer {
 	return b
 }
 
-// take hashes results, then frees everything that was allocated since the last take.
+// take keeps results, then frees everything that was allocated since the last take.
 func (p *probe) take(results ...Buffer) {
 	for _, b := range results {
 		if b.None() {
@@ -115,7 +125,7 @@ func (p *probe) take(results ...Buffer) {
 		if p.d.Download(raw, b) == nil && b.Mem.DType() == F32 {
 			canonicalNaN(raw)
 		}
-		p.h.Write(raw)
+		p.keep(raw)
 	}
 	for _, b := range p.live {
 		p.d.Free(b)
@@ -135,7 +145,7 @@ func canonicalNaN(raw []byte) {
 
 // basicOps runs the ops of the optimizer and of the gpt and vit models.
 func (p *probe) basicOps() {
-	p.products()
+	p.productsOf(29, 45, 300)
 	p.elementwise()
 	p.rows()
 	p.attention()
@@ -143,8 +153,14 @@ func (p *probe) basicOps() {
 	p.update()
 }
 
-func (p *probe) products() {
-	const m, n, k = 29, 45, 300
+// tinyProducts shows whether products flush subnormals, which vanish in the long sums of basicOps.
+func (p *probe) tinyProducts() {
+	p.inputs = evenTiny
+	p.productsOf(3, 5, 4)
+	p.inputs = mixed
+}
+
+func (p *probe) productsOf(m, n, k int) {
 	for t := NN; t <= TN; t++ {
 		a, b, c := p.floats(m*k), p.floats(k*n), p.floats(m*n)
 		y := p.out(m * n)
@@ -155,7 +171,7 @@ func (p *probe) products() {
 }
 
 func (p *probe) elementwise() {
-	const n = 1003
+	n := p.size(1003, 1103)
 	x, dy := p.floats(n), p.floats(n)
 	var y [8]Buffer
 	for i := range y {
@@ -175,7 +191,7 @@ func (p *probe) elementwise() {
 }
 
 func (p *probe) rows() {
-	const rows, cols, period = 51, 37, 17
+	rows, cols, period := p.size(51, 289), p.size(37, 67), 17
 	x, dy, table := p.floats(rows*cols), p.floats(rows*cols), p.floats(period*cols)
 	gamma, beta := p.floats(cols), p.floats(cols)
 	ids := p.ints(rows, -1, period+1)
@@ -206,7 +222,7 @@ func (p *probe) attention() {
 }
 
 func (p *probe) losses() {
-	const rows, cols = 33, 21
+	rows, cols := 33, p.size(21, 83)
 	x, labels := p.floats(rows*cols), p.ints(rows, -1, cols)
 	loss, dlogits, idx := p.out(rows), p.out(rows*cols), p.alloc(I32, rows)
 	total, top := p.out(1), p.out(1)
@@ -218,7 +234,7 @@ func (p *probe) losses() {
 }
 
 func (p *probe) update() {
-	const n = 777
+	n := p.size(777, 1103)
 	g, q, x := p.floats(n), p.ints(n, -1<<20, 1<<20), p.ints(n, math.MinInt32, math.MaxInt32)
 	params, m, v, squares := p.floats(n), p.floats(n), p.out(n), p.alloc(I32, 4)
 	p.d.MatMul(NN, v, p.floats(1), p.floats(n), 1, n, 1, false)
@@ -240,7 +256,7 @@ func (p *probe) update() {
 }
 
 func (p *probe) activations() {
-	const n = 523
+	n := p.size(523, 1103)
 	x, up, dy := p.floats(n), p.floats(n), p.floats(n)
 	y, dx, gated, dgate, dup := p.out(n), p.out(n), p.out(n), p.out(n), p.out(n)
 	p.d.GELUErf(y, x)
@@ -252,7 +268,7 @@ func (p *probe) activations() {
 
 func (p *probe) norms() {
 	const rows = 9
-	for _, cols := range []int{37, 48} {
+	for _, cols := range []int{37, p.size(48, 83)} {
 		n := rows * cols
 		x, dy, gamma, beta := p.floats(n), p.floats(n), p.floats(cols), p.floats(cols)
 		y, rstd, dx, dgamma := p.out(n), p.out(rows), p.out(n), p.out(cols)
@@ -265,7 +281,7 @@ func (p *probe) norms() {
 }
 
 func (p *probe) scales() {
-	const n = 523
+	n := p.size(523, 1103)
 	a, y, scaled := p.floats(n), p.out(n), p.out(n)
 	p.d.Mul(y, a, p.floats(n))
 	p.d.Scale(scaled, a, 0.22)
@@ -301,7 +317,8 @@ func (p *probe) grouped(shapes ...GroupedShape) {
 }
 
 func (p *probe) dequantize() {
-	const blocks, n = 9, 9 * ScaleBlock
+	blocks := p.size(9, 17)
+	n := blocks * ScaleBlock
 	y := p.out(n)
 	p.d.Dequantize(y, p.ints(n/8, math.MinInt32, math.MaxInt32), p.floats(16), p.floats(blocks))
 	p.take(y)

@@ -1,9 +1,11 @@
 package kernel_test
 
 import (
+	"math"
 	"testing"
 
 	"shoal/kernel"
+	"shoal/kernel/host"
 	"shoal/kernel/ref"
 )
 
@@ -14,5 +16,26 @@ func TestOpsOfTheFirstReleaseKeepTheirBits(t *testing.T) {
 	defer d.Close()
 	if got, err := kernel.BasicFingerprint(d); err != nil || got != want {
 		t.Errorf("fingerprint %s, %v; want %s", got, err, want)
+	}
+}
+
+// flushing is a device whose products, and no other ops, flush subnormal results to zero.
+type flushing struct{ kernel.Device }
+
+func (d flushing) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+	d.Device.MatMul(t, c, a, b, m, n, k, accumulate)
+	for i, x := range host.F32(c) {
+		if math.Abs(float64(x)) < 0x1p-126 {
+			host.F32(c)[i] *= 0
+		}
+	}
+}
+
+func TestFingerprintSeesProductsFlush(t *testing.T) {
+	d := ref.New()
+	defer d.Close()
+	sound, err1 := kernel.Fingerprint(d)
+	if got, err := kernel.Fingerprint(flushing{d}); got == sound || err != nil || err1 != nil {
+		t.Errorf("fingerprint %s, %v; without flushing %s, %v", got, err, sound, err1)
 	}
 }

@@ -173,7 +173,10 @@ func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (
 		return nil, err
 	}
 	d := &Device{Device: gpu, Card: gpu.FreeMemory(), hold: h}
-	if err = c.fits(d, fingerprint); err != nil {
+	if err = c.fits(d, fingerprint); err == nil {
+		err = gpu.Prove(host)
+	}
+	if err != nil {
 		d.Close()
 		return nil, fmt.Errorf("GPU %d, %s: %w", i, gpu.Info().Name, err)
 	}

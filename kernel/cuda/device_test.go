@@ -3,6 +3,7 @@
 package cuda
 
 import (
+	flags "flag"
 	"path/filepath"
 	"testing"
 
@@ -11,6 +12,14 @@ import (
 	"shoal/kernel/cuda/testdriver"
 	"shoal/kernel/kerneltest"
 )
+
+var long = flags.Bool("long", false, "also try old GPUs on all ops, and a fault in each kernel")
+
+func needLong(t *testing.T) {
+	if !*long {
+		t.Skip("needs -long: run it with `make long`")
+	}
+}
 
 // loaded is the test driver's library. Once it has been loaded by path, the process also finds it by name.
 var loaded uintptr
@@ -43,4 +52,15 @@ func openWith(t testing.TB, c Config) *Device {
 
 func TestDevice(t *testing.T) {
 	kerneltest.Run(t, func(t *testing.T) kernel.Device { return open(t) })
+}
+
+// A GTX 10 and a T4 give the specified bits, even if they are asked to be fast.
+func TestOldGPUs(t *testing.T) {
+	needLong(t)
+	for _, capability := range []string{"61", "75"} {
+		t.Run(capability, func(t *testing.T) {
+			t.Setenv("SHOAL_TESTDRIVER", "capability="+capability)
+			kerneltest.Run(t, func(t *testing.T) kernel.Device { return openWith(t, Config{Fast: true}) })
+		})
+	}
 }

@@ -33,6 +33,11 @@ func TestCuBLAS(t *testing.T) {
 	if !strings.Contains(d.Fast(), "cuBLAS 12.1.3") {
 		t.Errorf("Fast: %q, want it to mention cuBLAS", d.Fast())
 	}
+	if *long {
+		if err := d.Prove(ref.New()); err != nil {
+			t.Error(err)
+		}
+	}
 	const m, n, k = 5, 7, 9
 	whole := func(n, by int) []float32 {
 		x := make([]float32, n)

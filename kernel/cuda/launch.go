@@ -3,6 +3,7 @@
 package cuda
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 )
@@ -11,6 +12,10 @@ import (
 // waiting. Device.Sync reports errors.
 type ops struct {
 	*card
+
+	// Prove sets these, so that small calls run the code that otherwise only very large ones reach.
+	tile *tile // of every product
+	grid int   // see mostBlocks
 }
 
 // launch queues the named kernel on a grid of blocks (x, y, z). args are in the order of the kernel's parameters.
@@ -46,7 +51,7 @@ func (o ops) elements(name string, n int, args ...uint64) {
 }
 
 // mostBlocks returns a few times the number of 256-thread blocks that the device can run at once.
-func (o ops) mostBlocks() int { return 32 * o.info.Multiprocessors }
+func (o ops) mostBlocks() int { return cmp.Or(o.grid, 32*o.info.Multiprocessors) }
 
 // clear queues an operation that zeroes memory.
 func (o ops) clear(at uint64, bytes int) {

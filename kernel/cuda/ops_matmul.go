@@ -2,7 +2,11 @@
 
 package cuda
 
-import "shoal/kernel"
+import (
+	"cmp"
+
+	"shoal/kernel"
+)
 
 // tile is the part of a product that one block computes, as in kernels/matmul.cu.
 type tile struct {
@@ -39,10 +43,7 @@ func tileFor(m, n, multiprocessors int) *tile {
 }
 
 func (o ops) MatMul(t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
-	o.product(tileFor(m, n, o.info.Multiprocessors), t, c, a, b, m, n, k, accumulate)
-}
-
-func (o ops) product(by *tile, t kernel.Trans, c, a, b kernel.Buffer, m, n, k int, accumulate bool) {
+	by := cmp.Or(o.tile, tileFor(m, n, o.info.Multiprocessors))
 	o.launch(by.kernels[t], [3]int{by.blocks(m, n), 1, 1}, by.threads,
 		address(c), address(a), address(b), i32(m), i32(n), i32(k), flag(accumulate))
 }

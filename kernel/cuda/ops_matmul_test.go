@@ -32,7 +32,7 @@ func TestTilesAgree(t *testing.T) {
 	for trans := kernel.NN; trans <= kernel.TN; trans++ {
 		for i := range tiles {
 			c, want := upload(m * n)
-			ops{card: d.card}.product(&tiles[i], trans, c, a, b, m, n, k, true)
+			ops{card: d.card, tile: &tiles[i]}.MatMul(trans, c, a, b, m, n, k, true)
 			ref.MatMul(trans, want, as, bs, m, n, k, true)
 			got := make([]float32, m*n)
 			if err := d.Download(kernel.Bytes(got), c); err != nil {

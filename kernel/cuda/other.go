@@ -32,3 +32,6 @@ func (*Device) Info() Info { return Info{} }
 
 // FreeMemory returns 0.
 func (*Device) FreeMemory() int64 { return 0 }
+
+// Prove returns ErrNoDriver.
+func (*Device) Prove(kernel.Device) error { return ErrNoDriver }

@@ -18,7 +18,7 @@ func TestSuite(t *testing.T) {
 
 // The pinned fingerprint changes only with a deliberate change to the numerics. Update docs/numerics.md with it.
 func TestFingerprintIsPinned(t *testing.T) {
-	const want = "81166a541279705e"
+	const want = "46d99465179d3edb"
 	d := ref.New()
 	defer d.Close()
 	got, err := kernel.Fingerprint(d)

@@ -10,6 +10,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstring>
 #include <mutex>
 #include <signal.h>
 #include <thread>
@@ -34,7 +35,7 @@ struct Launch {
 
   bool take(Place &p) {
     unsigned long i = next++;
-    if (i >= grid.size()) return false;
+    if (i >= grid.size() - !strcmp(kernel->name, settings.cut_short)) return false;
     p = {0, threads, int(i % grid.x), int(i / grid.x % grid.y), int(i / grid.x / grid.y), int(grid.x), shared};
     return true;
   }
@@ -54,10 +55,26 @@ const Kernel *find_in(const Library *l, const std::string &name) {
   return k;
 }
 
+// While a Flush exists and is on, this thread's arithmetic takes subnormals for zero.
+struct Flush {
+  bool on;
+  Flush(bool on) : on(on) { toggle(); }
+  ~Flush() { toggle(); }
+
+  void toggle() {
+#ifdef __x86_64__
+    if (on) __builtin_ia32_ldmxcsr(__builtin_ia32_stmxcsr() ^ 0x8040); // FTZ and DAZ
+#else
+    if (on) __builtin_aarch64_set_fpcr(__builtin_aarch64_get_fpcr() ^ 1 << 24); // FZ
+#endif
+  }
+};
+
 // run_blocks runs blocks until none is left, or until enough() is true after one.
 template <class Enough> void run_blocks(const Library *library, Launch &launch, Enough enough) {
   const Kernel *k = find_in(library, launch.kernel->name);
   accesses::Watch watch(library);
+  Flush flush(!strcmp(k->name, settings.flushing));
   for (Place p; launch.take(p);) {
     if (const char *why = library->run(k, launch.arguments, &p, settings.seed)) return launch.fail(p, why);
     if (enough()) return;

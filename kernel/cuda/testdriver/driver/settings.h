@@ -9,6 +9,8 @@
 //   memory=1000000  bytes of memory per GPU
 //   pinned=1000000  bytes of host memory that can be pinned
 //   launch=7:719    a context's 7th launch and all later calls fail with this code
+//   flush=gelu      this kernel flushes subnormals to zero
+//   short=gelu      this kernel leaves out its last block
 //   seed=3          changes the order of threads
 //
 // A failed GPU works again once all its contexts are released. With the real driver that takes a new process.
@@ -21,6 +23,7 @@ struct Settings {
   unsigned long launch = 0; // none
   int code = 0;
   unsigned seed = 1;
+  char flushing[64] = "", cut_short[64] = "";
 };
 
 extern Settings settings;
