@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"unsafe"
 
@@ -139,7 +140,7 @@ func Open() (*Driver, error) {
 		}
 		return d, nil
 	}
-	return nil, cmp.Or(broken, ErrNoDriver)
+	return nil, cmp.Or(broken, absent(os.DirFS("/")))
 }
 
 // call calls f. An error may come from this call or from work queued earlier.

@@ -25,7 +25,7 @@ var advice = map[int]string{
 	209: "this GPU is too old: it must have compute capability 6.0 (GTX 10) or higher",
 	218: "the driver can't compile the kernels for this GPU: update the driver",
 	221: "the driver's kernel compiler, libnvidia-ptxjitcompiler, is missing: " +
-		"install it (on Debian, the package libnvidia-ptxjitcompiler1)",
+		"install it (on Debian, the package libnvidia-ptxjitcompiler1), or add its folder to LD_LIBRARY_PATH",
 	222: "the driver is too old for the kernels: update it to version 450 or later",
 	223: "the driver is told not to compile the kernels: unset CUDA_DISABLE_PTX_JIT",
 	700: "a kernel accessed an invalid address; this process can't use the GPU any more: start it again",

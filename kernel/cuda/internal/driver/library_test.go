@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 )
 
 // TestMissing checks that an absent library is reported as missing, not as broken, however busy the process is.
@@ -56,6 +57,21 @@ func TestAdvice(t *testing.T) {
 		alone := fmt.Sprintf("cuInit: %s (%d)", c.name, c.code)
 		if !strings.Contains(got, c.want) || (got == alone) != (c.want == "") {
 			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestGPUWithoutDriver(t *testing.T) {
+	for _, c := range []struct{ file, text, want string }{
+		{"dev/nvidiactl", "", "LD_LIBRARY_PATH"},
+		{"dev/dxg", "", "driver in Windows"},
+		{"proc/bus/pci/devices", "0000\t80861237\t0\n0020\t10de1eb8\tb\n", "10de:1eb8"},
+		{"proc/bus/pci/devices", "10de\t808610de\t0\n", ""},
+	} {
+		err := absent(fstest.MapFS{c.file: {Data: []byte(c.text)}})
+		if !errors.Is(err, ErrNoDriver) || errors.Is(err, ErrUnreachable) != (c.want != "") ||
+			!strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s with %q: %v, want %q", c.file, c.text, err, c.want)
 		}
 	}
 }

@@ -12,7 +12,8 @@ import (
 
 // Names of the driver library, most common first. The dynamic loader searches for names without a folder.
 var names = []string{
-	"libcuda.so.1", "/usr/lib/wsl/lib/libcuda.so.1", "/run/opengl-driver/lib/libcuda.so.1", "libcuda.dylib",
+	"libcuda.so.1", "/usr/lib/wsl/lib/libcuda.so.1", "/run/opengl-driver/lib/libcuda.so.1",
+	"/usr/local/nvidia/lib64/libcuda.so.1", "libcuda.dylib",
 }
 
 // OpenLibrary opens a dynamic library for Symbol. It stays loaded.
