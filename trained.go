@@ -98,6 +98,7 @@ func (t *Trained) Evaluate(ctx context.Context, cfg Config) (*Evaluation, error)
 		return nil, err
 	}
 	defer dev.Close()
+	dev.OnFull = cfg.OnNotice
 	if dev.Choice != "" && cfg.OnNotice != nil {
 		cfg.OnNotice(dev.Choice)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/report"
 	"shoal/testnet"
@@ -46,7 +48,7 @@ func TestGPUVanishes(t *testing.T) {
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
-	t.Setenv("SHOAL_TESTDRIVER", "launch=500:719")
+	t.Setenv("SHOAL_TESTDRIVER", "launch=1100:719")
 	up := startProgram(t, "up", writeRun(t, run), "--peers", "3", "--device", "cpu", "--listen", "127.0.0.1:0")
 	link := up.line(t, "shoal:")
 	other := startProgram(t, "join", link, "--device", "cpu", "--listen", "127.0.0.1:0")
@@ -70,13 +72,13 @@ func TestUselessGPU(t *testing.T) {
 	file := writeRun(t, smallRun(2))
 	for _, c := range []struct {
 		want, settings string
-		faults         []testdriver.Fault
 	}{
-		{"97.7 KiB of its memory is free, and the run needs at least ", "memory=100000", nil},
-		{"its results differ from the processor's", "",
-			[]testdriver.Fault{{File: "kernels/elementwise.cu", Old: "v.x > 0 ? v.y", New: "v.x > 1 ? v.y"}}},
+		{"97.7 KiB of its memory is free, and the run needs at least ", "memory=100000"},
+		{"its results differ from the processor's in elementwise ops: ", "short=relu_backward"},
+		{"its results differ from the processor's in matrix products: ", "short=matmul_tn_large"},
+		{"its results differ from the processor's in matrix products with subnormal numbers: ", "flush=matmul_nn_medium"},
 	} {
-		t.Setenv("LD_LIBRARY_PATH", testdriver.BuildWith(t, c.faults...))
+		t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 		t.Setenv("SHOAL_TESTDRIVER", c.settings)
 		model := filepath.Join(t.TempDir(), "model")
 		auto := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--out", model)
@@ -112,6 +114,7 @@ func TestDevicesWithGPU(t *testing.T) {
 	}{
 		{driver, "devices=2 capability=52", []string{"cuda:0   can't be used", "cuda:1   cuda/exact ",
 			"compute capability 5.2, the kernels need 6.0", driver + "/libcuda.so.1"}},
+		{driver, "short=matmul_nn_large", []string{"cuda:0   can't be used", "its results differ"}},
 		{damaged, "", []string{"libcuda.so.1: file too short"}},
 	} {
 		t.Setenv("LD_LIBRARY_PATH", c.folder)
@@ -173,5 +176,53 @@ func TestFastGPUPeer(t *testing.T) {
 	r := runTestnet(t, testnet.Config{RunFile: run, Peers: 3, Devices: map[int]string{1: "cuda"}})
 	if !slices.ContainsFunc(r.Peers, func(p report.Peer) bool { return p.Backend == "cuda/fast" }) || r.Warning() == "" {
 		t.Errorf("%+v, warning %q", r.Peers, r.Warning())
+	}
+}
+
+// upAlone trains with a GPU that has these settings, and returns the output.
+func upAlone(t *testing.T, file, settings string) string {
+	t.Helper()
+	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
+	t.Setenv("SHOAL_TESTDRIVER", settings)
+	out, err := exec.CommandContext(t.Context(), self(t), "up", file, "--listen", "127.0.0.1:0").CombinedOutput()
+	if err != nil {
+		t.Errorf("%s: %v", settings, err)
+	}
+	return string(out)
+}
+
+// A GTX 10 and a T4 end with the README's hash.
+func TestOldGPUsTrain(t *testing.T) {
+	needLong(t)
+	for _, card := range []string{"capability=61", "capability=75"} {
+		out := upAlone(t, "../../examples/small.yaml", card)
+		if !strings.Contains(out, "computing on GPU 0") || !strings.Contains(out, "state hash  0240510e3bbe95d36ca54b57") {
+			t.Errorf("%s:\n%s", card, out)
+		}
+	}
+}
+
+// Whatever the size of its GPU, a peer trains to the same hash. This run's activations are as large as its state, so
+// some GPUs turn out to be too small only during the first step.
+func TestGPUOfAnySize(t *testing.T) {
+	skipShort(t)
+	run, err := shoal.ParseRunFile([]byte(`
+model: {type: llama, vocab: 256, context: 128, dim: 64, depth: 4, heads: 2, hidden: 192}
+data: {source: text, path: ../../examples/harbour.txt, eval: 2}
+train: {steps: 2, batch: 4, microbatch: 4, lr: 2e-3, seed: 1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if run.Data.Path, err = filepath.Abs(run.Data.Path); err != nil {
+		t.Fatal(err)
+	}
+	file, want := writeRun(t, &run), runTestnet(t, testnet.Config{RunFile: &run, Peers: 1}).StateHash
+	says := map[int]string{1: "the run needs at least", 4: "is full", 7: "the shards stay in main memory", 8: "is full"}
+	for _, size := range variants(4, 1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16) {
+		out := upAlone(t, file, fmt.Sprint("memory=", size<<20))
+		if !strings.Contains(out, "state hash  "+want) || !strings.Contains(out, says[size]) ||
+			(size == 7 || size > 9) && strings.Contains(out, "on the processor") {
+			t.Errorf("%d MiB: want %q and the hash %s:\n%s", size, says[size], want, out)
+		}
 	}
 }

@@ -32,18 +32,22 @@ type Config struct {
 	Inexact bool  // only AdamW has to match other peers bit for bit
 	Fast    bool  // use the GPU's tensor cores; requires Inexact
 	Offload bool  // keep only a step's working buffers on the GPU
-	Need    int64 // bytes that a GPU must have free
+	Need    int64 // bytes that a GPU must have free, besides Shards
+	Shards  int64 // bytes that Offload keeps off the GPU
+	Memory  int64 // main memory on offer, which Auto uses where a GPU is too small
 	Bytes   int64 // see cpu.Config.Bytes
 }
 
 // Device is an open device.
 type Device struct {
 	kernel.Device
-	Fingerprint string // kernel.Fingerprint, or kernel.UpdateFingerprint if Inexact
-	Card        int64  // bytes that were free on the GPU; 0 for the processor
-	Offload     bool   // shards are kept in host memory, not on the GPU
-	Choice      string // one line on which GPU was picked, or why Auto picked none; empty without a GPU driver
-	hold        *hold  // the lock on the GPU; may be nil
+	Fingerprint string            // kernel.Fingerprint, or kernel.UpdateFingerprint if Inexact
+	Card        int64             // bytes that were free on the GPU; 0 for the processor
+	Offload     bool              // shards are kept in host memory, not on the GPU
+	Choice      string            // one line on which GPU was picked, or why Auto picked none; empty without a GPU
+	Memory      int64             // main memory that takes over from a full GPU; 0 if a full GPU is an error
+	OnFull      func(line string) // is told when that happens; may be nil
+	hold        *hold             // the lock on the GPU; may be nil
 }
 
 // Close closes the device. It may be called on nil.
@@ -88,6 +92,9 @@ func Open(c Config) (*Device, error) {
 	if err != nil {
 		return nil, err
 	}
+	if kind != Auto {
+		c.Memory = 0
+	}
 	if kind == CUDA || kind == Auto && c.Kernel == "" {
 		d, err := c.onGPU(gpu, kind == Auto, host, processor.Fingerprint)
 		if err == nil {
@@ -97,7 +104,7 @@ func Open(c Config) (*Device, error) {
 			processor.Close()
 			return nil, err
 		}
-		if !errors.Is(err, cuda.ErrNoDriver) {
+		if !errors.Is(err, cuda.ErrNoDriver) || errors.Is(err, cuda.ErrUnreachable) {
 			processor.Choice = fmt.Sprintf("computing on the processor, %s: %v", host.Name(), err)
 		}
 	}
@@ -172,35 +179,73 @@ func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (
 		h.close()
 		return nil, err
 	}
-	d := &Device{Device: gpu, Card: gpu.FreeMemory(), hold: h}
-	if err = c.fits(d, fingerprint); err == nil {
-		err = gpu.Prove(host)
+	d := &Device{Device: gpu, Fingerprint: fingerprint, Card: gpu.FreeMemory(), Memory: c.Memory, hold: h}
+	d.Offload = c.Offload || c.crowds(d)
+	name := fmt.Sprintf("GPU %d, %s", i, gpu.Info().Name)
+	if err = c.fits(d); err == nil {
+		err = c.prove(gpu, host, fingerprint)
 	}
 	if err != nil {
 		d.Close()
-		return nil, fmt.Errorf("GPU %d, %s: %w", i, gpu.Info().Name, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	d.Choice = fmt.Sprintf("computing on GPU %d, %s, which has %s free", i, gpu.Info().Name, report.Bytes(d.Card))
-	if c.Offload {
-		d.Device, d.Offload = offload.New(gpu, host), true
-		return d, nil
+	d.Choice = fmt.Sprintf("computing on %s, which has %s free", name, report.Bytes(d.Card))
+	if d.Offload && !c.Offload {
+		d.Choice += ", so the shards stay in main memory"
 	}
-	return d, host.Close()
+	if c.Fast && gpu.Fast() == "" {
+		d.Choice += "; it has no bf16, and computes in float32"
+	}
+	var part offload.Part = gpu
+	if d.Memory > 0 {
+		part = newFallback(gpu, host, func() {
+			if d.OnFull != nil {
+				d.OnFull(fmt.Sprintf("computing on the processor from now on: %s, is full; "+
+					"close other programs that use it, or try a smaller train.microbatch or mesh.offload: cpu", name))
+			}
+		})
+	}
+	if d.Device = part; d.Offload {
+		d.Device = offload.New(part, host)
+	} else if d.Memory == 0 {
+		return d, host.Close()
+	}
+	return d, nil
 }
 
-// fits returns an error if the GPU has too little free memory or the wrong fingerprint.
-func (c *Config) fits(d *Device, fingerprint string) (err error) {
-	if d.Card < c.Need {
+// crowds reports whether the shards are better kept in main memory: there is more of that, and they would leave less
+// than a quarter of the GPU for activations.
+func (c *Config) crowds(d *Device) bool {
+	return c.Shards > 0 && d.Memory > d.Card && c.Need+c.Shards > d.Card-d.Card/4
+}
+
+// Suits reports whether d, which was opened without knowing the run, will do for it.
+func (d *Device) Suits(run Config) bool {
+	return run == Config{Need: run.Need, Shards: run.Shards} && (d.Card == 0 || run.fits(d) == nil && !run.crowds(d))
+}
+
+// fits returns an error if the GPU has too little free memory.
+func (c *Config) fits(d *Device) error {
+	need := c.Need
+	if !d.Offload && d.Memory == 0 { // the shards have no other place
+		need += c.Shards
+	}
+	if d.Card < need {
 		return fmt.Errorf("%s of its memory is free, and the run needs at least %s: close other programs that use it",
-			report.Bytes(d.Card), report.Bytes(c.Need))
-	}
-	if d.Fingerprint, err = c.fingerprint(d); err != nil {
-		return err
-	}
-	if d.Fingerprint != fingerprint {
-		return fmt.Errorf("its results differ from the processor's (fingerprint %s, want %s): "+
-			"is the card or its driver broken?",
-			d.Fingerprint, fingerprint)
+			report.Bytes(d.Card), report.Bytes(need))
 	}
 	return nil
+}
+
+// prove returns an error unless the GPU computes what host does, which has this fingerprint.
+func (c *Config) prove(gpu *cuda.Device, host kernel.Device, fingerprint string) error {
+	if err := gpu.Prove(host); err != nil {
+		return err
+	}
+	own, err := c.fingerprint(gpu)
+	if err == nil && own != fingerprint {
+		return fmt.Errorf("its results differ from the processor's (fingerprint %s, want %s): "+
+			"update its driver, or use another device", own, fingerprint)
+	}
+	return err
 }

@@ -58,16 +58,16 @@ func Find(ctx context.Context) (*List, error) {
 	return l, context.Cause(ctx)
 }
 
-// open measures GPU i, with its exact kernels and with its fast ones.
+// open measures GPU i, with its exact kernels and with any fast ones.
 func (f *Found) open(ctx context.Context, i int) {
-	exact, err := cuda.Open(cuda.Config{Index: i})
+	exact, err := proved(cuda.Config{Index: i})
 	if err == nil {
 		f.Memory = exact.FreeMemory()
-		if f.measure(ctx, exact); f.Problem != "" {
+		if f.measure(ctx, exact); f.Problem != "" || !exact.Info().HasBF16() {
 			return
 		}
 		var fast *cuda.Device
-		if fast, err = cuda.Open(cuda.Config{Index: i, Fast: true}); err == nil {
+		if fast, err = proved(cuda.Config{Index: i, Fast: true}); err == nil {
 			f.Fast = fast.Fast()
 			f.FastGFLOPS, err = speed(fast)
 		}
@@ -75,6 +75,24 @@ func (f *Found) open(ctx context.Context, i int) {
 	if err != nil {
 		f.Problem = err.Error()
 	}
+}
+
+// proved opens a GPU, unless a peer would refuse its results.
+func proved(c cuda.Config) (*cuda.Device, error) {
+	host, err := cpu.New(cpu.Config{})
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	gpu, err := cuda.Open(c)
+	if err != nil {
+		return nil, err
+	}
+	if err := gpu.Prove(host); err != nil {
+		gpu.Close()
+		return nil, err
+	}
+	return gpu, nil
 }
 
 const (

@@ -71,13 +71,14 @@ func Rehearse(ctx context.Context, t *task.Task, cfg *Config, views []fsdp.View)
 	if err != nil {
 		return r, err
 	}
+	use.Memory = cfg.Memory // the real offer decides on offload
 	roomy := *cfg
 	roomy.Memory, views = cfg.room(), part.EqualViews(cfg.Peers)
 	if cfg.Peers == 1 { // islands on one machine
 		views = slices.Repeat(views, cfg.Here)
 	}
 	if cfg.Device != "" && cfg.Device != device.Auto { // a GPU that is too small is measured all the same
-		use.Need = 0
+		use.Need, use.Shards = 0, 0
 	}
 	if r, err = rehearseAll(ctx, part, &roomy, views, use); err != nil {
 		return r, err
@@ -127,6 +128,7 @@ func rehearseOne(ctx context.Context, t *task.Task, cfg *Config, v *fsdp.View, u
 		return r, err
 	}
 	defer d.Close()
+	d.OnFull = func(string) { d.Card = 0 }
 	c := t.EngineConfigFor(v)
 	c.Eval = nil
 	most := cfg.Memory

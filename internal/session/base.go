@@ -17,9 +17,9 @@ func (s *session) loadBase(ctx context.Context) error {
 	if !s.task.Run.LoRA.On() {
 		return nil
 	}
-	if _, need := s.task.MemoryCosts(); need > s.memory { // don't download in vain
+	if _, need := s.task.MemoryCosts(); need > s.mostMemory() { // don't download in vain
 		return fmt.Errorf("memory: a step needs more than %s, plus the adapters and activations, but this peer offers %s: %s",
-			report.Bytes(need), report.Bytes(s.memory), setting.OfferMore)
+			report.Bytes(need), report.Bytes(s.mostMemory()), setting.OfferMore)
 	}
 	if s.cfg.Joins() {
 		s.findDaemons(ctx, swarm.Contact{Peer: s.link.Peer, Addrs: s.link.Addrs})

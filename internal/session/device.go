@@ -16,20 +16,12 @@ import (
 // openDevice opens this peer's device, in place of the one before. Every membership needs a new one, because a
 // cancelled device can't be reused.
 func (s *session) openDevice() error {
-	var use device.Config
-	if s.task != nil {
-		peers := s.cfg.Peers
-		if s.cfg.Joins() { // the number of peers isn't known yet
-			peers = member.MaxMembers
-		}
-		use = s.task.DeviceConfig(peers)
-	}
-	d, err := s.cfg.Hardware().Open(use)
+	d, err := s.cfg.Hardware().Open(s.deviceConfig())
 	if err != nil {
 		return err
 	}
 	s.opened.Close()
-	s.opened, s.device = d, d.Device
+	s.opened, s.device, d.OnFull = d, d.Device, s.say
 	if s.cfg.Slow > 1 {
 		s.device = slow.Device(d.Device, s.cfg.Slow)
 	}
@@ -44,7 +36,7 @@ func (s *session) openDevice() error {
 // fitDevice gives this peer a device for its task. One that was opened before the task was known stays, unless the run
 // needs other settings or more GPU memory.
 func (s *session) fitDevice() error {
-	if s.opened == nil || !suits(s.opened, s.task.DeviceConfig(member.MaxMembers)) {
+	if s.opened == nil || !s.opened.Suits(s.deviceConfig()) {
 		if err := s.openDevice(); err != nil {
 			return err
 		}
@@ -55,18 +47,31 @@ func (s *session) fitDevice() error {
 	return nil
 }
 
-// suits reports whether a device that was opened with the default settings will do for use.
-func suits(d *device.Device, use device.Config) bool {
-	return use == device.Config{Need: use.Need} && (d.Card == 0 || d.Card >= use.Need)
+// deviceConfig returns what the run requires of this peer's device.
+func (s *session) deviceConfig() device.Config {
+	switch {
+	case s.task == nil:
+		return device.Config{}
+	case !s.cfg.Joins():
+		return s.task.DeviceConfig(s.cfg.Peers)
+	case cmp.Or(s.cfg.Device, device.Auto) != device.Auto: // refused only if no number of peers would do
+		return s.task.DeviceConfig(member.MaxMembers)
+	}
+	// Only a cluster tells how many others there are. If there are few, the run may need this peer's main memory.
+	return s.task.DeviceConfig(max(2, s.cfg.Peers))
 }
+
+// mostMemory returns what this peer can hold, even if it has to leave its GPU for that.
+func (s *session) mostMemory() int64 { return max(s.memory, s.opened.Memory) }
 
 // checkMemory returns an error if this peer's part of the model doesn't fit in the memory that it offers.
 func (s *session) checkMemory(cfg *fsdp.Config) error {
-	if _, need := fsdp.Need(cfg); need > s.memory {
+	if _, need := fsdp.Need(cfg); need > s.mostMemory() {
 		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations, but it offers %s: "+
-			"offer more memory, or start the run with more peers", report.Bytes(need), report.Bytes(s.memory))
+			"offer more memory, or start the run with more peers", report.Bytes(need), report.Bytes(s.mostMemory()))
 	}
-	if need, card := task.GPUBytes(cfg, s.opened.Offload), s.opened.Card; card > 0 && need > card {
+	need, card := task.GPUBytes(cfg, s.opened.Offload), s.opened.Card
+	if card > 0 && need > card && s.opened.Memory == 0 {
 		return fmt.Errorf("memory: this peer's part of the model needs about %s plus activations on the GPU, "+
 			"which has %s free: %s, or set mesh.offload: cpu in the run file",
 			report.Bytes(need), report.Bytes(card), setting.UseCPU)

@@ -13,6 +13,7 @@ import (
 // Open opens a CPU or GPU device that meets the given requirements.
 func (h Hardware) Open(use device.Config) (*device.Device, error) {
 	use.Name, use.Cores, use.Kernel, use.Bytes = h.Device, cmp.Or(h.Cores, AllCores()), h.Kernel, memoryLimit()
+	use.Memory = cmp.Or(use.Memory, h.Memory, SpareMemory(1))
 	d, err := device.Open(use)
 	if err != nil && h.Device != "" {
 		err = setting.Invalid("device", err)

@@ -102,7 +102,8 @@ func (t *Task) DeviceConfig(peers int) device.Config {
 	if t.Base != nil {
 		train.Base = t.Base.OnGPU(nil, 0)
 	}
-	c.Need = GPUBytes(&train, c.Offload)
+	rest, peak := fsdp.Need(&train)
+	c.Need, c.Shards = peak-rest, rest
 	return c
 }
 

@@ -162,6 +162,16 @@ func TestOutOfMemory(t *testing.T) {
 	if err := d.Sync(); !y.None() || err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Sync: %v, want an error with %q", err, want)
 	}
+	if !d.WasFull() || d.Sync() != nil {
+		t.Errorf("the fault of Alloc stays: %v", d.Sync())
+	}
+	ops{card: d.card}.scratch(600000)
+	if !d.WasFull() || d.Sync() != nil {
+		t.Errorf("the fault of an op stays: %v", d.Sync())
+	}
+	if d.Add(x, x, y); d.WasFull() {
+		t.Error("an invalid call counts as a full GPU")
+	}
 }
 
 // Close releases all GPU and host memory, even while other devices use the same GPU.

@@ -39,6 +39,7 @@ func (o ops) queue(f func() error) {
 			return err
 		}
 		o.launches++
+		o.launched++
 		return f()
 	})
 }

@@ -122,17 +122,37 @@ func (g *card) take(bytes int) (driver.Address, error) {
 		return 0, err
 	}
 	at, err := g.driver.Alloc(max(bytes, 1))
-	if e, ok := errors.AsType[*driver.Error](err); ok && e.Code == driver.OutOfMemory {
+	if outOfMemory(err) {
 		if err := g.freeCache(); err != nil {
 			return 0, err
 		}
-		at, err = g.driver.Alloc(max(bytes, 1))
+		if at, err = g.driver.Alloc(max(bytes, 1)); outOfMemory(err) {
+			return 0, fullError{err}
+		}
 	}
 	if err == nil {
 		g.taken[at] = true
 		g.room = int(free) - bytes
 	}
 	return at, err
+}
+
+func outOfMemory(err error) bool {
+	e, ok := errors.AsType[*driver.Error](err)
+	return ok && e.Code == driver.OutOfMemory
+}
+
+// fullError is the one fault that leaves the GPU and its buffers intact.
+type fullError struct{ error }
+
+// WasFull reports whether the device's fault is that an Alloc or an op found no memory, and clears such a fault. That
+// call and all later ones must then be repeated. This is safe, as ops get their memory before they change an input.
+func (g *card) WasFull() bool {
+	_, full := errors.AsType[fullError](g.err)
+	if full {
+		g.err = nil
+	}
+	return full
 }
 
 // give frees memory from take. No queued work may still use it.

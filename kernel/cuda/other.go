@@ -18,6 +18,12 @@ type Device struct {
 var ErrNoDriver = errors.New("cuda: this program was built without it " +
 	"(with the nocuda tag, or for a platform that has no NVIDIA driver)")
 
+// ErrUnreachable is never returned.
+var ErrUnreachable = errors.New("a GPU has no driver")
+
+// WasFull returns false.
+func (*Device) WasFull() bool { return false }
+
 // Fast returns "".
 func (*Device) Fast() string { return "" }
 
@@ -35,3 +41,6 @@ func (*Device) FreeMemory() int64 { return 0 }
 
 // Prove returns ErrNoDriver.
 func (*Device) Prove(kernel.Device) error { return ErrNoDriver }
+
+// Counts returns zeros.
+func (*Device) Counts() (launches, waits int) { return 0, 0 }

@@ -33,6 +33,8 @@ type queues struct {
 	copied   int             // how many copies were queued
 	needed   int             // how many copies must finish before the next op
 	followed int             // how many copies the compute stream already waits for
+
+	launched, waits int // see Device.Counts
 }
 
 // slot is pinned memory that a copy goes through, and the event after that copy.
@@ -153,6 +155,7 @@ func (g *card) endCopy(s *slot) error {
 
 // finish waits for all queued work. It may be called in the middle of an op.
 func (g *card) finish() error {
+	g.waits++
 	return cmp.Or(g.driver.Record(g.last, g.compute), g.driver.Wait(g.last),
 		g.driver.Wait(g.slots[(g.copied+copySlots-1)%copySlots].done))
 }

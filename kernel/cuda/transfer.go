@@ -47,6 +47,7 @@ func (g *card) Download(dst []byte, src kernel.Buffer) error {
 
 // download copies each part out of pinned memory while the GPU copies the next one there.
 func (g *card) download(dst []byte, src kernel.Buffer) error {
+	g.waits++
 	m := src.Mem.(*memory)
 	if err := g.followOps(m); err != nil {
 		return err
