@@ -1,5 +1,5 @@
 #!/bin/sh
-# gpu-check.sh checks and measures this machine's NVIDIA GPU in under 8 minutes. It writes gpu-check.json and
+# gpu-check.sh checks and measures this machine's NVIDIA GPU in under 9 minutes. It writes gpu-check.json and
 # gpu-check.md to the current folder; see docs/gpu.md. It needs the driver. The comparison also needs PyTorch in $PYTHON
 # or python3.
 #

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"shoal/kernel/cpu"
 	"shoal/kernel/cuda"
 )
 
@@ -25,14 +26,7 @@ type card struct {
 }
 
 func describeCard(ctx context.Context, c *check) error {
-	gpus, err := cuda.Devices()
-	if err != nil {
-		return err
-	}
-	if len(gpus) == 0 {
-		return errors.New("the driver finds no GPU")
-	}
-	g := gpus[0]
+	g := c.gpu
 	found := found{Card: &card{Name: g.Name, Capability: g.Capability, Multiprocessors: g.Multiprocessors,
 		Memory: g.Memory, CUDA: g.Driver}}
 	if !c.rehearsal {
@@ -52,29 +46,39 @@ func describeCard(ctx context.Context, c *check) error {
 	return errors.Join(err, open(c))
 }
 
-// open makes the driver compile the kernels. The driver caches them for the later parts.
+// open makes the driver compile the kernels, and proves them. The driver caches them for the later parts.
 func open(c *check) error {
+	host, err := cpu.New(cpu.Config{})
+	if err != nil {
+		return err
+	}
+	defer host.Close()
 	start := time.Now()
+	var proof time.Duration
 	for _, fast := range []bool{false, true} {
 		d, err := cuda.Open(cuda.Config{Fast: fast})
 		if err != nil {
 			return err
 		}
-		if err := d.Close(); err != nil {
+		opened := time.Now()
+		err = d.Prove(host)
+		proof = time.Since(opened)
+		if err := errors.Join(err, d.Close()); err != nil {
 			return err
 		}
 	}
 	c.emit(found{Note: fmt.Sprintf("the GPU was ready after %.1f s, including the time to compile uncached kernels",
 		time.Since(start).Seconds())})
+	c.emit(found{Note: fmt.Sprintf("proving all kernels, as a peer does at its start, took %.2f s", proof.Seconds())})
 	return nil
 }
 
-// float32Rate returns the peak GFLOP/s at a clock rate in MHz. A multiprocessor does 64 multiply-adds per cycle on an
-// A100, and 128 on all other GPUs.
+// float32Rate returns the peak GFLOP/s at a clock rate in MHz. A multiprocessor does 64 multiply-adds per cycle on a
+// P100 and from the V100 to the A100, and 128 on all other GPUs.
 func float32Rate(g cuda.Info, clock string) float64 {
 	mhz, _ := strconv.ParseFloat(clock, 64) // 0 is unknown
 	lanes := 128.
-	if g.Capability == 80 {
+	if g.Capability == 60 || g.Capability >= 70 && g.Capability <= 80 {
 		lanes = 64
 	}
 	return 2 * lanes * float64(g.Multiprocessors) * mhz / 1e3

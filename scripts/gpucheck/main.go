@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"shoal/kernel/cuda"
 )
 
 func main() {
@@ -31,6 +34,7 @@ type check struct {
 	rehearsal bool   // use small sizes, and run PyTorch on the CPU
 	python    string // a Python interpreter with PyTorch; empty if there is none
 	bin       string // folder of the programs built by `make gpu-bundle`
+	gpu       cuda.Info
 	emit      func(found)
 }
 
@@ -53,6 +57,11 @@ func run() error {
 		if i < 0 {
 			return fmt.Errorf("there is no part %q", *only)
 		}
+		gpus, err := cuda.Devices()
+		if len(gpus) == 0 {
+			return cmp.Or(err, errors.New("the driver finds no GPU"))
+		}
+		c.gpu = gpus[0]
 		lines := json.NewEncoder(os.Stdout)
 		c.emit = func(f found) { _ = lines.Encode(f) } // the reader is the parent, which also ends this process
 		return parts[i].do(ctx, &c)

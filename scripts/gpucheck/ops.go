@@ -24,6 +24,8 @@ type row struct {
 	FLOPs     float64            `json:"flops,omitempty"`           // per call
 	Tokens    int                `json:"tokens,omitempty"`          // per step
 	Memory    int64              `json:"memory,omitempty"`          // bytes of GPU memory used
+	Launches  int                `json:"launches,omitempty"`        // per step; see cuda.Device.Counts
+	Waits     int                `json:"waits,omitempty"`
 }
 
 // sizes returns the shapes at which ops are measured.

@@ -18,25 +18,38 @@ type part struct {
 	do    func(context.Context, *check) error
 }
 
-// parts together take less than 8 minutes.
+// parts together take less than 9 minutes.
 var parts = []part{
 	{"card", 45 * time.Second, describeCard},
 	{"exact ops", 45 * time.Second, suite("TestExact", "ops/Elementwise")},
-	{"fast ops", 40 * time.Second, suite("TestFast", "own/exact/Reductions")},
+	{"fast ops", 40 * time.Second, withBF16(suite("TestFast", "own/exact/Reductions"))},
 	{"times of ops, float32", 60 * time.Second, ops(inFloat32)},
-	{"times of ops, bf16", 45 * time.Second, ops(inBF16)},
-	{"times of products, cuBLAS", 25 * time.Second, ops(byCuBLAS)},
+	{"times of ops, bf16", 45 * time.Second, withBF16(ops(inBF16))},
+	{"times of products, cuBLAS", 25 * time.Second, withBF16(ops(byCuBLAS))},
 	{"training steps, float32", 75 * time.Second, steps(inFloat32)},
-	{"training steps, bf16", 75 * time.Second, steps(inBF16)},
+	{"training steps, bf16", 75 * time.Second, withBF16(steps(inBF16))},
 	{"training steps, offloaded", 25 * time.Second, offloaded},
+	{"LoRA steps", 50 * time.Second, loraSteps},
 	{"testnet", 40 * time.Second, testnet},
+}
+
+// withBF16 leaves a part out on a GPU that would compute it in float32.
+func withBF16(do func(context.Context, *check) error) func(context.Context, *check) error {
+	return func(ctx context.Context, c *check) error {
+		if !c.gpu.HasBF16() {
+			c.emit(found{LeftOut: "the GPU has no bf16"})
+			return nil
+		}
+		return do(ctx, c)
+	}
 }
 
 // found is one finding of a part. Exactly one field is set.
 type found struct {
-	Card *card  `json:",omitempty"`
-	Row  *row   `json:",omitempty"`
-	Note string `json:",omitempty"`
+	Card    *card  `json:",omitempty"`
+	Row     *row   `json:",omitempty"`
+	Note    string `json:",omitempty"`
+	LeftOut string `json:",omitempty"` // why the part did nothing
 }
 
 // outcome is the result of a part.
@@ -44,6 +57,7 @@ type outcome struct {
 	Part    string  `json:"part"`
 	Seconds float64 `json:"seconds"`
 	Error   string  `json:"error,omitempty"`
+	LeftOut string  `json:"left_out,omitempty"`
 	found   []found
 }
 

@@ -51,14 +51,14 @@ func TestRehearsal(t *testing.T) {
 	text, r := found()
 	steps := 0
 	for _, m := range r.Rows {
-		if m.Seconds <= 0 {
+		if m.Seconds <= 0 || m.Name == "LoRA step" && (m.Waits == 0 || m.Launches <= m.Waits) {
 			t.Errorf("%+v", m)
 		}
-		if m.Name == "training step" {
+		if m.Name == "training step" || m.Name == "LoRA step" {
 			steps++
 		}
 	}
-	if len(r.Parts) != len(parts) || r.Card.Name == "" || steps != 3 ||
+	if len(r.Parts) != len(parts) || r.Card.Name == "" || steps != 5 ||
 		!strings.Contains(strings.Join(r.Notes, "\n"), "end with the model") {
 		t.Errorf("result: %s", text)
 	}

@@ -56,6 +56,8 @@ func (r *result) add(o outcome) {
 			} else {
 				r.Rows = append(r.Rows, *f.Row)
 			}
+		case f.LeftOut != "":
+			r.Parts[len(r.Parts)-1].LeftOut = f.LeftOut
 		case f.Note != "":
 			r.Notes = append(r.Notes, f.Note)
 		}
@@ -137,20 +139,22 @@ func (r *result) table() []byte {
 		fmt.Fprintf(&b, ", PyTorch %s", c.PyTorch)
 	}
 	b.WriteString(".\n\n| precision | what | shape | ms | PyTorch, ms | times as fast | " +
-		"TFLOP/s | tokens/s | GPU memory, GiB |\n" +
-		"| --- | --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |\n")
+		"TFLOP/s | tokens/s | GPU memory, GiB | launches | waits |\n" +
+		"| --- | --- | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n")
 	for _, m := range r.Rows {
 		theirs, times := m.comparison()
-		fmt.Fprintf(&b, "| %s | %s | %s | %.3f | %s | %s | %s | %s | %s |\n",
+		fmt.Fprintf(&b, "| %s | %s | %s | %.3f | %s | %s | %s | %s | %s | %s | %s |\n",
 			m.Precision, m.Name, m.Shape, m.Seconds*1e3, theirs, times,
 			number("%.1f", m.FLOPs/m.Seconds/1e12), number("%.0f", float64(m.Tokens)/m.Seconds),
-			number("%.1f", float64(m.Memory)/(1<<30)))
+			number("%.1f", float64(m.Memory)/(1<<30)), number("%.0f", float64(m.Launches)), number("%.0f", float64(m.Waits)))
 	}
 	b.WriteString("\n| part | seconds | outcome |\n| --- | ---: | --- |\n")
 	for _, p := range r.Parts {
 		outcome := "passed"
 		if p.Error != "" {
 			outcome = "**failed**: " + p.Error
+		} else if p.LeftOut != "" {
+			outcome = "left out: " + p.LeftOut
 		}
 		fmt.Fprintf(&b, "| %s | %.0f | %s |\n", p.Part, p.Seconds, outcome)
 	}

@@ -19,7 +19,8 @@ func (c *check) gpt() (config map[string]int, batch int) {
 	if c.rehearsal {
 		return map[string]int{"vocab": 32, "context": 16, "dim": 16, "depth": 1, "heads": 2}, 2
 	}
-	return map[string]int{"vocab": 50304, "context": 1024, "dim": 768, "depth": 12, "heads": 12}, 8
+	batch = min(max(int(c.gpu.Memory>>30)/4-1, 1), 8) // Shoal and PyTorch are on the GPU together
+	return map[string]int{"vocab": 50304, "context": 1024, "dim": 768, "depth": 12, "heads": 12}, batch
 }
 
 // train starts training on a device, which it closes if that fails.

@@ -19,6 +19,7 @@ var Hyper = fsdp.Hyper{Steps: math.MaxInt32, LR: 1e-5, Schedule: "constant", Wei
 // Trainer is a one-member run that takes steps on demand.
 type Trainer struct {
 	device kernel.Device
+	base   fsdp.Base
 	steps  chan int           // requests this many steps
 	took   chan time.Duration // returns their total time
 	left   int                // steps remaining in the current request
@@ -32,7 +33,13 @@ type Trainer struct {
 // New starts training m on dev and returns after the first step. The trainer takes ownership of dev. Each batch is all
 // of data, split into microbatches of the given size.
 func New(m model.Model, data fsdp.Dataset, microbatch int, dev kernel.Device) (*Trainer, error) {
-	t := &Trainer{device: dev, steps: make(chan int), took: make(chan time.Duration), left: 1, done: make(chan struct{})}
+	return NewWithBase(m, nil, data, microbatch, dev)
+}
+
+// NewWithBase is New for a model with adapters.
+func NewWithBase(m model.Model, b fsdp.Base, data fsdp.Dataset, microbatch int, dev kernel.Device) (*Trainer, error) {
+	t := &Trainer{device: dev, base: b, steps: make(chan int), took: make(chan time.Duration), left: 1,
+		done: make(chan struct{})}
 	var ctx context.Context
 	ctx, t.stop = context.WithCancel(context.Background())
 	e, err := t.engine(ctx, m, data, microbatch)
@@ -67,7 +74,7 @@ func (t *Trainer) engine(ctx context.Context, m model.Model, data fsdp.Dataset, 
 		all[i] = i
 	}
 	_, apart := t.device.(*offload.Device)
-	return fsdp.NewEngine(fsdp.Config{Model: m, Device: t.device, Offload: apart, Comm: mesh.Comm(0),
+	return fsdp.NewEngine(fsdp.Config{Model: m, Base: t.base, Device: t.device, Offload: apart, Comm: mesh.Comm(0),
 		Start: begin, Hyper: h, Strategy: fsdp.FSDP,
 		Recompute: fsdp.RecomputeNever, ParamType: kernel.F32, Train: data,
 		Order:    func(int) []int { return all },
