@@ -56,8 +56,8 @@ func (f Proof) Check(d, want Device) (err error) {
 	if f.Others {
 		check("elementwise ops", 0, func(p *probe) { p.elementwise(); p.activations(); p.scales(); p.dequantize() })
 		check("norms and other ops on rows", 0, func(p *probe) { p.rows(); p.norms(); p.longRows() })
-		check("losses", 0, (*probe).losses)
-		check("the optimizer's ops", 0, func(p *probe) { p.update(); p.adamW() })
+		check("losses", 0, func(p *probe) { p.losses(); p.unlikely() })
+		check("the optimizer's ops", 0, func(p *probe) { p.update(); p.adamW(); p.faint() })
 	}
 	return err
 }
@@ -116,4 +116,24 @@ func (p *probe) longRows() {
 	p.d.Sum(total, x)
 	p.d.RoPE(x, p.floats(head), x.Len/head, 1, head, 1, false)
 	p.take(columns, total, x)
+}
+
+// unlikely makes probabilities subnormal, which takes large differences between logits.
+func (p *probe) unlikely() {
+	logits := []float32{0, 0, 0, 0, 0, 0, 0, 0, -86, -87, -90, -100}
+	x, loss := p.out(len(logits)), p.out(1)
+	p.d.Upload(x, Bytes(logits))
+	p.d.CrossEntropy(loss, x, x, p.ints(1, 0, 1), 1, x.Len)
+	p.take(loss, x)
+}
+
+// faint gives the optimizer's ops scales at which tiny gradients and moments count.
+func (p *probe) faint() {
+	const n = 33
+	g, q, params, m, v := p.floats(n), p.ints(n, 0, 1), p.floats(n), p.floats(n), p.out(n)
+	p.d.Quantize(q, g, 140)
+	p.d.QuantizeStochastic(q, g, 140, 1)
+	p.d.Zero(v)
+	p.d.AdamW(params, m, v, q, AdamW{Scale: 0x1p-140, LR: 1e-3, Beta1: 0.9, Beta2: 0.999, Eps: 1e-8, C1: 1, C2: 1})
+	p.take(q, params, m, v)
 }

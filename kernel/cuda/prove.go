@@ -29,7 +29,11 @@ func (d *Device) Prove(want kernel.Device) (err error) {
 			fast.cublas = &cublasChoice{Library: c.Library, faster: [...]bool{true, true, true}}
 			check(fast, p)
 		}
-		fast.cublas, p.Attention = nil, []kernel.GroupedShape{heads(131, narrow.width), heads(131, wide.width)}
+		fast.cublas, p.Attention = nil, []kernel.GroupedShape{heads(195, narrow.width), heads(195, wide.width)}
+		for _, s := range p.Attention { // causal results get smaller towards one end, where errors could hide
+			s.Causal = false
+			p.Attention = append(p.Attention, s)
+		}
 		check(fast, p)
 	}
 	d.Trim()

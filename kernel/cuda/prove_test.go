@@ -54,8 +54,9 @@ func TestProofWithEveryProcessor(t *testing.T) {
 	}
 }
 
-// unflushed matches the kernels in whose results flushing doesn't show.
-var unflushed = regexp.MustCompile(`^(fast_.*)$`)
+// unflushed matches the kernels that may flush, and those that only move bits or compute with integers.
+var unflushed = regexp.MustCompile(
+	`^(fast_.*|add_i32|sum_squares|max_abs|(to|from)_bf16|embedding(|_begin|_count|_order))$`)
 
 func TestProofFindsOneBadKernel(t *testing.T) {
 	names := []string{"matmul_nt_large"}
@@ -68,7 +69,7 @@ func TestProofFindsOneBadKernel(t *testing.T) {
 			card = "capability=90 "
 		}
 		if _, err := prove(t, card+"short="+name, ""); err == nil {
-			t.Errorf("%s passes without its last block", name)
+			t.Errorf("%s passes without its first block", name)
 		}
 		if unflushed.MatchString(name) {
 			continue

@@ -35,7 +35,7 @@ struct Launch {
 
   bool take(Place &p) {
     unsigned long i = next++;
-    if (i >= grid.size() - !strcmp(kernel->name, settings.cut_short)) return false;
+    if (i >= grid.size()) return false;
     p = {0, threads, int(i % grid.x), int(i / grid.x % grid.y), int(i / grid.x / grid.y), int(grid.x), shared};
     return true;
   }
@@ -146,6 +146,7 @@ std::string run(const Kernel *kernel, Grid grid, int threads, unsigned shared, v
   // Most launches are over before another core would have woken up.
   constexpr std::chrono::microseconds alone(200);
   Launch launch{kernel, grid, threads, shared, arguments};
+  if (!strcmp(kernel->name, settings.cut_short)) launch.next++;
   auto start = std::chrono::steady_clock::now();
   run_blocks(first(), launch, [&] { return std::chrono::steady_clock::now() - start > alone; });
   if (launch.next < grid.size()) {

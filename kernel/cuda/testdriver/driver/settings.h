@@ -10,7 +10,7 @@
 //   pinned=1000000  bytes of host memory that can be pinned
 //   launch=7:719    a context's 7th launch and all later calls fail with this code
 //   flush=gelu      this kernel flushes subnormals to zero
-//   short=gelu      this kernel leaves out its last block
+//   short=gelu      this kernel leaves out its first block
 //   seed=3          changes the order of threads
 //
 // A failed GPU works again once all its contexts are released. With the real driver that takes a new process.
