@@ -73,7 +73,7 @@ func TestUselessGPU(t *testing.T) {
 	for _, c := range []struct {
 		want, settings string
 	}{
-		{"97.7 KiB of its memory is free, and the run needs at least ", "memory=100000"},
+		{"48.8 KiB of its memory is free, and the run needs at least ", "memory=50000"},
 		{"its results differ from the processor's in elementwise ops: ", "short=relu_backward"},
 		{"its results differ from the processor's in matrix products: ", "short=matmul_tn_large"},
 		{"its results differ from the processor's in matrix products with subnormal numbers: ", "flush=matmul_nn_medium"},
@@ -179,8 +179,8 @@ func TestFastGPUPeer(t *testing.T) {
 	}
 }
 
-// upAlone trains with a GPU that has these settings, and returns the output.
-func upAlone(t *testing.T, file, settings string) string {
+// upWithGPU trains with a GPU that has these settings, and returns the output.
+func upWithGPU(t *testing.T, file, settings string) string {
 	t.Helper()
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("SHOAL_TESTDRIVER", settings)
@@ -195,7 +195,7 @@ func upAlone(t *testing.T, file, settings string) string {
 func TestOldGPUsTrain(t *testing.T) {
 	needLong(t)
 	for _, card := range []string{"capability=61", "capability=75"} {
-		out := upAlone(t, "../../examples/small.yaml", card)
+		out := upWithGPU(t, "../../examples/small.yaml", card)
 		if !strings.Contains(out, "computing on GPU 0") || !strings.Contains(out, "state hash  0240510e3bbe95d36ca54b57") {
 			t.Errorf("%s:\n%s", card, out)
 		}
@@ -217,11 +217,11 @@ train: {steps: 2, batch: 4, microbatch: 4, lr: 2e-3, seed: 1}`))
 		t.Fatal(err)
 	}
 	file, want := writeRun(t, &run), runTestnet(t, testnet.Config{RunFile: &run, Peers: 1}).StateHash
-	says := map[int]string{1: "the run needs at least", 4: "is full", 7: "the shards stay in main memory", 8: "is full"}
+	says := map[int]string{1: "the run needs at least", 4: "is full", 6: "the shards stay in main memory", 7: "is full"}
 	for _, size := range variants(4, 1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16) {
-		out := upAlone(t, file, fmt.Sprint("memory=", size<<20))
+		out := upWithGPU(t, file, fmt.Sprint("memory=", size<<20))
 		if !strings.Contains(out, "state hash  "+want) || !strings.Contains(out, says[size]) ||
-			(size == 7 || size > 9) && strings.Contains(out, "on the processor") {
+			(size == 6 || size > 7) && strings.Contains(out, "on the processor") {
 			t.Errorf("%d MiB: want %q and the hash %s:\n%s", size, says[size], want, out)
 		}
 	}

@@ -198,10 +198,14 @@ func (c *Config) openGPU(i int, h *hold, host *cpu.Device, fingerprint string) (
 	}
 	var part offload.Part = gpu
 	if d.Memory > 0 {
+		line := "computing on the processor from now on: " + name + ", is full: " +
+			"close other programs that use it, or try a smaller train.microbatch"
+		if !d.Offload {
+			line += " or mesh.offload: cpu"
+		}
 		part = newFallback(gpu, host, func() {
 			if d.OnFull != nil {
-				d.OnFull(fmt.Sprintf("computing on the processor from now on: %s, is full; "+
-					"close other programs that use it, or try a smaller train.microbatch or mesh.offload: cpu", name))
+				d.OnFull(line)
 			}
 		})
 	}

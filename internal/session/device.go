@@ -16,6 +16,9 @@ import (
 // openDevice opens this peer's device, in place of the one before. Every membership needs a new one, because a
 // cancelled device can't be reused.
 func (s *session) openDevice() error {
+	if s.opened != nil && s.opened.Card > 0 { // its buffers would make the GPU look too small
+		s.opened.Device.Close()
+	}
 	d, err := s.cfg.Hardware().Open(s.deviceConfig())
 	if err != nil {
 		return err

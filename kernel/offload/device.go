@@ -33,7 +33,12 @@ func New(gpu, host Part) *Device {
 }
 
 // Name implements kernel.Device.
-func (d *Device) Name() string { return d.gpu.Name() + "+" + d.host.Name() }
+func (d *Device) Name() string {
+	if d.gpu.Name() == d.host.Name() { // the processor has taken over
+		return d.host.Name()
+	}
+	return d.gpu.Name() + "+" + d.host.Name()
+}
 
 // part returns the device that stores buffers of class c.
 func (d *Device) part(c kernel.Class) Part {
