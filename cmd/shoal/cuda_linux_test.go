@@ -184,7 +184,8 @@ func upWithGPU(t *testing.T, file, settings string) string {
 	t.Helper()
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("SHOAL_TESTDRIVER", settings)
-	out, err := exec.CommandContext(t.Context(), self(t), "up", file, "--listen", "127.0.0.1:0").CombinedOutput()
+	up := exec.CommandContext(t.Context(), self(t), "up", file, "--out", "none", "--listen", "127.0.0.1:0")
+	out, err := up.CombinedOutput()
 	if err != nil {
 		t.Errorf("%s: %v", settings, err)
 	}

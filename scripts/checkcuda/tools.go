@@ -16,8 +16,8 @@ type tools struct{ python, ptxas, ptxas12, nvdisasm string }
 func findTools(venv string) (*tools, error) {
 	t := &tools{python: filepath.Join(venv, "bin/python")}
 	for name, at := range map[string]*string{
-"cu13/bin/ptxas": &t.ptxas, "cu13/bin/nvdisasm": &t.nvdisasm, "cuda_nvcc/bin/ptxas": &t.ptxas12,
-} {
+		"cu13/bin/ptxas": &t.ptxas, "cu13/bin/nvdisasm": &t.nvdisasm, "cuda_nvcc/bin/ptxas": &t.ptxas12,
+	} {
 		found, err := filepath.Glob(filepath.Join(venv, "lib/python*/site-packages/nvidia", name))
 		if err != nil || len(found) != 1 {
 			return nil, fmt.Errorf("%s has no %s: run `make check-cuda` to install it", venv, name)
