@@ -22,10 +22,10 @@ var advice = map[int]string{
 	46:  "another program has exclusive use of the GPU: close it (nvidia-smi lists it)",
 	100: "the driver finds no GPU: see what nvidia-smi says, and whether CUDA_VISIBLE_DEVICES hides it",
 	101: "there is no GPU with this index: nvidia-smi -L lists them, from 0",
-	209: "this GPU is too old: it must have compute capability 8.0 (2020) or higher",
+	209: "this GPU is too old: it must have compute capability 6.0 (GTX 10) or higher",
 	218: "the driver can't compile the kernels for this GPU: update the driver",
 	221: "the driver's kernel compiler, libnvidia-ptxjitcompiler, is missing: " +
-		"install it (on Debian, the package libnvidia-ptxjitcompiler1)",
+		"install it (on Debian, the package libnvidia-ptxjitcompiler1), or add its folder to LD_LIBRARY_PATH",
 	222: "the driver is too old for the kernels: update it to version 450 or later",
 	223: "the driver is told not to compile the kernels: unset CUDA_DISABLE_PTX_JIT",
 	700: "a kernel accessed an invalid address; this process can't use the GPU any more: start it again",

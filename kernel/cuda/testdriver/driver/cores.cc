@@ -10,6 +10,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstring>
 #include <mutex>
 #include <signal.h>
 #include <thread>
@@ -54,10 +55,26 @@ const Kernel *find_in(const Library *l, const std::string &name) {
   return k;
 }
 
+// While a Flush exists and is on, this thread's arithmetic takes subnormals for zero.
+struct Flush {
+  bool on;
+  Flush(bool on) : on(on) { toggle(); }
+  ~Flush() { toggle(); }
+
+  void toggle() {
+#ifdef __x86_64__
+    if (on) __builtin_ia32_ldmxcsr(__builtin_ia32_stmxcsr() ^ 0x8040); // FTZ and DAZ
+#else
+    if (on) __builtin_aarch64_set_fpcr(__builtin_aarch64_get_fpcr() ^ 1 << 24); // FZ
+#endif
+  }
+};
+
 // run_blocks runs blocks until none is left, or until enough() is true after one.
 template <class Enough> void run_blocks(const Library *library, Launch &launch, Enough enough) {
   const Kernel *k = find_in(library, launch.kernel->name);
   accesses::Watch watch(library);
+  Flush flush(!strcmp(k->name, settings.flushing));
   for (Place p; launch.take(p);) {
     if (const char *why = library->run(k, launch.arguments, &p, settings.seed)) return launch.fail(p, why);
     if (enough()) return;
@@ -129,6 +146,7 @@ std::string run(const Kernel *kernel, Grid grid, int threads, unsigned shared, v
   // Most launches are over before another core would have woken up.
   constexpr std::chrono::microseconds alone(200);
   Launch launch{kernel, grid, threads, shared, arguments};
+  if (!strcmp(kernel->name, settings.cut_short)) launch.next++;
   auto start = std::chrono::steady_clock::now();
   run_blocks(first(), launch, [&] { return std::chrono::steady_clock::now() - start > alone; });
   if (launch.next < grid.size()) {
