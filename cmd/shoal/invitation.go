@@ -12,7 +12,6 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/localapi"
-	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/contact"
 	"shoal/peer"
 	"shoal/runfile"
@@ -36,8 +35,7 @@ type invitation struct {
 	d      *display
 	stderr io.Writer
 	cfg    *shoal.Config
-	site   *page.Server // nil if there is no page
-	public publicPage
+	site   *pageSite
 	live   *shoal.Live
 	self   string      // the line that names this peer
 	open   atomic.Bool // others can join through this peer
@@ -70,12 +68,12 @@ func newInvitation(d *display, stderr io.Writer, cfg *shoal.Config, obs *observe
 func (in *invitation) ways(link string) ways {
 	trust, _ := trustOf(in.live)
 	w := ways{Link: link, Short: in.live.ShortLink(), LAN: in.cfg.LAN, Volunteers: trust.Volunteers}
-	if in.site != nil {
-		w.Pages = in.site.Addresses()
+	if server := in.site.server; server != nil {
+		w.Pages, w.OnlyWatch = server.Addresses(), server.OnlyWatches()
 	}
-	own := len(w.Pages)
-	w.Pages = in.public.before(w.Pages)
-	w.OnlyWatch = in.site != nil && own == len(w.Pages) && in.site.OnlyWatches()
+	if address := in.site.public.Load(); address != nil {
+		w.Pages, w.OnlyWatch = append([]string{*address}, w.Pages...), false
+	}
 	return w
 }
 
@@ -113,7 +111,7 @@ func (in *invitation) joined(link string) {
 		for _, line := range slices.Concat(w.pages(), w.volunteers(), []string{linkWarning}) {
 			in.d.Line("%s", line)
 		}
-	case in.site != nil: // the user has asked for a page, and so wants to invite others
+	case in.site.server != nil: // the user has asked for a page, and so wants to invite others
 		in.d.Pin(w.pinned())
 	default:
 		in.d.Line("others can join through this peer, too: `shoal invite` shows how")

@@ -173,13 +173,12 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	obs := newObservers(&cfg)
 	invite := newInvitation(d, a.stderr, &cfg, obs)
-	site, err := n.servePage(&cfg, obs)
-	if err != nil {
+	if err := n.servePage(&cfg, obs); err != nil {
 		return err
 	}
-	invite.site = site
+	invite.site = n.site
 	defer a.closePage(ctx, n)
-	if err := a.publish(ctx, n, &cfg, obs, &invite.public); err != nil {
+	if err := a.publish(ctx, n, &cfg, obs); err != nil {
 		return err
 	}
 	stopServing, err := observe(&cfg, obs, n.metrics)

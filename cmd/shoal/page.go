@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
@@ -31,6 +32,9 @@ type pageSite struct {
 	poster      *page.Poster // nil if no relay serves the page
 	stopBuild   func()
 	stopPosting func() // tells the relay how the run has ended
+
+	// public is the address on the internet, without a code: this peer's own, or else its relay's. It may be nil.
+	public atomic.Pointer[string]
 }
 
 // startPosting keeps the page at the relay up to date, until stopPosting.
@@ -56,20 +60,20 @@ func (s *pageSite) close() {
 }
 
 // servePage serves the page for browsers at the --page address. The page shows the run as soon as this peer has joined
-// it. The server is nil if there is no page. Call closePage at the end.
-func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, error) {
+// it. Call closePage at the end.
+func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) error {
 	site := &pageSite{stopBuild: func() {}, stopPosting: func() {}}
 	n.site = site
 	obs.add(func(l *shoal.Live) { site.Follow(l.About) })
 	if n.page == noPage {
-		return nil, nil
+		return nil
 	}
 	h, err := page.NewHandler(page.Config{})
 	if err == nil {
 		site.server, err = serveAsBefore(cfg, h, n.page)
 	}
 	if err != nil {
-		return nil, wrongInput{fmt.Errorf("--page: %w: "+
+		return wrongInput{fmt.Errorf("--page: %w: "+
 			"give an address of this machine with a free port, as in :4780, or none", err)}
 	}
 	if address, remote := forPhone(site.server.Addresses()); remote {
@@ -99,7 +103,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) (*page.Server, 
 			linked(link)
 		}
 	}
-	return site.server, nil
+	return nil
 }
 
 // closePage lets open pages see how the run has ended, and stops the server. If members may still want to save the

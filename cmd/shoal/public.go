@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/spf13/pflag"
 
@@ -89,22 +88,9 @@ func (a *app) serveDomain(ctx context.Context, p *publicFlags, h http.Handler) (
 	return nil, fmt.Errorf("--domain: %w: if another web server has that port, use it as a proxy, with --page-url", err)
 }
 
-// publicPage is a run's page on the internet: this peer's own, or else its relay's.
-type publicPage struct {
-	address atomic.Pointer[string] // without a code; nil if there is none, or none yet
-}
-
-// before returns a peer's addresses of the page, with the public one first.
-func (p *publicPage) before(local []string) []string {
-	if address := p.address.Load(); address != nil {
-		return append([]string{*address}, local...)
-	}
-	return local
-}
-
 // publish gives the run's page its address on the internet, if the flags or the run's relay offer one. Call it after
 // servePage. Call n.site.stopPosting when the run has ended.
-func (a *app) publish(ctx context.Context, n *nodeFlags, cfg *shoal.Config, obs *observers, p *publicPage) error {
+func (a *app) publish(ctx context.Context, n *nodeFlags, cfg *shoal.Config, obs *observers) error {
 	own, socket, err := n.public.check()
 	if err != nil {
 		return err
@@ -135,7 +121,7 @@ func (a *app) publish(ctx context.Context, n *nodeFlags, cfg *shoal.Config, obs 
 				}
 				site.startPosting(ctx)
 				if address != "" {
-					p.address.Store(&address)
+					site.public.Store(&address)
 					site.SetAddress(address)
 				}
 			})
