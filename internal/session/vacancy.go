@@ -40,7 +40,8 @@ func (s *session) prepareResume(err error) {
 	now := s.node.Status().Members
 	for _, m := range s.view.Load().Members {
 		if slices.ContainsFunc(now, func(o swarm.MemberStatus) bool { return o.ID == m.ID && !o.Lost }) {
-			left = append(left, place.Peer{Weight: m.Offer.Weight, Speed: m.Offer.Speed, Keep: true})
+			left = append(left, place.Peer{Weight: m.Offer.Weight, Speed: m.Offer.Speed,
+				Browser: m.Offer.Kind != "daemon", Keep: true})
 		}
 	}
 	s.resumeWith = len(left) + 1
