@@ -37,11 +37,11 @@ func (t *Task) PipelinePeers(memory int64) int {
 	if with.Run.Validate() != nil || with.CheckPipeline() != nil {
 		return 0
 	}
+	overfull := func(v fsdp.View) bool {
+		return slices.Contains(v.Owner, v.Rank) && Need(&with, []fsdp.View{v}) > memory-memory/4
+	}
 	for n := 2; n <= member.MaxMembers; n++ {
-		views := slices.DeleteFunc(with.ViewsOffering(n, memory), func(v fsdp.View) bool {
-			return !slices.Contains(v.Owner, v.Rank)
-		})
-		if Need(&with, views) <= memory-memory/4 {
+		if !slices.ContainsFunc(with.ViewsOffering(n, memory), overfull) {
 			return n
 		}
 	}
