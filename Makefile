@@ -146,9 +146,12 @@ test long:
 
 test long $(TEST) $(LONG): WASM_FLAGS := -quick
 # These steps mostly compile, which is quicker with fewer garbage collections.
-check-vet check-quick check-generated check-static check-platforms check-race: export GOGC := 400
+wasm build check-vet check-quick check-generated check-static check-platforms check-race: export GOGC := 400
+# With the flag that the browser's peer is built with, its dependencies are compiled only once.
+FOR_BROWSERS := GOOS=js GOARCH=wasm GOFLAGS='$(GOFLAGS) -trimpath'
 
-GOTEST := go test -vet=off -shuffle=on -timeout 30m
+# Only the compiler and the linker get GOGC here, because some tests measure memory.
+GOTEST := go test -toolexec 'env GOGC=400' -vet=off -shuffle=on -timeout 30m
 # $(call packages,patterns) lists the packages of this module that match none of the patterns.
 packages = $$(go list ./... | grep -v $(1:%=-e '/%$$'))
 
@@ -159,7 +162,7 @@ install-needs:
 # again in its own step, which says why.
 warm-up:
 	@echo "== downloading and compiling"; trap wait EXIT; \
-		{ GOGC=400 go build ./... && go -C scripts tool -n staticcheck; } >/dev/null 2>&1 & \
+		{ export GOGC=400; go build ./... && go -C scripts tool -n staticcheck; } >/dev/null 2>&1 & \
 		scripts/needs.sh install || exit 1; \
 		{ scripts/venv.sh build/venv scripts/requirements.txt; scripts/pagetest/install.sh; } >/dev/null 2>&1 || true
 
@@ -202,7 +205,7 @@ check-static:
 	$(call step,staticcheck,static=$$(go -C scripts tool -n staticcheck) && "$$static" ./... && cd scripts && \
 		"$$static" ./...)
 	$(call step,vet and staticcheck for browsers,static=$$(go -C scripts tool -n staticcheck) && \
-		go -C scripts build -o ../build/tools/ ./vet && export GOOS=js GOARCH=wasm && \
+		go -C scripts build -o ../build/tools/ ./vet && export $(FOR_BROWSERS) && \
 		build/tools/vet $(BROWSER_CODE) ./peer && "$$static" $(BROWSER_CODE))
 BROWSER_CODE := . ./internal/session ./internal/task ./wasm ./kernel/wasm
 
@@ -211,7 +214,7 @@ check-platforms:
 	$(call step,types on Windows and macOS,cd scripts && $(GOTEST) -run 'TestOtherPlatforms/(windows|darwin)' ./deptest)
 
 check-browser:
-	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" GOOS=js GOARCH=wasm $(GOTEST) ./wasm,node)
+	$(call step,tests in Node,PATH="$$PATH:$$(go env GOROOT)/lib/wasm" $(FOR_BROWSERS) $(GOTEST) ./wasm,node)
 
 check-noasm:
 	$(call step,kernels without assembly,$(GOTEST) -tags noasm -short ./kernel/cpu/...)
@@ -270,7 +273,7 @@ check-page: wasm build
 
 long-platforms:
 	$(call step,all of go vet,go vet ./... && go -C scripts vet ./... && GOARCH=arm64 go vet ./kernel/cpu/... && \
-		GOOS=js GOARCH=wasm go vet $(BROWSER_CODE) ./peer)
+		$(FOR_BROWSERS) go vet $(BROWSER_CODE) ./peer)
 	$(call step,models and runs without assembly,$(GOTEST) -tags noasm ./kernel/cpu/... ./kernel/cuda ./model/... && \
 		$(GOTEST) -tags noasm -run OneRunOneHash ./fsdp)
 

@@ -17,7 +17,7 @@ import (
 
 const pmpTimeout = 750 * time.Millisecond // two tries
 
-// pmpRouter is a router that speaks NAT-PMP (RFC 6886). libp2p v0.52 has its own, but never finds the router, because
+// pmpRouter is a router that speaks NAT-PMP (RFC 6886). libp2p v0.54 has its own, but never finds the router, because
 // it asks for the route to 0.0.0.0. It also ignores which port was granted.
 type pmpRouter struct {
 	host     *Host

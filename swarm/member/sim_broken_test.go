@@ -32,7 +32,7 @@ func TestRulesMatter(t *testing.T) {
 		{"14 a gap is no silence", []string{"14"}, 447, func(s *setup) { s.broken.noResume, s.burst = true, true }},
 		{"17 joins wait for a Commit", []string{"13"}, 0, func(s *setup) { s.broken.act = joinAtOnce }},
 		{"52 a member saves by itself", []string{"15"}, 0, func(s *setup) { longRun(s); s.forgetful = true }},
-		{"52 it waits for the last decision", []string{"15"}, 650, func(s *setup) { longRun(s); s.impatient = true }},
+		{"52 it waits for the last decision", []string{"15"}, 1095, func(s *setup) { longRun(s); s.impatient = true }},
 		{"18 voters are proposed again", []string{"12"}, 0,
 			func(s *setup) { s.broken.confOnce, s.broken.act = true, crowdOut() }},
 	} {

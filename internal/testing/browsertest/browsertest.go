@@ -150,10 +150,12 @@ func anywhere(t testing.TB, h http.Handler) *httptest.Server {
 func Build(t testing.TB, pkg string, test bool) string {
 	t.Helper()
 	dir := t.TempDir()
-	args := []string{"build", "-o", filepath.Join(dir, "main.wasm"), pkg}
+	args := []string{"build"}
 	if test {
-		args = []string{"test", "-c", "-o", filepath.Join(dir, "main.wasm"), pkg}
+		args = []string{"test", "-c", "-vet=off"}
 	}
+	// The browser's peer is built with -trimpath. Without it, all dependencies would be compiled a second time.
+	args = append(args, "-trimpath", "-o", filepath.Join(dir, "main.wasm"), pkg)
 	cmd := exec.Command("go", args...)
 	cmd.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -117,5 +117,6 @@ func TestBuildsForBrowser(t *testing.T) {
 		t.Fatalf("package shoal is not among %v", build)
 	}
 	build = append(build, "shoal/wasm") // builds only for js/wasm, so it wasn't listed
-	goTool(t, []string{"GOOS=js", "GOARCH=wasm"}, append([]string{"build", "-o", os.DevNull}, build...)...)
+	command := []string{"build", "-trimpath", "-o", os.DevNull} // reuses what was compiled for the browser's peer
+	goTool(t, []string{"GOOS=js", "GOARCH=wasm"}, append(command, build...)...)
 }
