@@ -357,3 +357,47 @@ func TestStoppedConversionLeavesNothing(t *testing.T) {
 		t.Errorf("error %v; the cache has %q", err, image(t, o.Cache))
 	}
 }
+
+// cutOff is a source that fails from one chunk on, and notes which ones it has served.
+type cutOff struct {
+	*Store
+	from   int
+	served map[int]bool
+}
+
+func (c *cutOff) Chunk(ctx context.Context, i int) ([]byte, error) {
+	if i >= c.from {
+		return nil, errors.New("the network is gone")
+	}
+	c.served[i] = true
+	return c.Store.Chunk(ctx, i)
+}
+
+func TestEarlierStoreSavesTheDownload(t *testing.T) {
+	from, want := converted(t, FP32, read, Options{Parent: parent}), plain(FP32)
+	zeros := converted(t, FP32, func(string, int, []float32) error { return nil }, Options{Parent: parent})
+	all, whole := chunksIn(from.Size()), from.Size()
+	var s *Store
+	for _, c := range []struct {
+		name        string
+		from        *Store
+		room        int64
+		cut, chunks int
+	}{
+		{"another model", zeros, whole, all, all},
+		{"cut off within a tensor", from, whole, 2, 2},
+		{"the rest", from, whole, all, all},
+		{"after a pause", from, whole, all, 0},
+		{"with less room", from, whole / 2, all, 0},
+	} {
+		source, o := &cutOff{c.from, c.cut, map[int]bool{}}, Options{Room: c.room, Earlier: s}
+		s = New(network{}, FP32)
+		err := s.FetchInParts(t.Context(), c.from.Manifest(), func([]int) data.ChunkSource { return source }, o)
+		if (err != nil) != (c.cut < all) || len(source.served) != c.chunks || s.Held() > c.room {
+			t.Fatalf("%s: error %v, %d chunks, %d bytes held", c.name, err, len(source.served), s.Held())
+		}
+		if err == nil && c.from == from {
+			sameResults(t, c.name, s, want)
+		}
+	}
+}

@@ -21,7 +21,8 @@ type Options struct {
 	Cache  *cache.Cache // may be nil
 	Parent *data.Parent // the model whose weights these are; nil if it is neither cached nor served
 
-	InParts bool // see part.go; not for Fetch
+	InParts bool   // see part.go; not for Fetch
+	Earlier *Store // for FetchInParts: one that it has loaded before, even in part; may be nil
 }
 
 // key names the image in the cache. What other peers have sent is kept apart, because nobody here has checked that it

@@ -16,21 +16,49 @@ import (
 // Chunks returns a source for the image that will soon be asked for these chunks, in this order.
 type Chunks func(soon []int) data.ChunkSource
 
-// FetchInParts is like Fetch, but leaves the fetching to Keep. The source's cache is all that is kept on disk.
+// FetchInParts is like Fetch, but fetches tensor by tensor, and only what o.Earlier lacks. With o.InParts it leaves
+// that to Keep. The source's cache is all that is kept on disk.
 func (s *Store) FetchInParts(ctx context.Context, m *data.Manifest, chunks Chunks, o Options) (err error) {
-	s.manifest, s.fetched = m, true
-	s.begin(ctx, &o)
-	s.parts.chunks, s.parts.diskless = chunks, o.Cache == nil
-	s.image, err = openImage(ctx, m, chunks(nil))
-	return err
+	s.manifest, s.fetched, s.chunks = m, true, chunks
+	s.inherit(o.Earlier)
+	if s.image, err = openImage(ctx, m, chunks(nil)); err != nil {
+		return err
+	}
+	if s.begin(ctx, &o); o.InParts {
+		s.parts.diskless = o.Cache == nil
+		return nil
+	}
+	var todo []*tensor
+	keep := s.fitting(o.Room)
+	for _, t := range s.tensors {
+		if !slices.Contains(keep, t) {
+			s.set(t, nil)
+		} else if t.kept == nil {
+			todo = append(todo, t)
+		}
+	}
+	return s.bring(ctx, "the base", todo, keep, func() {})
+}
+
+// inherit takes the tensors that old has in memory, if it has the same image. old may be nil.
+func (s *Store) inherit(old *Store) {
+	if old == nil || old.manifest.Identity.Compare(s.manifest.Identity) != "" {
+		return
+	}
+	old.mu.Lock()
+	defer old.mu.Unlock()
+	for _, t := range s.tensors {
+		if was := old.byName[t.Name]; was != nil && was.at == t.at && was.size == t.size {
+			s.set(t, was.kept)
+		}
+	}
 }
 
 // parts is what Keep needs.
 type parts struct {
 	room     int64
 	tell     work.Listener
-	chunks   Chunks // nil if the image is here
-	diskless bool   // what is fetched is lost unless it stays in memory
+	diskless bool // what is fetched is lost unless it stays in memory
 	kept     fsdp.Duty
 }
 
@@ -88,7 +116,7 @@ func (l *Loader) Keep(ctx context.Context, p fsdp.Duty, progressed func()) error
 			todo = append(todo, t)
 		}
 	}
-	if err := s.bring(ctx, todo, keep, progressed); err != nil {
+	if err := s.bring(work.With(ctx, s.parts.tell), "this peer's blocks", todo, keep, progressed); err != nil {
 		return err
 	}
 	s.parts.kept = p
@@ -96,7 +124,7 @@ func (l *Loader) Keep(ctx context.Context, p fsdp.Duty, progressed func()) error
 }
 
 // bring reads tensors from the image, and leaves those of them in memory that are in keep.
-func (s *Store) bring(ctx context.Context, todo, keep []*tensor, progressed func()) (err error) {
+func (s *Store) bring(ctx context.Context, what string, todo, keep []*tensor, progressed func()) (err error) {
 	var soon []int
 	var done, total int64
 	for _, t := range todo {
@@ -108,14 +136,14 @@ func (s *Store) bring(ctx context.Context, todo, keep []*tensor, progressed func
 	if total == 0 {
 		return nil
 	}
-	what, image := "loading this peer's blocks", s.image
-	if s.parts.chunks != nil {
-		what = "fetching this peer's blocks"
-		if image, err = openImage(ctx, s.manifest, s.parts.chunks(slices.Compact(soon))); err != nil {
+	verb, image := "loading ", s.image
+	if s.chunks != nil {
+		verb = "fetching "
+		if image, err = openImage(ctx, s.manifest, s.chunks(slices.Compact(soon))); err != nil {
 			return err
 		}
 	}
-	bar := work.Begin(work.With(ctx, s.parts.tell), what, total)
+	bar := work.Begin(ctx, verb+what, total)
 	defer bar.End()
 	scratch := make([]byte, data.ChunkSize)
 	for _, t := range todo {
@@ -136,7 +164,7 @@ func (s *Store) bring(ctx context.Context, todo, keep []*tensor, progressed func
 			progressed()
 		}
 		s.set(t, kept)
-		t.had = !s.parts.diskless
+		t.had = s.parts != nil && !s.parts.diskless
 	}
 	return nil
 }

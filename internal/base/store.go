@@ -45,6 +45,7 @@ type Store struct {
 	image    io.ReaderAt    // has all tensors
 	file     *file          // the image, if it is in the cache
 	fetched  bool           // image asks other peers
+	chunks   Chunks         // of FetchInParts, or nil
 	manifest *data.Manifest // of the image
 }
 

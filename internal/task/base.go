@@ -3,6 +3,8 @@ package task
 import (
 	"cmp"
 	"context"
+	"runtime"
+	"sync/atomic"
 
 	"shoal/fsdp"
 	"shoal/internal/base"
@@ -38,6 +40,10 @@ func (t *Task) LoadBase(ctx context.Context, memory int64) error {
 	return t.Base.Convert(ctx, w.Read, o)
 }
 
+// tabsBase is the base that this tab has fetched last. A tab has no cache, and joins again after each pause and each
+// lost connection.
+var tabsBase atomic.Pointer[base.Store]
+
 // fetchBase gets the converted base from the other members.
 func (t *Task) fetchBase(ctx context.Context, o base.Options) error {
 	f, err := t.fetch(ctx, *t.sharedBase)
@@ -48,14 +54,19 @@ func (t *Task) fetchBase(ctx context.Context, o base.Options) error {
 	chunks := func(soon []int) data.ChunkSource {
 		return &download{attemptChunks: t.baseChunks, left: soon, progress: func(int64, int64) {}}
 	}
-	if o.InParts {
-		return t.Base.FetchInParts(ctx, f.Manifest(), chunks, o)
+	if runtime.GOOS == "js" {
+		o.Earlier = tabsBase.Swap(t.Base)
 	}
-	var all []int
-	for i := range f.Manifest().Leaves {
-		all = append(all, i)
+	if o.InParts || o.Cache == nil {
+		err = t.Base.FetchInParts(ctx, f.Manifest(), chunks, o)
+	} else {
+		var all []int
+		for i := range f.Manifest().Leaves {
+			all = append(all, i)
+		}
+		err = t.Base.Fetch(ctx, f.Manifest(), chunks(all), o)
 	}
-	if err := t.Base.Fetch(ctx, f.Manifest(), chunks(all), o); err != nil || t.Base.NeedsPeers() {
+	if err != nil || t.Base.NeedsPeers() {
 		return err
 	}
 	if f.Close(); t.Base.Cached() { // the chunks were only kept in case the download was interrupted

@@ -48,6 +48,29 @@ async function measure(t, run) {
   assert.match(readFileSync(await download.path(), 'latin1'), /^PK[^]*model\.safetensors/);
 }
 
+/** What the page promises to fetch once doesn't come again after a pause. */
+async function fetchesOnce(t, run) {
+  let daemon = await startRun(run, '--peers', '2', '--slow', '30');
+  t.after(() => daemon.stop());
+  const browser = await launch();
+  t.after(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(4 * minutes);
+  await page.goto(daemon.address);
+  await word(page, 'Not joined');
+  const [once] = sizes(await page.textContent('#cost'));
+  await page.click('#main');
+  await page.waitForFunction(() => document.querySelector('#progress').value > 0);
+  const resume = await daemon.pause();
+  await word(page, 'Run paused');
+  const began = wire();
+  daemon = await resume();
+  await word(page, 'Computing');
+  const again = wire() - began;
+  t.diagnostic(`promised ${once >> 20} MiB once; after a pause it took ${again >> 20} MiB to compute again`);
+  assert.ok(again < once / 3);
+}
+
 if (!process.env.SHOAL_ALONE) {
   const skip = !process.env.SHOAL_LONG || (inside('true').status !== 0 && 'there are no network namespaces');
   test('the page tells the true cost', { skip, timeout: 15 * minutes }, (t) => {
@@ -62,7 +85,9 @@ if (!process.env.SHOAL_ALONE) {
     t.after(() => parent.stop());
     assert.equal(await parent.gone, 0, parent.lines.join('\n'));
     const train = 'train: {steps: 6, batch: 2, microbatch: 1, eval_every: 0}\nmesh: {standby: never}\n';
-    await measure(t, `model: {from: ${parent.folder}/base, context: 16}\nlora: {rank: 4}\n${data}${train}`);
+    const lora = `model: {from: ${parent.folder}/base, context: 16}\nlora: {rank: 4}\n${data}`;
+    await measure(t, lora + train);
+    await fetchesOnce(t, lora + train.replace('steps: 6', 'steps: 10000'));
   });
 
   test('on islands', (t) => {
