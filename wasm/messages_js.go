@@ -76,6 +76,8 @@ type (
 
 		Sent     int64 `json:"sent"` // bytes on all connections, since the program began
 		Received int64 `json:"received"`
+
+		Download [2]int64 `json:"download,omitzero"` // how much of a long download is done, and of how much
 	}
 	textMessage struct {
 		Type string `json:"type"` // "notice", or a child's "output" or "log"

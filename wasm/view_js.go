@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	viewPause  = 100 * time.Millisecond
-	statusEach = 5 // send the status on every fifth tick
-	maxPieces  = 64
+	viewPause    = 100 * time.Millisecond
+	statusEach   = 5 // send the status on every fifth tick
+	maxPieces    = 64
+	longDownload = time.Second // a shorter one would only make the page flicker
 )
 
 // view reports one session to the page. The run's callbacks only record events, and a separate goroutine posts them.
@@ -39,6 +40,9 @@ type view struct {
 	visible bool
 	pieces  [][2]any
 	busy    time.Duration // compute time since the last usage message
+
+	download    [2]int64  // see usageMessage
+	downloading time.Time // since when
 }
 
 func newView(post func(any), shared, visible bool) *view {
@@ -64,7 +68,9 @@ func (v *view) watch(cfg *shoal.Config) {
 	cfg.OnWait = func(have, want int) { v.setState(waiting, "") }
 	cfg.OnLost = func(reason string) { v.setState(reconnecting, reason) }
 	cfg.OnNotice = func(text string) { v.post(textMessage{"notice", text}) }
+	cfg.OnWork = v.work
 	cfg.Progress = func(p shoal.Progress) {
+		v.work("", 0, 0) // nobody reports the end of a download that was abandoned
 		v.setState(computing, "")
 		if p.Step == 0 { // an evaluation before the first step
 			return
@@ -74,6 +80,18 @@ func (v *view) watch(cfg *shoal.Config) {
 		v.at, v.news = p, true
 	}
 	cfg.Trace = v.trace
+}
+
+// work records how far a download has come. A tab has no other long work.
+func (v *view) work(_ string, done, total int64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if total != v.download[1] {
+		v.downloading = time.Now()
+	}
+	if v.download = [2]int64{done, total}; done >= total {
+		v.download = [2]int64{}
+	}
 }
 
 // self posts this peer's description if it has changed.
@@ -166,11 +184,14 @@ func (v *view) progress() {
 
 // status posts the run's status and this peer's usage. took is the time since the last call.
 func (v *view) status(took time.Duration) {
+	usage := usageMessage{Type: "usage", Program: sysinfo.RSS()}
 	v.mu.Lock()
 	live, busy, state := v.live, v.busy, v.state
 	v.busy = 0
+	if time.Since(v.downloading) >= longDownload {
+		usage.Download = v.download
+	}
 	v.mu.Unlock()
-	usage := usageMessage{Type: "usage", Program: sysinfo.RSS()}
 	usage.Sent, usage.Received = peer.BrowserTraffic()
 	if live == nil { // the largest download comes before joining
 		v.post(usage)

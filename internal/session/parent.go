@@ -31,10 +31,10 @@ func (s *session) prepareParent() error {
 	if slices.ContainsFunc([]string{s.cfg.From, s.cfg.Adapter, s.task.Run.Model.From, s.task.Run.LoRA.From}, isOut) {
 		return setting.Invalid("out", fmt.Errorf("%s is the model that the run starts from: give another folder", s.cfg.Out))
 	}
-	s.notice("%s", s.task.ParentSummary())
-	if kind != "daemon" {
+	if kind != "daemon" { // its page names the model
 		return nil
 	}
+	s.notice("%s", s.task.ParentSummary())
 	_, err := pretrained.Companions(s.task.Parent)
 	return err
 }

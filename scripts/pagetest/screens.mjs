@@ -84,6 +84,15 @@ scenes['member-slow'] = [
   },
 ];
 
+scenes['member-fetching'] = [
+  scenes['member-paused'][0],
+  async (page, server) => {
+    await scenes['member-paused'][1](page, server);
+    await say(page, { type: 'usage', memory: 0, samples: 38, sent: 61e6, received: 435e6, download: [2, 5] });
+    await word(page, 'Downloading');
+  },
+];
+
 scenes.vision = [
   runJSON(),
   async (page, server) => {

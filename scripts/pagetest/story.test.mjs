@@ -125,6 +125,34 @@ describe('the story', { concurrency: 4, timeout: 600000 }, () => {
     await joined(page);
   });
 
+  test('a tab is warned if the run has no pace to test it against', async (t) => {
+    const [page, server] = await visit(t, tuning('member', 0));
+    await shows(page, 'slower', /pace isn’t known/);
+    server.answer = tuning('member', 40);
+    await shows(page, 'slower', /^(?!.*pace)/);
+  });
+
+  test('a download shows how far it is, also after a pause', () =>
+    play(browser, 'member-fetching', ['phone'], async (page) => {
+      assert.equal(await page.getAttribute('#download', 'value'), '0.4');
+      assert.notEqual(await page.textContent('#pill-word'), 'Paused');
+      await say(page, { type: 'state', state: 'reconnecting', reason: 'the run is paused' });
+      await word(page, 'Run paused');
+      assert.ok(await page.isHidden('#download'));
+    }));
+
+  test('answers come and stay, also while a run is about to resume', async (t) => {
+    const answer = tuning('member', 0);
+    for (const item of answer.status.previews.items.slice(1)) item.before = '';
+    const [page, server] = await visit(t, answer);
+    await page.waitForSelector('#answers');
+    assert.ok(await page.isHidden('#next'));
+    server.answer = tuning('member', 41);
+    delete server.answer.status.previews;
+    await shows(page, 'step', /41/);
+    assert.ok(await page.isVisible('#answers'));
+  });
+
   test('a reload rejoins with the same name, limits and totals, but not after leaving', async (t) => {
     const [page] = await visit(t, small(), { details: true });
     await word(page, 'Not joined');

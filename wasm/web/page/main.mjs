@@ -12,6 +12,7 @@ import {
   legs,
   plain,
   mayBeOver,
+  paceUnknown,
   dataName,
   whatIsTrained,
   runInBrief,
@@ -201,7 +202,10 @@ function timeLeft() {
 }
 
 const isPaused = () =>
-  looksOn() && !isOver() && (info?.ended === 'paused' || (reason === 'the run is paused' && state === 'reconnecting'));
+  looksOn() &&
+  !isOver() &&
+  !usage.download &&
+  (info?.ended === 'paused' || (reason === 'the run is paused' && state === 'reconnecting'));
 
 /** Replaces the fixed texts that index.html has another version of. */
 function useIslandLabels() {
@@ -277,6 +281,7 @@ function hear(m) {
   switch (m?.type) {
     case 'state':
       if (outdated(m.state)) return;
+      delete usage.download; // if it goes on, the next message says so
       become(m.state, m.reason);
       break;
     case 'self':
@@ -324,7 +329,6 @@ function hear(m) {
 
 /** The peer reports only a round's last loss, so the daemon is asked for the others. */
 function roundEnded() {
-  if (notice.startsWith('fetching')) notice = ''; // the state doesn't change when that is over
   if (performance.now() - ask.at >= askEvery) ask();
 }
 
@@ -446,6 +450,7 @@ function shownState() {
   const spared = status?.islands
     ? performance.now() - Math.max(worked, since) > idleAfter
     : me?.standing_by || lacksBlocks(me);
+  if (usage.download && takesOffers(state)) return 'fetching';
   if (state === 'computing' && spared) return 'standby';
   if (state === 'waiting' && status?.missing > 0) return 'early';
   if (state === 'reconnecting' && isPaused()) return 'awaiting';
@@ -469,6 +474,8 @@ function show() {
   const why = state === 'waiting' ? status?.stuck : shown === 'standby' && islands ? whyIdle(islands, counted) : reason;
   const says = (isPipeline() && inPipeline(shown, me)) || sentence(shown, why, Boolean(islands));
   text('sentence', says);
+  $('download').hidden = shown !== 'fetching';
+  if (usage.download) $('download').value = usage.download[0] / usage.download[1];
   const more = isOver() ? outcome() : lost && state !== 'maybeover' ? mayBeOver : notice;
   text('notice', more || localNetwork(state, reason, { host: location.hostname, secure: isSecureContext, access }));
   text('means', means());
@@ -514,7 +521,9 @@ function outcome() {
   if (info?.role === 'member' && !saving.saved && (silent || (info.ended && !info.model)))
     return 'The trained model is with whoever started the run.';
   if (saving.failed) return 'The download didn’t get through. Try again, or ask whoever started the run for the model.';
-  if (!final || !['digits', 'mnist', 'images'].includes(info?.run.data)) return '';
+  const pictures = ['digits', 'mnist', 'images'].includes(info?.run.data);
+  if (saving.saved && !pictures) return 'Unzip the file. “shoal chat FOLDER” then talks to the model.';
+  if (!final || !pictures) return '';
   return `It gets ${percent(final.accuracy)} of unseen ${dataName(info.run)} right.`;
 }
 
@@ -742,6 +751,8 @@ function showOffer() {
   text('change-note', offerNote(changed, tooLittle ? info.joining.memory_bytes : 0, Boolean(status?.islands)));
   const isolated = globalThis.crossOriginIsolated === true;
   const slower = whySlower({ secure: isSecureContext, isolated, relaxed, locks: touch });
+  if (info && !inRun(state) && needsTrial(info.joining) && !(info.status.samples_per_second > 0))
+    slower.push(paceUnknown);
   if ($('slower').children.length !== slower.length)
     $('slower').replaceChildren(...slower.map((t) => Object.assign(document.createElement('li'), { textContent: t })));
 }

@@ -64,9 +64,12 @@ const paintAnswers = whenChanged((previews, at) => {
 });
 
 /** Shows status.previews, which may be null. */
-export function showAnswers(previews) {
-  latest = previews;
-  const any = previews?.items?.length > 0;
+export function showAnswers(now) {
+  latest = now ?? latest; // a run that is about to resume has none
+  // The run may yet drop a question that it has no time to answer.
+  const items = latest?.items?.filter((item, i) => i === 0 || item.picture || item.before || item.now);
+  const previews = { ...latest, items };
+  const any = items?.length > 0;
   $('answers').hidden = !any;
   document.body.classList.toggle('answers', any);
   if (!any) return;

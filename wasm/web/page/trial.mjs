@@ -1,5 +1,5 @@
 // A worker that multiplies matrices with the run's own kernel for the milliseconds that it is sent, and answers with
-// the floating-point operations per second. speed.mjs starts one for each core.
+// the floating-point operations per second. cost.mjs starts one for each core.
 
 const [rows, columns, depth] = [64, 576, 576]; // as in a small language model with one short chat
 const MiB = 2 ** 20;

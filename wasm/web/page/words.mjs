@@ -10,6 +10,9 @@ export const keeperMissing =
 /** Added when this device is out of the run and the daemon has stopped answering. */
 export const mayBeOver = 'The run stopped answering with few steps left, so the run may be over.';
 
+/** Shown before a large download, while a test of the device would have nothing to compare with. */
+export const paceUnknown = 'The run’s pace isn’t known yet. If the others are much quicker, this device will stand by.';
+
 /**
  * This device's states. tone picks the colour of the dot. text is a sentence, or a function that builds one from
  * the reason. buttons lists the buttons to show.
@@ -115,6 +118,13 @@ export const states = {
     buttons: ['pause', 'leave'],
   },
   connecting: { word: 'Connecting', tone: 'busy', text: 'Looking for the run’s peers.', buttons: ['pause', 'leave'] },
+  // shown instead of the others during a long download
+  fetching: {
+    word: 'Downloading',
+    tone: 'busy',
+    text: 'Fetching the model from the other devices.',
+    buttons: ['pause', 'leave'],
+  },
   waiting: {
     word: 'Waiting for work',
     tone: 'busy',
@@ -145,7 +155,7 @@ export const states = {
   awaiting: {
     word: 'Run paused',
     tone: 'off',
-    buttons: ['pause', 'leave'],
+    buttons: ['leave'],
     text: 'The run is taking a break. Leave this tab open, and it will help again when the run goes on.',
   },
   // shown instead of waiting before the first step
