@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -132,7 +133,7 @@ func (c *conversation) loop(ctx context.Context) error {
 		fmt.Fprint(hints, "\n> ")
 		line, err := nextLine(ctx, lines)
 		switch word := strings.TrimSpace(line); {
-		case err == io.EOF || word == "/exit":
+		case err == io.EOF || word == "/exit" || typed && slices.Contains([]string{"exit", "quit", "/bye"}, word):
 			fmt.Fprintln(hints)
 			return nil
 		case word == "/clear":

@@ -58,6 +58,29 @@ func (o *overrides) began() *data.Identity {
 	return checkpoint.DataOf(dir)
 }
 
+// findData fails if a file that the user has named isn't there. It is called before a model is fetched in vain.
+func (o *overrides) findData(d *runfile.Draft) error {
+	if kind := d.Data().Source; o.data == nil || o.began() != nil || kind == "tokens" || kind == "chat" {
+		return nil // these don't always open the files
+	}
+	for _, given := range *o.data {
+		kind, path := runfile.CutSource(given)
+		if _, err := os.Stat(expand(path)[0]); kind != "" || !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		whole := strings.Join(*o.data, " ")
+		switch _, err := os.Stat(whole); {
+		case err == nil:
+			return fmt.Errorf("there is no file %.200q: a name with spaces needs quotes, as in %s", path, commandLine(whole))
+		case o.cmd.Flags().Changed("data"):
+			return fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s",
+				path, runfile.Places())
+		}
+		return fmt.Errorf("there is no file or folder %.200q: check the name, and the folder that you are in", path)
+	}
+	return nil
+}
+
 // setData applies the values of --data, if any, to d and fits the model to the data.
 func (o *overrides) setData(d *runfile.Draft) error {
 	data := *o.data
@@ -90,10 +113,6 @@ func (o *overrides) setData(d *runfile.Draft) error {
 		d.Set("data.path", strings.Join(paths, "\n"))
 	case kind == "":
 		kind, err := o.guessSource(d, paths)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("--data: %.200q is not a file, a folder or a data.source: give digits, a path, or %s",
-				strings.Join(data, " "), runfile.Places())
-		}
 		if err != nil {
 			return wrongInput{err}
 		}

@@ -250,3 +250,21 @@ func TestPathOfARunFile(t *testing.T) {
 		t.Errorf("from stdin: path is %q, %v", r.Data.Path, err)
 	}
 }
+
+// The data is looked for before the model, which may be a long download.
+func TestMissingDataIsNamedFirst(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "my faq.csv")
+	if err := os.WriteFile(file, []byte("question,answer\n"), 0o666); err != nil {
+		t.Fatal(err)
+	}
+	for want, args := range map[string][]string{
+		`there is no file or folder "typo.csv"`: {"train", file, "typo.csv"},
+		"a name with spaces needs quotes":       {"train", strings.TrimSuffix(file, " faq.csv"), "faq.csv"},
+		`--data: "typo.csv" is not a file`:      {"init", "--data", "typo.csv"},
+	} {
+		code, _, errs := command(t, append(args, "--from", "./missing")...)
+		if code != exitWrongInput || !strings.Contains(errs, want) {
+			t.Errorf("%v: exit code %d, %q, want %q", args, code, errs, want)
+		}
+	}
+}

@@ -36,6 +36,7 @@ type display struct {
 	lobby    func()    // waiting, while the run waits for peers; it comes back after an evaluation
 	drawn    int       // length of the live line, or 0 if there is none
 	waiting  func()    // redraws the line with the waiting time; nil when not waiting
+	passing  bool      // nobody reports the end of that wait, so a notice ends it
 	since    time.Time // when the waiting began
 	lastLine time.Time // when the last progress line was shown
 	shown    shoal.Phase
@@ -154,7 +155,9 @@ func (d *display) showNotices() {
 		return
 	}
 	for _, line := range d.notices {
-		d.endLive()
+		if d.endLive(); d.passing {
+			d.waiting = nil
+		}
 		if line = text.Line(line); d.width() > 0 && len(line) > d.width() { // a terminal would break it within a word
 			line = strings.Join(wrapped(line, d.width()), "\n")
 		}
@@ -206,7 +209,7 @@ func (d *display) Wait(have, want int) {
 		return
 	}
 	d.waiting, d.lobby = func() { d.draw(text()); d.barDrawn = have > want }, nil // a latecomer's line doesn't stay
-	if have < want {
+	if d.passing = have == want; have < want {
 		d.waiting = func() { d.draw(fmt.Sprintf("%s for %d more to join", text(), want-have)) }
 		d.lobby = d.waiting
 	}
@@ -237,7 +240,7 @@ func (d *display) Progress(p shoal.Progress) {
 		if p.Phase != d.shown { // a phase may be reported more than once
 			d.phase(text, p.Phase == shoal.Evaluating && p.Step > 0 && p.Step < p.Steps)
 		}
-		d.shown = p.Phase
+		d.shown, d.passing = p.Phase, p.Phase == shoal.Pausing
 		return
 	}
 	d.shown = p.Phase

@@ -176,3 +176,22 @@ func TestClock(t *testing.T) {
 		}
 	}
 }
+
+// A friend who waits for a paused run must not seem to be saving all night.
+func TestNoticeEndsAWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		begin  func(*display)
+		goesOn bool
+	}{
+		"pause":      {func(d *display) { d.Progress(shoal.Progress{Phase: shoal.Pausing}) }, false},
+		"start":      {func(d *display) { d.Wait(3, 3) }, false},
+		"lobby":      {func(d *display) { d.Wait(2, 3) }, true},
+		"evaluation": {func(d *display) { d.Wait(3, 3); d.Progress(shoal.Progress{Phase: shoal.Evaluating}) }, true},
+	} {
+		d, _, _ := stopClock(t, 80)
+		c.begin(d)
+		if d.Notice("news"); (d.waiting != nil) != c.goesOn {
+			t.Errorf("%s: the line is drawn again: %v", name, !c.goesOn)
+		}
+	}
+}

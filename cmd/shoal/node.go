@@ -41,6 +41,7 @@ type nodeFlags struct {
 	page             string
 	public           publicFlags
 	publicAbout      bool
+	endsAtPrompt     bool
 	site             *pageSite // set by servePage
 	json             bool
 	child            bool

@@ -106,8 +106,8 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) error {
 	return nil
 }
 
-// closePage lets open pages see how the run has ended, and stops the server. If members may still want to save the
-// model, it stays until the program exits, so that it doesn't keep the user from trying the model.
+// closePage lets open pages see how the run has ended, and stops the server. It stays until the program exits if
+// members may still want to save the model, or if the user goes on to try it, since friends may come late.
 func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 	site := n.site
 	site.stopBuild()
@@ -120,15 +120,15 @@ func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 		}
 		site.server.Linger(context.WithoutCancel(ctx))
 	}
-	if !site.ModelWanted() {
+	if !site.ModelWanted() && (!n.endsAtPrompt || n.model.dir == "") {
 		site.close()
 		return
 	}
 	site.startPosting(ctx)
 	a.atExit = append(a.atExit, func() {
 		if ctx.Err() == nil && site.ModelWanted() {
-			fmt.Fprintf(a.stderr, "a member's page is open, so it stays for up to %.0f minutes to let them save the model "+
-				"(Ctrl-C ends that)\n", page.SaveTime.Minutes())
+			fmt.Fprintf(a.stderr, "a member's page is open, so it stays for up to %.0f minutes to let them save\n"+
+				"the model (Ctrl-C ends that)\n", page.SaveTime.Minutes())
 			site.AwaitSaves(ctx)
 		}
 		site.stopPosting()

@@ -143,7 +143,7 @@ func (p paused) tell(w io.Writer) {
 		p.Dir = p.checkpoint
 	case p.Part:
 		fmt.Fprintf(w, "saved       a part of step %d of %d, in %s\n", p.Step, p.Steps, p.Dir)
-		fmt.Fprintln(w, "            other peers have the rest, and bring it when they join the resumed run")
+		fmt.Fprintln(w, "            other peers have the rest, and bring it when they join again")
 	default:
 		fmt.Fprintf(w, "saved       step %d of %d, in %s\n", p.Step, p.Steps, p.Dir)
 	}

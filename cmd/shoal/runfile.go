@@ -307,6 +307,9 @@ func (o *overrides) apply(path string, d *runfile.Draft) (*shoal.RunFile, error)
 	if o.adapter != "" {
 		d.Set("lora.from", o.adapter)
 	}
+	if err := o.findData(d); err != nil {
+		return nil, wrongInput{err}
+	}
 	if err := o.findParent(path, d); err != nil {
 		return nil, err
 	}

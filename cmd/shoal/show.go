@@ -99,7 +99,7 @@ func showFirstSample(ctx context.Context, w io.Writer, run shoal.RunFile) error 
 		return err
 	}
 	defer p.Close()
-	err = p.printSample(w, "sample      the first one; `shoal show` prints more", p.Data, 0)
+	err = p.printSample(w, "sample      the first one; `shoal show FILE` prints more", p.Data, 0)
 	fmt.Fprintln(w)
 	return err
 }

@@ -26,7 +26,7 @@ import (
 )
 
 func (a *app) trainCommand() *cobra.Command {
-	n := nodeFlags{pausesAll: true}
+	n := nodeFlags{pausesAll: true, endsAtPrompt: true}
 	var peers int
 	var cache string
 	var full bool
@@ -272,15 +272,20 @@ func printForecast(ctx context.Context, w io.Writer, r *recipe.Recipe, cfg *shoa
 		return err
 	}
 	model := fmt.Sprintf("%s; %s parameters to train", text.Line(p.Model), report.Grouped(p.ModelParameters, ","))
-	fmt.Fprintln(w, labeled("model", strings.Join(wrapped(model, defaultWidth-12), labeled("\n", " "))))
-	fmt.Fprintf(w, "time        %s\n", timeInWords(r, p.StepSeconds, cfg.Peers))
+	printLabeled(w, "model", model)
+	printLabeled(w, "time", timeInWords(r, p.StepSeconds, cfg.Peers))
 	if cfg.Peers > 1 && link == 0 && p.Strategy != string(fsdp.Pipeline) {
-		fmt.Fprintln(w, "network     on Wi-Fi or over the internet, --link 50Mbit chooses a way that sends less")
+		printLabeled(w, "network", "on Wi-Fi or over the internet, --link 50Mbit chooses a way that sends less")
 	}
 	if all := r.StepsPerEpoch(); r.Run.Train.Steps < all {
 		fmt.Fprintf(w, "data        these steps see %d%% of it; --steps %d sees it all\n", 100*r.Run.Train.Steps/all, all)
 	}
 	return nil
+}
+
+// printLabeled breaks a long line between two words, which a terminal wouldn't.
+func printLabeled(w io.Writer, label, words string) {
+	fmt.Fprintln(w, labeled(label, strings.Join(wrapped(words, defaultWidth-12), labeled("\n", " "))))
 }
 
 // timeInWords says how long a run takes.

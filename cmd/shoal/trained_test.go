@@ -160,7 +160,12 @@ func TestTrainedModel(t *testing.T) {
 // For a path that is not a model folder, the error says how to get one.
 func TestNoTrainedModel(t *testing.T) {
 	kept := filepath.Join(release1, "gpt-checkpoints")
+	saved := filepath.Join(t.TempDir(), "faq.zip")
+	if err := os.WriteFile(saved, []byte("PK"), 0o666); err != nil {
+		t.Fatal(err)
+	}
 	for dir, want := range map[string]string{
+		saved: "is an archive: unpack it",
 		kept: kept + " has checkpoints: `shoal checkpoint export " + kept +
 			" --out my-model/` writes the model of the newest one",
 		filepath.Join(release1, "gpt-model", "model.safetensors"): "is a file: give the folder that it is in",

@@ -4,8 +4,11 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
+	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -105,5 +108,29 @@ func TestChecksInWords(t *testing.T) {
 		if got := checks(runfile.Trust{Volunteers: value}); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q in it", value, got, want)
 		}
+	}
+}
+
+// A friend who comes late sees the result and can save the model, for as long as the owner tries it.
+func TestPageStaysDuringTheChat(t *testing.T) {
+	if testing.Short() {
+		t.Skip("trains a model")
+	}
+	t.Parallel()
+	cmd := exec.Command(self(t), "train", "notes.txt", "--steps=2", "--page=127.0.0.1:0")
+	cmd.Dir = t.TempDir()
+	saveAs(t, cmd.Dir, "notes.txt", strings.Repeat("High tide at noon.\n", 3000))
+	typing, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := begin(t, cmd)
+	at := regexp.MustCompile(`(http://\S+)#([\w-]+)`).FindStringSubmatch(p.says(t, "http://"))
+	p.line(t, "state hash")
+	fmt.Fprintln(typing, "The ferry")
+	p.says(t, "The ferry")
+	_, body := askPage(t, at[1]+"run.json", page.Authorization(at[2]))
+	if !strings.Contains(body, `"ended":"finished"`) || !strings.Contains(body, `"model":{`) {
+		t.Errorf("run.json is %s", body)
 	}
 }

@@ -37,8 +37,9 @@ var CompanionFiles = []string{ConfigFile, GenerationFile, PreprocessorFile, Toke
 const maxCompanion = 128 << 20
 
 var (
-	commitHash = regexp.MustCompile(`^[0-9a-f]{40}$`)
-	shardName  = regexp.MustCompile(`^\w[\w.-]*\.safetensors$`)
+	commitHash  = regexp.MustCompile(`^[0-9a-f]{40}$`)
+	archiveName = regexp.MustCompile(`(?i)\.(zip|tar|tar\.gz|tgz|7z)$`)
+	shardName   = regexp.MustCompile(`^\w[\w.-]*\.safetensors$`)
 )
 
 // Dir returns the files of a local folder.
@@ -47,6 +48,8 @@ func Dir(dir string) (fs.FS, error) {
 	switch {
 	case err == nil && info.IsDir():
 		return os.DirFS(dir), nil
+	case err == nil && archiveName.MatchString(dir):
+		return nil, fmt.Errorf("%s is an archive: unpack it, and give the folder that comes out", dir)
 	case err == nil:
 		return nil, fmt.Errorf("%s is a file: give the folder that it is in", dir)
 	case !errors.Is(err, fs.ErrNotExist):

@@ -116,7 +116,7 @@ func TestBuildsForBrowser(t *testing.T) {
 	if !slices.Contains(build, "shoal") {
 		t.Fatalf("package shoal is not among %v", build)
 	}
-	build = append(build, "shoal/wasm") // builds only for js/wasm, so it wasn't listed
+	build = append(build, "shoal/wasm")                         // builds only for js/wasm, so it wasn't listed
 	command := []string{"build", "-trimpath", "-o", os.DevNull} // reuses what was compiled for the browser's peer
 	goTool(t, []string{"GOOS=js", "GOARCH=wasm"}, append(command, build...)...)
 }
