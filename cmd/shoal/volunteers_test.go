@@ -133,4 +133,5 @@ func TestPageStaysDuringTheChat(t *testing.T) {
 	if !strings.Contains(body, `"ended":"finished"`) || !strings.Contains(body, `"model":{`) {
 		t.Errorf("run.json is %s", body)
 	}
+	startProgram(t, "join", at[0], "--wait=12h").refused(t, "this run is finished")
 }

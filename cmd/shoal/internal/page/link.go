@@ -21,6 +21,8 @@ const (
 // ErrNoRun is wrapped by Link if the page may be there later.
 var ErrNoRun = errors.New("shows no run")
 
+var errFinished = errors.New("this run is finished: open the address in a browser to see the result")
+
 // Link asks the server of the page at address for the link that belongs to a code.
 func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -40,6 +42,7 @@ func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 	defer answer.Body.Close()
 	var got struct {
 		Link   string
+		Ended  string
 		Sealed *sealed // from a relay
 	}
 	err = json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(&got)
@@ -53,6 +56,8 @@ func Link(ctx context.Context, address *url.URL, code string) (string, error) {
 		return "", fmt.Errorf("the page at %s doesn't know this code: it is mistyped, or for another run", address.Host)
 	case err != nil || answer.StatusCode != http.StatusOK:
 		return "", fmt.Errorf("the page at %s %w (%s)", address.Host, ErrNoRun, answer.Status)
+	case got.Ended == "finished":
+		return "", errFinished
 	case got.Link == "":
 		return "", errors.New("this address is for watching only: open it in a browser, or ask for a member's link")
 	}

@@ -152,7 +152,7 @@ func (s *sealed) link(code string) (string, error) {
 	case err != nil:
 		return "", err
 	case state.Ended == "finished":
-		return "", errors.New("this run is finished: open the address in a browser to see the result")
+		return "", errFinished
 	case state.Ended != "" || !s.Live:
 		return "", fmt.Errorf("the relay's page %w at the moment: it is paused, or its peers are offline", ErrNoRun)
 	}
