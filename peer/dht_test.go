@@ -339,9 +339,9 @@ func TestForget(t *testing.T) {
 	find(t, other, l, at(t, member))
 	id := member.host.ID()
 	store := other.host.Peerstore()
+	// While there is a connection, libp2p replaces these addresses with what the member announces: none, if it closes.
+	other.host.Network().Close()
 	store.AddAddrs(id, member.host.Addrs(), provideValid)
-	member.Close()
-	other.Drop(member.Self())
 	addrs := store.Addrs(id)
 	good, _ := other.good.split(addrs)
 	if len(addrs) == 0 || len(good) == 0 || len(other.ends.ports(id, nil)) == 0 {
