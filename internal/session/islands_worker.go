@@ -67,11 +67,13 @@ func (r *islands) workerConfig(ctx context.Context) round.WorkerConfig {
 		},
 		OnAttach: func(to swarm.Contact) {
 			site.Store(&to)
+			s.live.setDataWait("")
 			s.notice("computing islands for peer %s, in rounds of %d steps; this device may leave at any moment",
 				swarm.Short(to.Peer), r.rules.Inner)
 		},
 		OnLost: func(why error) {
 			s.cfg.Log.Debug("the site is lost", "err", why)
+			s.live.setDataWait("the run is out of reach, and this peer looks for one of its members")
 			s.notice("peer %s no longer answers: looking for a member of the run ...", swarm.Short(site.Load().Peer))
 		},
 		OnStatus: func(b []byte) {

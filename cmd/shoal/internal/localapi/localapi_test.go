@@ -325,3 +325,15 @@ func TestPick(t *testing.T) {
 
 func (f *fake) CanPause() error { return errors.New("only computes") }
 func (f *fake) Pause(...string) { panic("paused although it can't") }
+
+// A lender changes its server with each run. A List at that moment must not take the new one for a dead process.
+func TestListKeepsTheNextServer(t *testing.T) {
+	cache(t)
+	first := serve(t, &fake{})
+	sweep(filepath.Dir(first.file), func(address string) bool {
+		first.Close()
+		defer serve(t, &fake{})
+		return listening(address)
+	})
+	list(t, 1)
+}

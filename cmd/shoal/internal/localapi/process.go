@@ -93,11 +93,11 @@ func List() ([]Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sweep(dir), nil
+	return sweep(dir, listening), nil
 }
 
 // sweep removes the files of this machine's dead processes and returns the live processes.
-func sweep(dir string) (living []Process) {
+func sweep(dir string, listening func(address string) bool) (living []Process) {
 	entries, _ := os.ReadDir(dir) // no folder means no processes
 	here := hostname()
 	for _, e := range entries[:min(len(entries), maxFiles)] {
@@ -109,8 +109,13 @@ func sweep(dir string) (living []Process) {
 		p, err := read(file)
 		switch {
 		case err == nil && p.Host != here:
-		case !alive(pid) || err == nil && !listening(p.Address):
+		case !alive(pid):
 			remove(file) // if this fails, the next sweep tries again
+		case err == nil && !listening(p.Address):
+			// A Server removes its file before it stops listening. Any other file is from that process's next Server.
+			if now, err := read(file); err == nil && now.Token == p.Token {
+				remove(file)
+			}
 		case err == nil:
 			living = append(living, p)
 		}
@@ -124,7 +129,7 @@ func sweep(dir string) (living []Process) {
 func listening(address string) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {
-		return errors.Is(err, os.ErrDeadlineExceeded)
+		return os.IsTimeout(err)
 	}
 	c.Close()
 	return true
