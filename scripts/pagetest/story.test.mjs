@@ -141,6 +141,18 @@ describe('the story', { concurrency: 4, timeout: 600000 }, () => {
       assert.ok(await page.isHidden('#download'));
     }));
 
+  test('saving through a relay shows that it has begun, and can be tried again', async (t) => {
+    const answer = tuning('member', 90);
+    answer.model.secret = 'ab'.repeat(16);
+    const [page] = await visit(t, answer);
+    const asked = new Promise((resolve) => page.route(`**/${answer.model.url}`, resolve));
+    await page.click('#save');
+    await shows(page, 'save', /^Saving: 0 B of/);
+    await (await asked).fulfill({ body: 'cut off' });
+    await shows(page, 'notice', /didn’t get through/);
+    assert.equal(await page.getAttribute('#save', 'aria-disabled'), 'false');
+  });
+
   test('answers come and stay, also while a run is about to resume', async (t) => {
     const answer = tuning('member', 0);
     for (const item of answer.status.previews.items.slice(1)) item.before = '';
