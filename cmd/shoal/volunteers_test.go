@@ -113,10 +113,7 @@ func TestChecksInWords(t *testing.T) {
 
 // A friend who comes late sees the result and can save the model, for as long as the owner tries it.
 func TestPageStaysDuringTheChat(t *testing.T) {
-	if testing.Short() {
-		t.Skip("trains a model")
-	}
-	t.Parallel()
+	parallel(t)
 	cmd := exec.Command(self(t), "train", "notes.txt", "--steps=2", "--page=127.0.0.1:0")
 	cmd.Dir = t.TempDir()
 	saveAs(t, cmd.Dir, "notes.txt", strings.Repeat("High tide at noon.\n", 3000))

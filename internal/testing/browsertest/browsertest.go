@@ -152,7 +152,7 @@ func Build(t testing.TB, pkg string, test bool) string {
 	dir := t.TempDir()
 	args := []string{"build"}
 	if test {
-		args = []string{"test", "-c", "-vet=off"}
+		args = []string{"test", "-c"}
 	}
 	// The browser's peer is built with -trimpath. Without it, all dependencies would be compiled a second time.
 	args = append(args, "-trimpath", "-o", filepath.Join(dir, "main.wasm"), pkg)
