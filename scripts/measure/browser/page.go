@@ -18,6 +18,7 @@ const (
 	nativeCore = iota
 	oneWorker
 	twoWorkers
+	_ // one worker without relaxed SIMD, which has no target
 	tensorflow
 	onnxruntime
 )

@@ -10,7 +10,7 @@ func TestWrite(t *testing.T) {
 	made := func(native, one, two, tf, tfBackward, ort float64) *outcome {
 		o := &outcome{Browser: "Mozilla/5.0 HeadlessChrome/156.0.0.0", Contestants: make([]contestant, onnxruntime+1)}
 		o.Steps = [2][]float64{{90, 60, 70}, {120, 300, 130}}
-		for i, g := range []float64{native, one, two, tf, ort} {
+		for i, g := range []float64{native, one, two, 1, tf, ort} {
 			for trans := range o.Contestants[i].GFLOPS {
 				if i == tensorflow && trans > 0 {
 					g = tfBackward

@@ -31,9 +31,9 @@ const B = matrix(k * n, 2);
 // result(trans) resolves to the output matrix.
 
 // shoal drives Shoal's device with the same commands that package kernel/wasm sends.
-async function shoal(workers) {
+async function shoal(workers, exact = false) {
   const parts = workers > 1 ? 2 * workers : 1; // as kernel/wasm does
-  const c = await openCompute({workers, bytes: 4 * (m * k + k * n + m * n), ops: ["mat_mul"]});
+  const c = await openCompute({workers, exact, bytes: 4 * (m * k + k * n + m * n), ops: ["mat_mul"]});
   if (c.workers !== workers) throw new Error(`${c.workers} workers instead of ${workers}`);
   const command = new Uint32Array(c.commands.buffer);
   const a = c.arena, b = a + 4 * A.length, y = b + 4 * B.length;
@@ -58,7 +58,7 @@ async function shoal(workers) {
   await upload(a, A);
   await upload(b, B);
   return {
-    name: `Shoal, ${workers} worker${workers > 1 ? "s" : ""}`, kind: c.kind,
+    name: `Shoal, ${workers} worker${workers > 1 ? "s" : ""}${exact ? ", no relaxed SIMD" : ""}`, kind: c.kind,
     async run(trans, times) {
       const start = performance.now();
       for (let i = 0; i < times; i++) push(2, parts, trans, y, m * n, a, m * k, b, k * n, m, n, k, 0);
@@ -161,7 +161,8 @@ async function same(contestants, trans) {
 }
 
 try {
-  const contestants = [await native(), await shoal(1), await shoal(2), await tensorflow(), await onnxruntime()];
+  const contestants =
+    [await native(), await shoal(1), await shoal(2), await shoal(1, true), await tensorflow(), await onnxruntime()];
   const gflops = contestants.map(() => TRANS.map(() => []));
   for (let trans = 0; trans < TRANS.length; trans++) {
     await same(contestants, trans);
