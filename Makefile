@@ -53,15 +53,18 @@ gen:
 dist: wasm
 	$(call tool,dist)
 
-# Built without cgo, so that it also runs on older systems.
+# Built without cgo, so that it also runs on older systems. The overlay hides what make wasm has built, which the check
+# doesn't need.
 gpu-bundle: export CGO_ENABLED ?= 0
 gpu-bundle:
-	go build -ldflags='-s -w' -o build/gpu/ ./cmd/shoal
+	echo "{\"Replace\": {$$(printf '"%s": ""\n' wasm/web/dist/{build.mjs,shoal-*} | paste -sd, -)}}" >build/no-wasm.json
+	go build -overlay build/no-wasm.json -ldflags='-s -w' -o build/gpu/ ./cmd/shoal
 	go -C scripts build -ldflags='-s -w' -o ../build/gpu/ ./gpucheck
 	go -C scripts test -c -ldflags='-s -w' -o ../build/gpu/gpucheck.test ./gpucheck
 	tar -czf build/gpu-bundle.tar.gz --transform 's,^,gpu-check/,' build/gpu scripts/gpu-check.sh \
 		scripts/gpucheck/torch_gpu.py scripts/internal/torch/*.py examples/small.yaml LICENSE
-	@size=$$(wc -c <build/gpu-bundle.tar.gz); echo "build/gpu-bundle.tar.gz: $$((size >> 20)) MiB"; [ $$size -le 40000000 ]
+	@size=$$(wc -c <build/gpu-bundle.tar.gz); echo "build/gpu-bundle.tar.gz: $$((size >> 20)) MiB"; \
+		[ $$size -le 40000000 ] || ! echo "the bundle is over its limit of 40 MB: see what has grown in build/gpu" >&2
 
 # --- Measuring
 
