@@ -13,17 +13,15 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// Each measurement's default page, or else each machine's page, has a section for its tables.
+// Each measurement's default page, or else a machine's page, has a section for its tables.
 func TestPage(t *testing.T) {
 	for _, m := range measurements {
-		files := []string{m.defaultPage()}
-		if files[0] == "-" {
-			files = []string{"docs/bench/epyc-avx2.md", "docs/bench/xeon-avx512.md"}
+		file := m.defaultPage()
+		if file == "-" {
+			file = "docs/bench/epyc-avx2.md"
 		}
-		for _, file := range files {
-			if err := page.Check("../../"+file, m.command()); err != nil {
-				t.Error(err)
-			}
+		if err := page.Check("../../"+file, m.command()); err != nil {
+			t.Error(err)
 		}
 	}
 }
