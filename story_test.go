@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"shoal"
 	"shoal/internal/task"
@@ -326,11 +327,23 @@ func TestLateJoinerGetsTheStory(t *testing.T) {
 	admitted, seen := make(chan struct{}), watchPreviews(&cfgs[1])
 	onLive := cfgs[1].OnLive
 	cfgs[1].OnLive = func(l *shoal.Live) { onLive(l); close(admitted) }
+	joining, stepped := context.WithCancel(ctx)
+	defer stepped()
+	progress := cfgs[1].Progress
+	cfgs[1].Progress = func(p shoal.Progress) { progress(p); stepped() }
 	cfgs[0].OnLink = func(link string) { cfgs[1].Link = link }
 	cfgs[0].Progress = func(p shoal.Progress) {
-		if p.Step == 9 && p.Phase == shoal.Training {
+		if p.Step < 9 || p.Phase != shoal.Training {
+			return
+		}
+		if p.Step == 9 {
 			joined.Go(func() { late = must(shoal.Run(ctx, cfgs[1])) })
 			<-admitted
+		}
+		// The remaining steps could end before the newcomer is filled. But it enters at a commit, so they can't stop.
+		select {
+		case <-joining.Done():
+		case <-time.After(time.Duration(p.Step-8) * 100 * time.Millisecond):
 		}
 	}
 	first := must(shoal.Run(ctx, cfgs[0]))
