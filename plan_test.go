@@ -149,9 +149,11 @@ func TestPlanOfSlowLink(t *testing.T) {
 	if !near(*p.NetworkSeconds, bytes, 1e-3) {
 		t.Errorf("%d bytes at 100 kbit a second take %v s, want %v", p.StepTraffic, *p.NetworkSeconds, bytes)
 	}
-	// Add headers, the first unit's latency, and four messages at the end.
-	if want := 1.05*bytes + 0.05; !near(p.StepSeconds, want, 0.01) || p.StepSeconds < want {
-		t.Errorf("a step takes %v s, want a little more than %v", p.StepSeconds, want)
+	// Add headers, the first unit's latency, and four messages at the end. The link also idles during the update and a
+	// part of the computing. Those are measured, and each takes at most the compute time.
+	least := 1.05*bytes + 0.05
+	if most := 1.001*least + 2*p.ComputeSeconds; p.StepSeconds < least || p.StepSeconds > most {
+		t.Errorf("a step takes %v s, want %v to %v", p.StepSeconds, least, most)
 	}
 }
 
