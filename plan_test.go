@@ -14,6 +14,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/speed"
 	"shoal/runfile"
 )
 
@@ -138,6 +139,7 @@ func TestMakePlan(t *testing.T) {
 
 // On a slow link, the transfer time determines the step time.
 func TestPlanOfSlowLink(t *testing.T) {
+	speed.Mark(t)
 	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
 		c.RunFile.Mesh.Backups = 0 // otherwise both peers would hold everything
 		c.Link, c.Latency = 1e5, 10*time.Millisecond
@@ -155,6 +157,7 @@ func TestPlanOfSlowLink(t *testing.T) {
 	if most := 1.001*least + 2*p.ComputeSeconds; p.StepSeconds < least || p.StepSeconds > most {
 		t.Errorf("a step takes %v s, want %v to %v", p.StepSeconds, least, most)
 	}
+	speed.Limit(t, near(p.StepSeconds, least, 0.01), "a step takes %v s, want within 1%% of %v", p.StepSeconds, least)
 }
 
 // Planning works with fewer microbatches than peers, and with too many peers to give each its own streams.
