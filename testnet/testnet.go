@@ -12,6 +12,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
+	"shoal/internal/safetensors"
 	"shoal/runfile"
 )
 
@@ -112,10 +113,8 @@ func (n *network) written() error {
 			return nil
 		}
 	}
-	if parts, err := filepath.Glob(filepath.Join(c.Out, "*model.safetensors.part*")); err == nil { // left by a kill
-		for _, part := range parts {
-			os.Remove(part)
-		}
+	for _, name := range []string{"model.safetensors", "adapter_model.safetensors"} {
+		_ = safetensors.RemoveStale(filepath.Join(c.Out, name)) // left by a kill; the next run tries again
 	}
 	return fmt.Errorf("testnet: the trained model was not written to %s: peer 1 left before the end, "+
 		"and nobody took its place", c.Out)

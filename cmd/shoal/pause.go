@@ -160,7 +160,7 @@ func (p paused) tell(w io.Writer) {
 func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 	var failed error
 	if r != nil && p.report != "" {
-		failed = r.Write(p.report)
+		failed = a.writeReport(r, p.report, asJSON)
 	}
 	if r == nil || failed != nil {
 		p.report = ""

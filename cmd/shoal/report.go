@@ -9,6 +9,7 @@ import (
 
 	"shoal"
 	"shoal/internal/durable"
+	"shoal/internal/reportdir"
 	"shoal/internal/text"
 )
 
@@ -24,11 +25,18 @@ func makeFolder(folder string) (undo func(), err error) {
 	return undo, nil
 }
 
+// writeReport is Report.Write, but says which of the user's files have made way.
+func (a *app) writeReport(r *shoal.Report, folder string, asJSON bool) error {
+	say := func(line string) { fmt.Fprintln(a.progressTo(asJSON), text.Line(line)) }
+	_ = reportdir.MakeWay(folder, say) // Write tries again, and reports any error
+	return r.Write(folder)
+}
+
 // finish writes and prints the report of a finished run. It prints the report even if writing fails.
 func (a *app) finish(r *shoal.Report, folder string, asJSON bool) error {
 	var failed error
 	if folder != "" {
-		failed = r.Write(folder)
+		failed = a.writeReport(r, folder, asJSON)
 	}
 	if asJSON {
 		text, err := r.JSON()

@@ -26,19 +26,27 @@ type Item struct {
 }
 
 // The user may name a folder that has other files too. Only those with these names are the cache's.
-const (
-	entryName = `^[a-z0-9]+-[0-9a-f]{32}$`
-	chunkName = `^([0-9a-f]{64}|[0-9a-f]{8}-[0-9]+\.part)$`
+var (
+	entryName = regexp.MustCompile(`^[a-z0-9]+-[0-9a-f]{32}$`)
+	chunkName = regexp.MustCompile(`^([0-9a-f]{64}|[0-9a-f]{8}-[0-9]+\.part)$`)
 )
+
+// MaxChunk is the size of the largest chunk, in bytes. Other programs also name files by their hashes.
+const MaxChunk = 1 << 20
+
+// IsChunk reports whether package dataserve may have written a file.
+func IsChunk(f fs.FileInfo) bool {
+	return f.Mode().IsRegular() && f.Size() <= MaxChunk && chunkName.MatchString(f.Name())
+}
 
 // items lists the cache, the least recently used first. It leaves InUse and the labels of entries out.
 func (c *Cache) items() (list []Item) {
-	dir, ours := filepath.Join(c.folder, derived), regexp.MustCompile(entryName)
+	dir := filepath.Join(c.folder, derived)
 	files, _ := os.ReadDir(dir)
 	for _, f := range files {
 		name := strings.TrimSuffix(f.Name(), tagSuffix)
 		it := Item{path: filepath.Join(dir, name)}
-		if !ours.MatchString(name) || len(list) > 0 && list[len(list)-1].path == it.path {
+		if !f.Type().IsRegular() || !entryName.MatchString(name) || len(list) > 0 && list[len(list)-1].path == it.path {
 			continue
 		}
 		if tag, err := os.Stat(it.path + tagSuffix); err == nil && tag.Size() > 0 {
@@ -62,9 +70,8 @@ func (c *Cache) items() (list []Item) {
 func (c *Cache) chunksIn(folder, what string) Item {
 	it := Item{Label: what + " fetched from other peers", path: c.chunksTag()}
 	files, _ := os.ReadDir(folder)
-	ours := regexp.MustCompile(chunkName)
 	for _, f := range files {
-		if info, err := f.Info(); err == nil && info.Mode().IsRegular() && ours.MatchString(f.Name()) {
+		if info, err := f.Info(); err == nil && IsChunk(info) {
 			it.chunks, it.Size = append(it.chunks, filepath.Join(folder, f.Name())), it.Size+info.Size()
 			if info.ModTime().After(it.Used) {
 				it.Used = info.ModTime()

@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"shoal/internal/data"
 	"shoal/internal/durable"
@@ -157,6 +157,8 @@ func List(dir string) ([]Entry, error) {
 		e.Manifest, e.Hash, e.Err = readManifest(e.Path, step)
 		if errors.Is(e.Err, ErrPartial) && len(readParts(e.Path, step)) > 0 {
 			e.Err = ErrParts
+		} else if errors.Is(e.Err, ErrPartial) && onlyForeign(e.Path) {
+			continue
 		}
 		entries = append(entries, e)
 	}
@@ -195,128 +197,8 @@ func readSmall(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// Sweep removes partial checkpoints and stray files, and returns the steps of the partial checkpoints. It must not run
-// while a peer is saving.
-func Sweep(dir string) (steps []int, err error) {
-	entries, err := List(dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		if errors.Is(e.Err, ErrPartial) {
-			if err := os.RemoveAll(e.Path); err != nil {
-				return steps, err
-			}
-			steps = append(steps, e.Step)
-		}
-		if e.Err == nil {
-			if err := tidy(e.Path, e.Manifest); err != nil {
-				return steps, err
-			}
-		}
-	}
-	return steps, nil
-}
-
-// tidy removes the files that a checkpoint's manifest doesn't list. They come from saves that were interrupted.
-func tidy(path string, m *Manifest) error {
-	list, err := os.ReadDir(path)
-	if err != nil || marked(path, partsFile) {
-		return err
-	}
-	keep := map[string]bool{manifestFile: true}
-	for _, f := range m.Files {
-		keep[f.Name] = true
-	}
-	var errs []error
-	for _, f := range list {
-		if name, _, _ := strings.Cut(f.Name(), ".part"); keep[f.Name()] || !fileName.MatchString(name) {
-			continue // others may be about to write the same manifest
-		}
-		if err := os.Remove(filepath.Join(path, f.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// SetAside renames an unusable checkpoint so that List skips it. It is removed once the run reaches its step again.
-func SetAside(e Entry) error {
-	if err := os.RemoveAll(e.Path + damaged); err != nil {
-		return err
-	}
-	return durable.Rename(e.Path, e.Path+damaged)
-}
-
-// prune removes old checkpoints, and tidies the rest. It leaves the newest keep that were asked for, and the newest
-// that is whole. Of those that are newer than that, it leaves two, since the other peers may still lack the last.
-// It ignores steps after the given one. Other peers may prune the same folder at the same time.
-func prune(dir string, step, keep int) error {
-	entries, err := List(dir)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	sealed, whole := 0, false // among the newer ones
-	for _, e := range slices.Backward(entries) {
-		switch {
-		case e.Step > step, e.Step == step && errors.Is(e.Err, ErrParts):
-		case e.Err == nil:
-			asked, first := keep > 0 && !marked(e.Path, unaskedFile), !whole && e.Whole()
-			if asked {
-				keep--
-			}
-			if asked || first || !whole && sealed < 2 {
-				errs = append(errs, tidy(e.Path, e.Manifest))
-			} else {
-				errs = append(errs, remove(e.Path))
-			}
-			sealed, whole = sealed+1, whole || first
-		case e.Unsealed():
-			errs = append(errs, remove(e.Path))
-		}
-	}
-	return errors.Join(append(errs, pruneDamaged(dir, step))...)
-}
-
 // Unsealed reports whether the checkpoint has no manifest.
 func (e *Entry) Unsealed() bool { return errors.Is(e.Err, ErrPartial) || errors.Is(e.Err, ErrParts) }
-
-// RemoveUnasked removes the checkpoints that only the clock has called for.
-func RemoveUnasked(dir string) error {
-	entries, err := List(dir)
-	for _, e := range entries {
-		if marked(e.Path, unaskedFile) {
-			err = errors.Join(err, remove(e.Path))
-		}
-	}
-	return err
-}
-
-// pruneDamaged removes the checkpoints up to step that were set aside.
-func pruneDamaged(dir string, step int) error {
-	list, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, f := range list {
-		name, aside := strings.CutSuffix(f.Name(), damaged)
-		if m := stepName.FindStringSubmatch(name); aside && m != nil {
-			if n, _ := strconv.Atoi(m[1]); n <= step {
-				err = errors.Join(err, os.RemoveAll(filepath.Join(dir, f.Name())))
-			}
-		}
-	}
-	return err
-}
-
-// remove deletes a checkpoint. The manifest goes first, so that a failure leaves only a partial checkpoint.
-func remove(path string) error {
-	if err := os.Remove(filepath.Join(path, manifestFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return os.RemoveAll(path)
-}
 
 // writeFile writes a file atomically, unless it already has these bytes.
 func writeFile(path string, text []byte) error {
@@ -324,4 +206,47 @@ func writeFile(path string, text []byte) error {
 		return nil
 	}
 	return durable.Write(path, text, 0o666)
+}
+
+// Copy puts the checkpoints of the folder from into the empty folder to. Their files never change, so it makes hard
+// links where it can.
+func Copy(to, from string) error {
+	owner := OwnerOf(from)
+	entries, err := List(from)
+	if err == nil {
+		err = SetOwner(to, owner)
+	}
+	copyAll := func(sub string, wanted func(string) bool) {
+		files, _ := os.ReadDir(filepath.Join(from, sub)) // resuming reports what is missing
+		for _, f := range files {
+			if err == nil && wanted(f.Name()) {
+				err = copyFile(filepath.Join(to, sub, f.Name()), filepath.Join(from, sub, f.Name()))
+			}
+		}
+	}
+	copyAll(parentFolder, owner.inParent)
+	for _, e := range entries { // the manifest comes last, as in a save
+		copyAll(filepath.Base(e.Path), func(name string) bool { return inStep(name) && name != manifestFile })
+		copyAll(filepath.Base(e.Path), func(name string) bool { return name == manifestFile })
+	}
+	return err
+}
+
+func copyFile(to, from string) error {
+	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil || os.Link(from, to) == nil {
+		return err
+	}
+	f, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	temp, err := durable.StreamBeside(to, 0o666, func(w io.Writer) error {
+		_, err := io.Copy(w, f)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return durable.Place(temp, to)
 }

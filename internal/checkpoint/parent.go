@@ -1,13 +1,16 @@
 package checkpoint
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"shoal/internal/data"
+	"shoal/internal/durable"
 )
 
 // parentFolder holds the configuration and tokenizer of the model that the run started from (the parent). With these
@@ -15,17 +18,34 @@ import (
 const parentFolder = "parent"
 
 // SaveParent stores the parent's configuration and tokenizer files, keyed by name, in a folder of checkpoints.
-func SaveParent(dir string, files map[string][]byte) error {
+func SaveParent(dir string, files map[string][]byte, notice func(string)) error {
 	dir = filepath.Join(dir, parentFolder)
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
 	for name, content := range files {
-		if err := writeFile(filepath.Join(dir, name), content); err != nil {
+		path := filepath.Join(dir, name)
+		if _, err := os.Lstat(path); err == nil {
+			if old, _ := os.ReadFile(path); bytes.Equal(old, content) {
+				continue
+			}
+			if err := durable.BackUp(path, "the run needs that name for a file of its model", notice); err != nil {
+				return err
+			}
+		}
+		if err := writeFile(path, content); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// inParent reports whether SaveParent stores a file of this name for r.
+func (r *Run) inParent(name string) bool {
+	if r.Parent == nil {
+		return false
+	}
+	return slices.ContainsFunc(r.Parent.Files.Files, func(f data.File) bool { return f.Name == name && !f.Weights() })
 }
 
 func (e *Entry) parentPath() string { return filepath.Join(filepath.Dir(e.Path), parentFolder) }

@@ -324,5 +324,5 @@ func forget(dir string, step int) error {
 	if len(readParts(path, step)) > 0 {
 		return nil
 	}
-	return os.RemoveAll(path)
+	return durable.RemoveOwn(path, inStep)
 }

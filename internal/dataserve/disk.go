@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"shoal/internal/cache"
 	"shoal/internal/data"
 	"shoal/internal/durable"
 )
@@ -22,6 +22,8 @@ const (
 	staleFile  = time.Hour // age at which an unfinished file is removed
 	partSuffix = ".part"   // suffix of unfinished files
 )
+
+const _ = uint(cache.MaxChunk - data.ChunkSize) // the cache must know a chunk by its size
 
 // disk caches chunks in a folder. Each file is named after its hash, so that runs and processes can share it. A file's
 // modification time records its last use. When the folder exceeds its limit, the least recently used files are removed.
@@ -155,7 +157,7 @@ func (d *disk) scan() error {
 	d.known, d.size, d.written = map[data.Hash]bool{}, 0, 0
 	for _, e := range entries {
 		st, err := e.Info()
-		if err != nil || !st.Mode().IsRegular() {
+		if err != nil || !cache.IsChunk(st) {
 			continue // removed in the meantime, or not ours
 		}
 		var h data.Hash
@@ -163,7 +165,7 @@ func (d *disk) scan() error {
 			files = append(files, file{h, st})
 			d.known[h] = true
 			d.size += st.Size()
-		} else if strings.HasSuffix(st.Name(), partSuffix) && time.Since(st.ModTime()) > staleFile {
+		} else if time.Since(st.ModTime()) > staleFile {
 			os.Remove(filepath.Join(d.folder, st.Name()))
 		}
 	}

@@ -1,5 +1,6 @@
 // Package durable writes files atomically. A reader sees the whole file or none, even after a power cut. It copes with
-// renames that fail for a moment, and with file systems that can't sync. It also locks folders.
+// renames that fail for a moment, and with file systems that can't sync. It also locks folders, and removes
+// or replaces Shoal's own files without harming those of the user.
 package durable
 
 import (
@@ -137,7 +138,7 @@ func MakeFolder(dir string) (undo func(), err error) {
 	}
 	undo = func() {
 		for _, d := range made {
-			os.Remove(d)
+			RemoveEmpty(d)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o777); err != nil {

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
-const lockFile = "lock"
+// LockName is the file that TryLock creates.
+const LockName = "lock"
 
 // Lock reserves a folder for one run. All processes of the run share it. It is released when the process ends, even in
 // a crash.
@@ -37,6 +39,7 @@ func (e *InUseError) Error() string {
 }
 
 const (
+	maxHolder = 4 << 10 // bytes
 	lockTries = 100
 	lockPause = 20 * time.Millisecond // others hold the exclusive lock only briefly
 )
@@ -47,7 +50,11 @@ var ErrLocked = errors.New("locked")
 // TryLock locks dir for the run with the given id, unless another run holds it. The folder must exist. The first
 // process writes the id, and later processes of the same run share the lock.
 func TryLock(dir, id string) (*Lock, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o666)
+	path := filepath.Join(dir, LockName)
+	if !isLock(path) {
+		return nil, fmt.Errorf("%s isn't Shoal's, which needs that name: move it, or give another folder", path)
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +87,29 @@ func TryLock(dir, id string) (*Lock, error) {
 	return nil, err
 }
 
+// isLock reports whether path is free, or has what writeHolder leaves, even if a crash has cut that short.
+func isLock(path string) bool {
+	const start = `{"run_id":`
+	if info, err := os.Lstat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxHolder) {
+		return false
+	}
+	text, _ := os.ReadFile(path) // opening it reports any error
+	return strings.HasPrefix(start, strings.Trim(string(text[:min(len(text), len(start))]), "\x00"))
+}
+
+// TakeTurn waits until no other process has its turn in dir. It leaves no file there, so it does nothing where folders
+// can't be locked. It gives up after a minute, because the other process may be suspended.
+func TakeTurn(dir string) (end func()) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return func() {}
+	}
+	for start := time.Now(); errors.Is(LockFile(f, true), ErrLocked) && time.Since(start) < time.Minute; {
+		time.Sleep(lockPause)
+	}
+	return func() { f.Close() }
+}
+
 func writeHolder(f *os.File, h holder) error {
 	text, err := json.Marshal(h)
 	if err == nil {
@@ -92,7 +122,7 @@ func writeHolder(f *os.File, h holder) error {
 }
 
 func readHolder(f *os.File) (h holder, err error) {
-	text := make([]byte, 4<<10)
+	text := make([]byte, maxHolder)
 	n, _ := f.ReadAt(text, 0) // the file is shorter than the buffer
 	if err := json.Unmarshal(text[:n], &h); err != nil {
 		return h, fmt.Errorf("%s can't be read, so the run that uses the folder can't be identified: %w", f.Name(), err)

@@ -37,7 +37,7 @@ func TestLock(t *testing.T) {
 	second.Close()
 	(*Lock)(nil).Close()
 	take("theirs").Close() // nobody is left
-	if err := os.WriteFile(filepath.Join(dir, lockFile), []byte("{"), 0o666); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, LockName), []byte("{"), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	take("mine").Close() // a half-written file from a dead process does no harm

@@ -9,7 +9,6 @@
 package gguf
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -81,13 +80,6 @@ func New(m Model, matrices Type) (*File, error) {
 		return nil, err
 	}
 	return f, f.addVocabulary(m, n.vocab)
-}
-
-// IsOwn reports whether r begins like a file that this package wrote.
-func IsOwn(r io.Reader) bool {
-	start := make([]byte, 32+len(ownKey))
-	_, err := io.ReadFull(r, start)
-	return err == nil && bytes.HasPrefix(start, []byte(magic)) && bytes.HasSuffix(start, []byte(ownKey))
 }
 
 // Size returns the number of bytes that Write writes.

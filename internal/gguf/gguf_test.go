@@ -77,7 +77,8 @@ func TestWrite(t *testing.T) {
 		}
 		return nil
 	}
-	if err := f.Write(&file, count); err != nil || int64(file.Len()) != f.Size() || !IsOwn(bytes.NewReader(file.Bytes())) {
+	if err := f.Write(&file, count); err != nil || int64(file.Len()) != f.Size() ||
+		!bytes.HasPrefix(file.Bytes(), []byte(magic)) || !bytes.HasPrefix(file.Bytes()[32:], []byte(ownKey)) {
 		t.Fatalf("%v, with %d of %d bytes", err, file.Len(), f.Size())
 	}
 	// The keys' rows are too short for Q8_0, and each head of four is interleaved.

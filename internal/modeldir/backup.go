@@ -1,8 +1,10 @@
 package modeldir
 
 import (
-	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,24 +22,69 @@ func (w *Writer) backUp(dir string, old Config) error {
 	files := w.companions.files
 	for _, name := range slices.Concat(weightFiles, folderFiles) {
 		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || old.owns(name) {
+		if info, err := os.Lstat(path); err != nil || info.IsDir() || old.owns(name) {
 			continue
 		}
 		switch {
-		case files[name] != nil && hasContent(path, files[name]), files[name] == nil && name == modelfileName:
+		case files[name] != nil && durable.Has(path, files[name]), files[name] == nil && name == modelfileName:
 		case files[name] != nil, slices.Contains(weightFiles, name), name == pretrained.AdapterConfigFile, old.foreign(),
 			files[pretrained.TokenizerFile] != nil && !slices.Contains(vocabularies, name):
-			backup := backupPath(path)
-			if err := durable.Rename(path, backup); err != nil {
+			if err := durable.BackUp(path, "Shoal didn't write it, and it conflicts with the model", w.notice); err != nil {
 				return err
 			}
-			w.notice(fmt.Sprintf("renamed %s to %s: Shoal didn't write it, and it conflicts with the model",
-				path, filepath.Base(backup)))
 		case !slices.Contains(vocabularies, name):
 			w.notice(path + " was already there and now counts as part of the model: move it if it isn't")
 		}
 	}
 	return nil
+}
+
+// isThere reports whether old, the model in dir, is the one that w has written, and nobody has edited its files.
+func (w *Writer) isThere(dir string, old Config) bool {
+	c := w.companions
+	files, config := maps.Clone(c.files), maps.Clone(c.config)
+	config["shoal_run_id"] = old.RunID // each start of a run has its own
+	files[c.layout.config] = config.encode()
+	for name, content := range files {
+		if !durable.Has(filepath.Join(dir, name), content) {
+			return false
+		}
+	}
+	return w.file.Equals(filepath.Join(dir, c.layout.weights))
+}
+
+// keepEarlier moves old, a model that Shoal has written to dir, into a folder of its own, where it still works.
+func (w *Writer) keepEarlier(dir string, old Config) error {
+	kept, err := backupFolder(dir)
+	if err != nil {
+		return err
+	}
+	defer durable.RemoveEmpty(kept)
+	// The weights go first, since on Windows another program may hold them in place.
+	for _, name := range slices.Backward(slices.Concat(folderFiles, weightFiles)) {
+		if !old.owns(name) {
+			continue
+		}
+		err := durable.Rename(filepath.Join(dir, name), filepath.Join(kept, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	w.notice(fmt.Sprintf("%s had another model, which is now in %s", dir, kept))
+	return nil
+}
+
+// backupFolder creates DIR.bak. It stays inside dir if that is the working folder, or if nothing can be renamed out of
+// it, as with a mount point.
+func backupFolder(dir string) (string, error) {
+	inside, err := durable.NewFolder(filepath.Join(dir, "earlier"))
+	if dir = filepath.Clean(dir); err != nil || SameFolder(dir, ".") || filepath.Base(dir) == ".." {
+		return inside, err
+	}
+	if beside := durable.FreeName(dir + ".bak"); os.Rename(inside, beside) == nil {
+		return beside, nil
+	}
+	return inside, nil
 }
 
 func (w *Writer) notice(text string) {
@@ -54,19 +101,3 @@ func (c Config) owns(name string) bool {
 
 // foreign reports whether c describes a model that Shoal didn't write.
 func (c Config) foreign() bool { return c.ModelType != "" && c.RunFile == "" }
-
-func hasContent(path string, want []byte) bool {
-	got, err := os.ReadFile(path)
-	return err == nil && bytes.Equal(got, want)
-}
-
-// backupPath returns the first unused one of path.bak, path.bak-2 and so on.
-func backupPath(path string) string {
-	backup := path + ".bak"
-	for n := 2; ; n++ {
-		if _, err := os.Lstat(backup); err != nil {
-			return backup
-		}
-		backup = fmt.Sprintf("%s.bak-%d", path, n)
-	}
-}

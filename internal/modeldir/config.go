@@ -40,7 +40,7 @@ type Config struct {
 	StateHash  string         `json:"shoal_state_hash"`
 	Data       *data.Identity `json:"shoal_data"` // the files it was trained on
 	ByteTokens bool           `json:"shoal_byte_tokens"`
-	Files      []string       `json:"shoal_files"` // the companions that Shoal wrote, and so may replace
+	Files      []string       `json:"shoal_files"` // the companions that Shoal wrote
 	Base       *data.Parent   `json:"shoal_base"`  // the model that an adapter was trained on
 
 	layout layout

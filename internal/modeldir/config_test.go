@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"shoal/internal/data"
+	"shoal/internal/durable"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/tokenizer"
@@ -104,7 +105,7 @@ func TestReplacing(t *testing.T) {
 	}
 	put("tokenizer.json", "mine")
 	save(t, dir, tasktest.OnFiles("tokens"), 0)
-	if !hasContent(filepath.Join(dir, "tokenizer.json"), []byte("mine")) {
+	if !durable.Has(filepath.Join(dir, "tokenizer.json"), []byte("mine")) {
 		t.Error("a model of token ids lost the user's tokenizer")
 	}
 	for _, c := range [][3]string{
@@ -115,7 +116,7 @@ func TestReplacing(t *testing.T) {
 	} {
 		put(c[0], c[1])
 		save(t, dir, tasktest.OnFiles("text"), 0)
-		if path := filepath.Join(dir, c[0]); hasContent(path, []byte(c[1])) || !hasContent(path+c[2], []byte(c[1])) {
+		if path := filepath.Join(dir, c[0]); durable.Has(path, []byte(c[1])) || !durable.Has(path+c[2], []byte(c[1])) {
 			t.Errorf("%q was not renamed", c)
 		}
 	}

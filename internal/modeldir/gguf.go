@@ -5,12 +5,11 @@ package modeldir
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"shoal/internal/data"
 	"shoal/internal/durable"
@@ -127,6 +126,12 @@ func (m *Model) ExportGGUF(ctx context.Context, out, dtype string, notice func(s
 	if notice == nil {
 		notice = func(string) {}
 	}
+	defer durable.TakeTurn(out)()
+	if !m.isExported(ctx, filepath.Base(name), done.GGUF) {
+		if err := durable.BackUp(done.GGUF, "it isn't this model", notice); err != nil {
+			return Exported{}, err
+		}
+	}
 	if err := e.place(temp, done, notice); err != nil {
 		return Exported{}, err
 	}
@@ -140,24 +145,11 @@ func (m *Model) ExportGGUF(ctx context.Context, out, dtype string, notice func(s
 	return done, nil
 }
 
-// place gives the GGUF file its name and writes the Modelfile. It keeps a GGUF file from elsewhere, and any other
-// Modelfile, which the user may have edited.
+// place gives the GGUF file its name and writes the Modelfile. It keeps any other Modelfile, which the user may have
+// edited.
 func (e *export) place(temp string, to Exported, notice func(string)) error {
-	keep := func(path, why string) error {
-		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		backup := backupPath(path)
-		notice(fmt.Sprintf("renamed %s to %s: %s", path, filepath.Base(backup), why))
-		return durable.Rename(path, backup)
-	}
-	if !isOwnGGUF(to.GGUF) {
-		if err := keep(to.GGUF, "Shoal didn't write it"); err != nil {
-			return err
-		}
-	}
-	if !hasContent(to.Modelfile, e.modelfile) {
-		if err := keep(to.Modelfile, "it differs from this model's"); err != nil {
+	if !durable.Has(to.Modelfile, e.modelfile) {
+		if err := durable.BackUp(to.Modelfile, "it differs from this model's", notice); err != nil {
 			return err
 		}
 	}
@@ -167,13 +159,19 @@ func (e *export) place(temp string, to Exported, notice func(string)) error {
 	return durable.Write(to.Modelfile, e.modelfile, 0o666)
 }
 
-func isOwnGGUF(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
+// isExported reports whether the file at path is an export of m, which could be made again.
+func (m *Model) isExported(ctx context.Context, name, path string) bool {
+	if _, err := os.Lstat(path); err != nil {
 		return false
 	}
-	defer f.Close()
-	return gguf.IsOwn(f)
+	return slices.ContainsFunc([]gguf.Type{gguf.BF16, gguf.Q8}, func(matrices gguf.Type) bool {
+		e, err := m.newExport(name, matrices)
+		return err == nil && durable.HasStream(path, e.file.Size(), func(w io.Writer) error {
+			bar := work.Begin(ctx, "comparing with the earlier export", e.file.Size())
+			defer bar.End()
+			return e.file.Write(progress{w, bar}, m.reader(ctx))
+		})
+	})
 }
 
 // progress counts the bytes that are written.

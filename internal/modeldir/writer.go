@@ -2,9 +2,7 @@ package modeldir
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -84,7 +82,7 @@ func (w *Writer) move(why error) error {
 			w.Dir, w.Moved = dir, cmp.Or(w.Moved, why)
 			return nil
 		}
-		os.Remove(dir)
+		durable.RemoveEmpty(dir)
 		last = err
 	}
 }
@@ -178,31 +176,30 @@ func removeAll(paths map[string]string) {
 	}
 }
 
-// place moves all files into a folder and updates their paths. It removes the other files of the model that it
-// replaces, since a tokenizer or template left behind would be taken for the new model's.
+// place moves all files into a folder and updates their paths. An earlier model leaves with all its files, since a
+// tokenizer or template left behind would be taken for the new model's.
 func (w *Writer) place(paths map[string]string, dir string) error {
+	defer durable.TakeTurn(dir)() // two runs may end at once
 	old := previous(dir)
+	if old.RunFile != "" && !w.isThere(dir, old) {
+		if err := w.keepEarlier(dir, old); err != nil {
+			return err
+		}
+		old = Config{}
+	}
 	if err := w.backUp(dir, old); err != nil {
 		return err
 	}
 	if err := w.file.Place(filepath.Join(dir, w.companions.layout.weights)); err != nil {
 		return err
 	}
-	if old.owns(old.layout.weights) && old.layout != w.companions.layout {
-		w.notice(fmt.Sprintf("%s replaces %s in %s", w.companions.layout.weights, old.layout.weights, dir))
-	}
 	// The configuration comes last and completes the model.
-	for _, name := range slices.Backward(slices.Concat(folderFiles, weightFiles)) {
-		path := filepath.Join(dir, name)
-		if paths[name] != "" {
+	for _, name := range slices.Backward(folderFiles) {
+		if path := filepath.Join(dir, name); paths[name] != "" {
 			if err := durable.Place(paths[name], path); err != nil {
 				return err
 			}
 			paths[name] = path
-		} else if old.owns(name) && name != w.companions.layout.weights {
-			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
 		}
 	}
 	return nil

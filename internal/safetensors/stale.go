@@ -4,11 +4,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
+
+	"shoal/internal/durable"
 )
 
-const partMark = ".part" // marks an incomplete file; partRandom letters follow
-const partRandom = 26
+const partMark = ".part" // marks an incomplete file; see durable.Unfinished
 
 func there(path string) bool {
 	_, err := os.Stat(path)
@@ -24,9 +24,7 @@ func RemoveStale(path string) error {
 	}
 	var errs []error
 	for _, e := range names {
-		random, ok := strings.CutPrefix(e.Name(), filepath.Base(path)+partMark)
-		if !ok || len(random) != partRandom || strings.Trim(random, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") != "" ||
-			!e.Type().IsRegular() {
+		if final, ok := durable.Unfinished(e.Name()); !ok || final != filepath.Base(path) || !e.Type().IsRegular() {
 			continue
 		}
 		errs = append(errs, removeIfFree(filepath.Join(filepath.Dir(path), e.Name())))

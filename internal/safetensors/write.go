@@ -142,6 +142,15 @@ func (w *Writer) Place(path string) error {
 	return nil
 }
 
+// Equals reports whether the file at path has the same bytes as this finished one.
+func (w *Writer) Equals(path string) bool {
+	size := w.data + w.header.size
+	return durable.HasStream(path, size, func(to io.Writer) error {
+		_, err := io.Copy(to, io.NewSectionReader(w.f, 0, size))
+		return err
+	})
+}
+
 // Keep leaves a finished file where it is, and returns its path.
 func (w *Writer) Keep() string {
 	w.f.Close()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +25,8 @@ import (
 
 const (
 	linksFile = "links.json"
+	keyFile   = "key"
+	pageFile  = "page"               // the program keeps its page's port there
 	keepLinks = 180 * 24 * time.Hour // since this peer was last in the run
 	maxKnown  = 32                   // contacts in each list of a record
 )
@@ -108,7 +112,7 @@ func (k *links) open(ctx context.Context, s *session, cfg peer.Config, dir strin
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	cfg.Identity = cmp.Or(cfg.Identity, filepath.Join(dir, "key"))
+	cfg.Identity = cmp.Or(cfg.Identity, filepath.Join(dir, keyFile))
 	var moved error
 	if k.Listening != nil && slices.Equal(k.Listen, cfg.Listen) {
 		before := cfg
@@ -118,7 +122,7 @@ func (k *links) open(ctx context.Context, s *session, cfg peer.Config, dir strin
 	if h == nil {
 		if h, err = peer.New(ctx, cfg); err != nil {
 			if !k.earlier && !errors.Is(err, peer.ErrIdentityInUse) {
-				os.RemoveAll(dir)
+				removeLinks(dir)
 			}
 			return nil, err
 		}
@@ -147,11 +151,19 @@ func (k *links) open(ctx context.Context, s *session, cfg peer.Config, dir strin
 func removeOldLinks(root string) {
 	runs, _ := os.ReadDir(root)
 	for _, run := range runs {
+		if id, err := hex.DecodeString(strings.TrimPrefix(run.Name(), "joined-")); err != nil || len(id) != 16 {
+			continue
+		}
 		dir := filepath.Join(root, run.Name())
 		if info, err := os.Stat(filepath.Join(dir, linksFile)); err == nil && time.Since(info.ModTime()) > keepLinks {
-			os.RemoveAll(dir)
+			removeLinks(dir)
 		}
 	}
+}
+
+// removeLinks removes a run's folder. If that fails, it expires later.
+func removeLinks(dir string) {
+	durable.RemoveOwn(dir, func(name string) bool { return name == linksFile || name == keyFile || name == pageFile })
 }
 
 // store writes the record if it has changed. The caller must hold mu if other goroutines use k.
@@ -227,6 +239,6 @@ func (k *links) now() record {
 // close removes the folder, unless the run can go on some day. The host must be closed.
 func (k *links) close(finished bool) {
 	if kind == "daemon" && k.dir != "" && (finished || !k.earlier && !k.needed) {
-		os.RemoveAll(k.dir)
+		removeLinks(k.dir)
 	}
 }

@@ -48,7 +48,7 @@ func (s *session) saveParent(dir string) error {
 	if err != nil {
 		return err
 	}
-	return checkpoint.SaveParent(dir, files)
+	return checkpoint.SaveParent(dir, files, s.say)
 }
 
 // serveParent lets other peers fetch whichever chunks of the parent and of the converted base this peer has.

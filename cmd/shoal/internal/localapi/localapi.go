@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"shoal/internal/durable"
 	"shoal/status"
 )
 
@@ -83,10 +84,12 @@ const putTries = 3
 // take removes the file and any folders that become empty, so that a run leaves nothing behind.
 func take(file string) error {
 	err := remove(file)
-	for dir := filepath.Dir(file); os.Remove(dir) == nil; dir = filepath.Dir(dir) {
-		if filepath.Base(dir) != folders[0] && filepath.Base(dir) != folders[1] {
-			break // the user's cache folder itself
-		}
+	running := filepath.Dir(file)
+	shoal := filepath.Dir(running)
+	// A new account has no ~/.cache. A folder of any other name is the system's, or the user has chosen it.
+	if cache := filepath.Dir(shoal); durable.RemoveEmpty(running) && durable.RemoveEmpty(shoal) &&
+		filepath.Base(cache) == ".cache" {
+		durable.RemoveEmpty(cache)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ package page
 import (
 	"context"
 	"crypto/subtle"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func NewRelay(h *Handler, token, dir string, notice func(string)) (*Relay, error
 		byDoor: map[string]*entry{}, transfers: map[string]*transfer{}}
 	for _, f := range files {
 		id, ok := strings.CutSuffix(f.Name(), ".json")
-		if !ok || len(id) != len(entryID("")) {
+		if _, err := hex.DecodeString(id); err != nil || !ok || len(id) != len(entryID("")) || !f.Type().IsRegular() {
 			continue
 		}
 		e := new(entry)
