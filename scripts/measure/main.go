@@ -1,5 +1,5 @@
 // Command measure runs one measurement, prints its tables and writes them into a page in docs/bench. It fails if a
-// target is missed.
+// target is missed. The targets are printed, and left out of the page.
 //
 //	measure NAME [flags]
 //
@@ -112,5 +112,5 @@ func (m measurement) save(file string, r *job.Result) error {
 			return err
 		}
 	}
-	return page.Write(file, m.command(), r.Tables)
+	return page.Write(file, m.command(), withoutTargets(r.Tables))
 }

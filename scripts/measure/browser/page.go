@@ -65,7 +65,7 @@ Matrix products in float32, %d x %d times %d x %d, in headless %s on %s/%s with 
 	fmt.Fprintf(&b, `
 Variant of kernel/wasm: %s.
 
-Ratio of the best turns | NN | NT | TN | at least
+Ratio of the best turns | NN | NT | TN | target, at least
 --- | ---: | ---: | ---: | ---:
 `, o.Contestants[oneWorker].Kind)
 	var missed []error
@@ -94,7 +94,7 @@ milliseconds: best (median) | a step
 native, AVX2, one core | %.0f (%.0f)
 Shoal, 1 worker | %.0f (%.0f)
 
-Ratio of the best turns | | at least
+Ratio of the best turns | a step | target, at least
 --- | ---: | ---:
 one worker / native | %.2f | %.2f
 

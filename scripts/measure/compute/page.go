@@ -15,7 +15,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// The targets. See docs/reference/speed.md.
+// The targets.
 const (
 	largeOfOpenBLAS, smallOfOpenBLAS = 0.90, 0.80
 	largeOfPeak                      = 0.85
@@ -148,10 +148,10 @@ func (t *table) ops(o *outcome) {
 
 func (t *table) steps(o *outcome) {
 	t.WriteString("\n## Training steps\n\n")
-	fmt.Fprintf(t, "Forward, backward and AdamW in float32. Shoal splits the batch into one microbatch per thread. "+
-		"Target: %v times `torch.compile`, and the multiple of eager mode under *at least*.\n\n", stepOfCompiled)
+	fmt.Fprintf(t, "Forward, backward and AdamW in float32. Shoal splits the batch into one microbatch per thread.\n\n"+
+		"Target: %v times `torch.compile`, and the multiple of eager mode in each row.\n\n", stepOfCompiled)
 	t.WriteString("| model | parameters | batch | threads | ms | eager, ms | compiled, ms | " +
-		"times eager | at least | times compiled | target |\n" +
+		"times eager | target, at least | times compiled | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	for _, s := range o.steps {
 		eager, compiled := s.Side("eager"), s.Side("compiled")

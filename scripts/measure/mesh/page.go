@@ -61,7 +61,7 @@ func (t *table) where(r *result) {
 // peers compares several peers with one.
 func (t *table) peers(p part, r *result) {
 	t.where(r)
-	t.WriteString("| | threads each | ms a step | CPU ms | samples/s | of one peer | at least | target |\n" +
+	t.WriteString("| | threads each | ms a step | CPU ms | samples/s | of one peer | target, at least | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	one := r.Sides[0]
 	for _, s := range r.Sides {

@@ -10,7 +10,7 @@ import (
 	"shoal/scripts/internal/page"
 )
 
-// The targets. See docs/reference/speed.md.
+// The targets.
 const (
 	timesGloo = 2.0  // at most
 	nearOfTCP = 0.45 // at least
@@ -33,14 +33,14 @@ func tables(o *outcome) ([]byte, error) {
 
 	x := ratio(&o.members, &o.gloo)
 	fmt.Fprintf(&t, "%d processes, %.0f MB:\n\n", ranks, float64(o.elements)*4/1e6)
-	t.WriteString("| reduce-scatter and all-gather | gloo's all-reduce | times gloo | at most | target |\n" +
+	t.WriteString("| reduce-scatter and all-gather | gloo's all-reduce | times gloo | target, at most | target |\n" +
 		"| ---: | ---: | ---: | ---: | --- |\n")
 	fmt.Fprintf(&t, "| %.0f ms | %.0f ms | %.2f | %v | %s |\n",
 		1e3*median.Of(o.members.seconds), 1e3*median.Of(o.gloo.seconds), x, timesGloo,
 		verdict(x <= timesGloo, "collective, times gloo", x))
 
 	t.WriteString("\nOne stream:\n\n" +
-		"| link | MB/s | TCP, MB/s | of TCP | at least | CPU s a GB | TCP, CPU s a GB | target |\n" +
+		"| link | MB/s | TCP, MB/s | of TCP | target, at least | CPU s a GB | TCP, CPU s a GB | target |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n")
 	for _, row := range []struct {
 		name  string
