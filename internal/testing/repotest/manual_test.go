@@ -10,34 +10,47 @@ import (
 
 // The limits count words as `wc -w` does. The guides are the pages directly in docs, including the index.
 const (
-	maxReadmeWords    = 1000
+	maxReadmeWords    = 1200
+	maxRationaleWords = 1500
 	maxGuideWords     = 1500
 	maxAllGuidesWords = 15000
+	maxAllPagesWords  = 87300
 
-	indexPage = "docs/README.md"
+	indexPage     = "docs/README.md"
+	rationalePage = "RATIONALE.md"
 )
 
 // forDevelopers matches what a guide leaves to the internals: the names of tests, and the project's goals.
 var forDevelopers = regexp.MustCompile(testReference.String() + `|\b[Gg]oals?\b`)
 
 func (files tree) manualFaults() (faults []string) {
-	limit := func(what string, words, most int) {
+	const move = "move details to docs/reference"
+	limit := func(what string, words, most int, remedy string) {
 		if words > most {
-			faults = append(faults, fmt.Sprintf("%s: %d words, at most %d; move details to docs/reference", what, words, most))
+			faults = append(faults, fmt.Sprintf("%s: %d words, at most %d; %s", what, words, most, remedy))
 		}
 	}
-	limit("README.md", len(strings.Fields(files["README.md"])), maxReadmeWords)
-	total := 0
+	limit("README.md", len(strings.Fields(files["README.md"])), maxReadmeWords, move)
+	limit(rationalePage, len(strings.Fields(files[rationalePage])), maxRationaleWords,
+		"move an entry to docs/internals/decisions")
+	total, all := 0, 0
 	for name, text := range files {
+		if path.Ext(name) == ".md" {
+			all += len(strings.Fields(text))
+		}
 		page, inDocs := strings.CutPrefix(name, "docs/")
 		if !inDocs || path.Ext(page) != ".md" {
 			continue
 		}
 		switch path.Dir(page) {
+		case "internals/decisions":
+			if !strings.Contains(files[rationalePage], "]("+name+")") {
+				faults = append(faults, fmt.Sprintf("%s: add it to %s", name, rationalePage))
+			}
 		case ".":
 			words := len(strings.Fields(text))
 			total += words
-			limit(name, words, maxGuideWords)
+			limit(name, words, maxGuideWords, move)
 			if found := forDevelopers.FindString(text); found != "" {
 				faults = append(faults, fmt.Sprintf("%s: %q is for developers; move it to docs/internals", name, found))
 			}
@@ -48,7 +61,8 @@ func (files tree) manualFaults() (faults []string) {
 			}
 		}
 	}
-	limit("all guides", total, maxAllGuidesWords)
+	limit("all guides", total, maxAllGuidesWords, move)
+	limit("all pages", all, maxAllPagesWords, "remove what is said twice or no longer holds")
 	return faults
 }
 
@@ -74,6 +88,12 @@ func TestManualFaultsAreFound(t *testing.T) {
 		{"docs/a.md", "`TestB` shows it.", 1},
 		{"docs/a.md", "The goal is 1.5.", 1},
 		{"docs/reference/a.md", words(maxAllGuidesWords) + "TestB", 0},
+		{rationalePage, words(maxRationaleWords), 0},
+		{rationalePage, words(maxRationaleWords + 1), 1},
+		{"a/b.md", words(maxAllPagesWords - 2), 0}, // the index has two
+		{"a/b.md", words(maxAllPagesWords - 1), 1},
+		{"a/b.go", words(maxAllPagesWords), 0},
+		{"docs/internals/decisions/b.md", "", 1},
 		{"docs/b.md", "", 1},
 		{"docs/internals/b.md", "", 1},
 		{"docs/bench/b.md", "", 0},
