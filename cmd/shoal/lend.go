@@ -25,6 +25,7 @@ import (
 	"shoal/internal/cache"
 	"shoal/internal/sysinfo"
 	"shoal/internal/text"
+	"shoal/internal/userdir"
 	"shoal/peer"
 	"shoal/report"
 	"shoal/status"
@@ -150,9 +151,8 @@ func (l *lending) configure(a *app) (err error) {
 	if l.cfg.Cache = l.cache; l.MaxDownload > 0 {
 		l.cfg.Carry = -1 // what it carried for others would not be counted
 	}
-	if dir, err := os.UserConfigDir(); err == nil {
-		l.cfg.Links, l.Folder = filepath.Join(dir, "shoal", "runs"), filepath.Join(dir, "shoal", "downloaded")
-	}
+	l.cfg.Links, _ = userdir.Runs.Path() // without these folders, nothing outlasts the process
+	l.Folder, _ = userdir.Downloaded.Path()
 	joining := l.cfg
 	joining.LAN = "any" // stands in for the links to come
 	return joining.Check()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"shoal/internal/checkpoint"
 	"shoal/internal/locate"
 	"shoal/internal/pretrained"
+	"shoal/internal/userdir"
 	"shoal/peer"
 )
 
@@ -169,9 +169,7 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.Progress = d.Wait, d.Notice, tracked.History, tracked.Progress
 	cfg.OnWork, d.early = d.Work, a.bars
 	cfg.MapPorts = n.mapsPorts(&cfg)
-	if dir, err := os.UserConfigDir(); err == nil {
-		cfg.Links = filepath.Join(dir, "shoal", "runs")
-	}
+	cfg.Links, _ = userdir.Runs.Path() // without it, the links end with the process
 	obs := newObservers(&cfg)
 	invite := newInvitation(d, a.stderr, &cfg, obs)
 	if err := n.servePage(&cfg, obs); err != nil {

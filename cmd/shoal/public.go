@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/text"
+	"shoal/internal/userdir"
 	"shoal/peer"
 )
 
@@ -69,12 +69,12 @@ func (p *publicFlags) check() (address, socket string, err error) {
 
 // serveDomain serves h by https at --domain. If it needs a new certificate, that takes some seconds.
 func (a *app) serveDomain(ctx context.Context, p *publicFlags, h http.Handler) (*page.Server, error) {
-	dir, err := os.UserConfigDir()
+	dir, err := userdir.Certificates.Path()
 	if err != nil {
 		return nil, fmt.Errorf("--domain: there is no folder for its certificate: %w", err)
 	}
 	d := page.Domain{Name: p.domain, Listen: ":443", ACME: cmp.Or(p.acme, page.LetsEncrypt),
-		Dir: filepath.Join(dir, "shoal", "certificates"), Log: a.log}
+		Dir: dir, Log: a.log}
 	s, err := d.Serve(ctx, h)
 	switch {
 	case err == nil || ctx.Err() != nil:

@@ -17,6 +17,7 @@ import (
 
 	"shoal/cmd/shoal/internal/page"
 	"shoal/internal/contact"
+	"shoal/internal/userdir"
 	"shoal/internal/version"
 	"shoal/peer"
 	"shoal/report"
@@ -135,10 +136,9 @@ func (a *app) serveRelayPage(ctx context.Context, h *peer.Host, public *publicFl
 		return nil, nil, err
 	}
 	files.PassSockets(socket)
-	dir, err := os.UserConfigDir()
+	dir, err := userdir.Relayed.Path(h.Self())
 	if err == nil {
-		site, err = page.NewRelay(files, h.Token(), filepath.Join(dir, "shoal", "relayed", h.Self()),
-			func(text string) { fmt.Fprintln(a.stderr, "shoal:", text) })
+		site, err = page.NewRelay(files, h.Token(), dir, func(text string) { fmt.Fprintln(a.stderr, "shoal:", text) })
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("there is no folder for the runs' last states: %w", err)
@@ -163,15 +163,15 @@ func printRelayPage(w io.Writer, site *page.Relay, address string) {
 
 // relayIdentity returns the default key file. Links name a relay by its key, so the key must survive restarts.
 func (a *app) relayIdentity() string {
-	dir, err := os.UserConfigDir()
-	if dir = filepath.Join(dir, "shoal"); err == nil {
-		err = os.MkdirAll(dir, 0o700)
+	file, err := userdir.RelayKey.Path()
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(file), 0o700)
 	}
 	if err != nil {
 		fmt.Fprintf(a.stderr, "shoal: links won't work after this relay restarts, unless you add --identity FILE: %v\n", err)
 		return ""
 	}
-	return filepath.Join(dir, "relay.key")
+	return file
 }
 
 // printRelay says how to use the relay.

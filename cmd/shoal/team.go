@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 
@@ -14,6 +12,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/team"
+	"shoal/internal/userdir"
 	"shoal/peer"
 )
 
@@ -22,11 +21,11 @@ const teamWarning = "before you share the link: its holders can read the data an
 
 // teamFolder returns where the user's team is kept.
 func teamFolder() (string, error) {
-	dir, err := os.UserConfigDir()
+	dir, err := userdir.Team.Path()
 	if err != nil {
 		return "", fmt.Errorf("--team: there is no folder for the team's key: %w", err)
 	}
-	return filepath.Join(dir, "shoal", "team"), nil
+	return dir, nil
 }
 
 // withTeam adds --team and its flags to `shoal invite`.

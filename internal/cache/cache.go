@@ -11,9 +11,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
+
+	"shoal/internal/userdir"
 )
 
 const (
@@ -40,11 +41,10 @@ func At(setting string) *Cache {
 		return nil
 	}
 	if setting == "" {
-		user, err := os.UserCacheDir()
-		if err != nil {
+		var err error
+		if setting, err = userdir.Chunks.Path(); err != nil {
 			return nil
 		}
-		setting = filepath.Join(user, "shoal", "chunks")
 	}
 	return &Cache{folder: setting, limit: Limit}
 }

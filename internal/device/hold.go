@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"shoal/internal/durable"
+	"shoal/internal/userdir"
 )
 
 // hold is a lock that keeps this user's other peers from picking the same GPU automatically. It is released when the
@@ -26,11 +26,11 @@ var process = rand.Text()
 // take locks a GPU, or fails if another process holds the lock. It uses the UUID because a GPU's index can differ
 // between processes, and because machines may share a home folder. If locking is unavailable, the GPU counts as free.
 func take(uuid string) (*hold, error) {
-	cache, err := os.UserCacheDir()
+	dir, err := userdir.GPU.Path()
 	if err != nil {
 		return nil, nil
 	}
-	dir := filepath.Join(cache, "shoal", "gpu-"+uuid)
+	dir += uuid
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil
 	}

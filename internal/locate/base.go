@@ -19,6 +19,7 @@ import (
 	"shoal/internal/pretrained"
 	"shoal/internal/setting"
 	"shoal/internal/task"
+	"shoal/internal/userdir"
 )
 
 // quantized matches the usual names of quantized copies of a model.
@@ -114,11 +115,8 @@ func holds(ctx context.Context, dir string, p *data.Parent) bool {
 
 // notes returns the folder that has a file with the path of each base that this user has trained on, or "".
 func notes() string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "shoal", "bases")
+	dir, _ := userdir.Bases.Path()
+	return dir
 }
 
 // Remember notes where a base is, since an adapter doesn't reveal its path. Failing to do so only costs the user a

@@ -17,6 +17,7 @@ import (
 	"shoal/internal/durable"
 	"shoal/internal/modeldir"
 	"shoal/internal/setting"
+	"shoal/internal/userdir"
 	"shoal/peer"
 	"shoal/report"
 	"shoal/runfile"
@@ -235,8 +236,7 @@ func (j *job) firstView(ctx context.Context, node *swarm.Node) (swarm.Entry, err
 
 // finishedFile returns the file that says that the cluster's run has finished.
 func (j *job) finishedFile() (string, error) {
-	cache, err := os.UserCacheDir()
-	return filepath.Join(cache, "shoal", "finished", j.s.link.Run), err
+	return userdir.Finished.Path(j.s.link.Run)
 }
 
 // markFinished keeps a scheduler that restarts this peer from training the run a second time.

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 
 	"shoal/internal/durable"
+	"shoal/internal/userdir"
 	"shoal/status"
 )
 
@@ -51,15 +52,12 @@ var ErrNoInvitation = errors.New("nobody can join through this peer, which only 
 
 // Dir returns the folder that holds one file per process. The folder may not exist.
 func Dir() (string, error) {
-	base, err := os.UserCacheDir()
+	dir, err := userdir.Running.Path()
 	if err != nil {
 		return "", fmt.Errorf("no cache folder: %w", err)
 	}
-	return filepath.Join(base, folders[0], folders[1]), nil
+	return dir, nil
 }
-
-// folders is the path of Dir inside the user's cache folder.
-var folders = [2]string{"shoal", "running"}
 
 // put writes p's file into Dir, which is private to the user. It retries because another process may be removing Dir.
 func put(p *Process) (file string, err error) {
