@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -82,7 +83,9 @@ func loadIdentity(path string) (_ *identity, err error) {
 			f.Close()
 		}
 	}()
-	if err := lockFile(f); err != nil {
+	if err := durable.LockFile(f, true); errors.Is(err, durable.ErrLocked) {
+		return nil, ErrIdentityInUse
+	} else if err != nil {
 		return nil, err
 	}
 	held, err := f.Stat()
@@ -93,8 +96,9 @@ func loadIdentity(path string) (_ *identity, err error) {
 		f.Close()
 		return nil, nil
 	}
-	if err := checkPrivate(held); err != nil {
-		return nil, err
+	// Windows uses access lists instead of file modes.
+	if mode := held.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" && runtime.GOOS != "js" {
+		return nil, fmt.Errorf("others may read or change it (mode %04o): chmod 600 it", mode)
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxIdentityFile+1))
 	if err != nil {

@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"io"
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/text"
@@ -19,7 +18,7 @@ type Client struct {
 	Heard       func()          // called when bytes arrive; may be nil
 	Read        func(bytes int) // called after each read of a file; may be nil
 
-	conn    stream // its Conn is nil while there is none
+	conn    *stream // its Conn is nil while there is none
 	unwatch func() bool
 }
 
@@ -84,12 +83,15 @@ func (c *Client) ask(q request, body []byte) (r reply, err error) {
 }
 
 func (c *Client) exchange(q request, body []byte) (r reply, err error) {
-	if c.conn.Conn == nil {
+	if c.conn == nil {
 		conn, err := c.Transport.Open(c.Context, c.Peer, c.Addrs, Protocol)
 		if err != nil {
 			return r, err
 		}
-		c.conn, c.unwatch = stream{conn, c.Heard}, context.AfterFunc(c.Context, func() { conn.Close() })
+		c.conn, c.unwatch = newStream(conn), context.AfterFunc(c.Context, func() { conn.Close() })
+		if c.Heard != nil {
+			c.conn.Received = func(int) { c.Heard() }
+		}
 		if err := c.conn.send(hello{c.Run, c.Secret}); err != nil {
 			return r, err
 		}
@@ -98,16 +100,16 @@ func (c *Client) exchange(q request, body []byte) (r reply, err error) {
 		err = c.conn.receive(&r, maxReply)
 	}
 	if err == nil && r.Refused == "" && !r.Again {
-		_, err = io.ReadFull(c.conn, body)
+		err = c.conn.ReadFull(body)
 	}
 	return r, err
 }
 
 // Close closes the stream. The next call opens another.
 func (c *Client) Close() {
-	if c.conn.Conn != nil {
+	if c.conn != nil {
 		c.unwatch()
 		c.conn.Close()
-		c.conn.Conn = nil
+		c.conn = nil
 	}
 }

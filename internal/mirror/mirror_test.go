@@ -97,7 +97,7 @@ func TestNoise(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%2 == 0 {
-			_ = stream{Conn: conn}.send(hello{"run", "member"})
+			_ = newStream(conn).send(hello{"run", "member"})
 		}
 		noise := make([]byte, 4+i)
 		if rng.Read(noise); i%3 > 0 {

@@ -126,7 +126,7 @@ func (s *Server) handle(peer string, conn net.Conn) {
 	defer s.tasks.Done()
 	defer context.AfterFunc(s.ctx, func() { conn.Close() })()
 	defer s.setWaiting(conn, nil)
-	c, h := stream{Conn: conn}, hello{}
+	c, h := newStream(conn), hello{}
 	if c.receive(&h, maxRequest) != nil {
 		return
 	}
@@ -155,7 +155,7 @@ func (s *Server) handle(peer string, conn net.Conn) {
 		default:
 			r.Refused = "unknown request: use the same release on all peers"
 		}
-		if c.send(r) != nil || c.write(body) != nil {
+		if c.send(r) != nil || c.WriteFull(body) != nil {
 			return
 		}
 	}

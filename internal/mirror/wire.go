@@ -8,14 +8,12 @@ package mirror
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
-	"fmt"
-	"io"
 	"net"
 	"time"
 
 	"shoal/internal/checkpoint"
+	"shoal/internal/frame"
 )
 
 // Protocol is the protocol id of these streams.
@@ -83,49 +81,21 @@ type reply struct {
 	Standing Standing             `json:"standing,omitzero"`
 }
 
-// stream is a connection that fails after a silence.
-type stream struct {
-	net.Conn
-	heard func() // called when bytes arrive; may be nil
-}
+// stream carries JSON in frames.
+type stream struct{ frame.Conn }
 
-// writeChunk is small enough to cross a slow line within the silence.
-const writeChunk = 32 << 10
+func newStream(conn net.Conn) *stream { return &stream{frame.Conn{Conn: conn, Silence: silence}} }
 
-func (s stream) Read(p []byte) (int, error) {
-	s.SetReadDeadline(time.Now().Add(silence))
-	n, err := s.Conn.Read(p)
-	if n > 0 && s.heard != nil {
-		s.heard()
-	}
-	return n, err
-}
-
-func (s stream) write(p []byte) (err error) {
-	for n := 0; len(p) > 0 && err == nil; p = p[n:] {
-		s.SetWriteDeadline(time.Now().Add(silence))
-		n, err = s.Write(p[:min(len(p), writeChunk)])
-	}
-	return err
-}
-
-func (s stream) send(message any) error {
+func (s *stream) send(message any) error {
 	text, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
-	return s.write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(text))), text...))
+	return s.Send(text)
 }
 
-func (s stream) receive(message any, limit uint32) error {
-	var n uint32
-	if err := binary.Read(s, binary.LittleEndian, &n); err != nil {
-		return err
-	}
-	if n > limit {
-		return fmt.Errorf("a message of %d bytes, at most %d", n, limit)
-	}
-	text, err := io.ReadAll(io.LimitReader(s, int64(n))) // grows only as bytes arrive
+func (s *stream) receive(message any, limit int) error {
+	text, err := s.Receive(limit)
 	if err != nil {
 		return err
 	}

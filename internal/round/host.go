@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"shoal/internal/frame"
 	"shoal/internal/island"
 	"shoal/internal/text"
 	"shoal/swarm"
@@ -222,7 +223,7 @@ func (s *Site) readResult(c *stream, start *island.Start, d *delivery) (*island.
 	run := s.Rules
 	res, err := run.ParseResult(start, d.Task.Island, d.Header)
 	for i := 0; err == nil && i < run.Pieces(); i++ {
-		if res.Pieces[i], err = c.read(run.ResultSize(i)); errors.Is(err, errTooLong) {
+		if res.Pieces[i], err = c.read(run.ResultSize(i)); errors.Is(err, frame.ErrTooLong) {
 			err = errors.Join(island.ErrInvalid, err)
 		} else if err == nil {
 			err = run.CheckPiece(res, i, res.Pieces[i])

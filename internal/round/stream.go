@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -16,17 +15,17 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"golang.org/x/time/rate"
 
+	"shoal/internal/frame"
 	"shoal/internal/island"
 	"shoal/swarm"
 )
 
-// Protocol names this package's streams. A frame is a length in 4 bytes, little-endian, and that many bytes.
+// Protocol names this package's streams, which carry the frames of package frame.
 const Protocol = "/shoal/1/islands"
 
 const (
 	heartbeat = 2 * time.Second  // a conversation is never silent for longer
 	silence   = 15 * time.Second // after this, a stream counts as broken
-	chunk     = 32 << 10         // bytes that must get through in that time
 
 	maxHello   = 4 << 10  // also for a worker's activity
 	maxMessage = 16 << 20 // from a site
@@ -40,8 +39,6 @@ const (
 
 // budget returns how long to keep quiet after sending this many bytes.
 func budget(bytes int) time.Duration { return time.Duration(bytes) * (time.Second / talkPerSecond) }
-
-var errTooLong = errors.New("a frame is too long")
 
 // Peer is one peer's access to a run on islands.
 type Peer struct {
@@ -61,7 +58,7 @@ func (p *Peer) Traffic() (sent, received int64) { return p.sent.Load(), p.receiv
 
 // stream carries frames. It may have one reader and one writer at a time.
 type stream struct {
-	conn  net.Conn
+	conn  frame.Conn
 	own   *Peer
 	other string
 	stop  func() bool
@@ -70,8 +67,13 @@ type stream struct {
 
 // newStream returns a stream that is closed when ctx ends.
 func (p *Peer) newStream(ctx context.Context, conn net.Conn, other string) *stream {
-	return &stream{conn: conn, own: p, other: other, limit: rate.NewLimiter(rate.Inf, 0),
+	s := &stream{own: p, other: other, limit: rate.NewLimiter(rate.Inf, 0),
 		stop: context.AfterFunc(ctx, func() { conn.Close() })}
+	s.conn = frame.Conn{Conn: conn, Silence: silence, Sent: func(n int) { s.count(&p.sent, n) }, Received: func(n int) {
+		s.count(&p.received, n)
+		p.Heard(other)
+	}}
+	return s
 }
 
 func (s *stream) close() {
@@ -131,20 +133,6 @@ func (p *Peer) ask(ctx context.Context, to swarm.Contact, why purpose, request, 
 
 func (s *stream) send(message any) error { return s.write(encode(message)) }
 
-func (s *stream) write(frame []byte) error {
-	n := min(len(frame), chunk)
-	part := append(binary.LittleEndian.AppendUint32(make([]byte, 0, 4+n), uint32(len(frame))), frame[:n]...)
-	for frame = frame[n:]; len(part) > 0; frame = frame[len(part):] {
-		_ = s.conn.SetWriteDeadline(time.Now().Add(silence)) // if the stream is broken, Write says so
-		if _, err := s.conn.Write(part); err != nil {
-			return err
-		}
-		s.count(&s.own.sent, len(part))
-		part = frame[:min(len(frame), chunk)]
-	}
-	return nil
-}
-
 func (s *stream) receive(message any, limit int) error {
 	b, err := s.read(limit)
 	if err != nil {
@@ -153,31 +141,14 @@ func (s *stream) receive(message any, limit int) error {
 	return cbor.Unmarshal(b, message)
 }
 
-func (s *stream) read(limit int) ([]byte, error) {
-	var head [4]byte
-	if err := s.fill(head[:]); err != nil {
-		return nil, err
-	}
-	n := int64(binary.LittleEndian.Uint32(head[:]))
-	if n > int64(limit) {
-		return nil, fmt.Errorf("%w: peer %s sent %d bytes, want at most %d", errTooLong, swarm.Short(s.other), n, limit)
-	}
-	frame := make([]byte, n)
-	return frame, s.fill(frame)
-}
+func (s *stream) write(b []byte) error { return s.conn.Send(b) }
 
-func (s *stream) fill(b []byte) error {
-	for len(b) > 0 {
-		_ = s.conn.SetReadDeadline(time.Now().Add(silence)) // if the stream is broken, Read says so
-		n, err := io.ReadFull(s.conn, b[:min(len(b), chunk)])
-		if err != nil {
-			return err
-		}
-		b = b[n:]
-		s.count(&s.own.received, n)
-		s.own.Heard(s.other)
+func (s *stream) read(limit int) ([]byte, error) {
+	b, err := s.conn.Receive(limit)
+	if errors.Is(err, frame.ErrTooLong) {
+		err = fmt.Errorf("peer %s: %w", swarm.Short(s.other), err)
 	}
-	return nil
+	return b, err
 }
 
 func (s *stream) count(total *atomic.Int64, n int) {
