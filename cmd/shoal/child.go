@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/testnet"
 )
 
@@ -34,7 +35,7 @@ func (a *app) child(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	c.Watch(&cfg)
 	obs := newObservers(&cfg)
 	if n.heir != "" || cfg.Out != "" {
-		spareModel(&cfg, obs, n.heir)
+		rundir.NewSpareModel(&cfg, obs.live.Load, n.heir)
 	}
 	end, err := observe(&cfg, obs, n.metrics)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/locate"
 	"shoal/runfile"
 )
@@ -30,36 +31,28 @@ func invoked() string {
 // invokedAnywhere is like invoked, but its result works from any folder.
 func invokedAnywhere() string {
 	if name := os.Args[0]; name != filepath.Base(name) && !filepath.IsAbs(name) && invoked() == quote(name) {
-		return quote(absolute(name))
+		return quote(rundir.Absolute(name))
 	}
 	return invoked()
-}
-
-// absolute returns the absolute form of path. It returns path unchanged if it is empty or can't be resolved.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil && path != "" {
-		return abs
-	}
-	return path
 }
 
 // fromAnywhere makes the path in a flag's value absolute. It leaves other values unchanged.
 func fromAnywhere(flag, value string) string {
 	switch {
-	case !slices.Contains(pathFlags, flag) || value == noOut:
+	case !slices.Contains(pathFlags, flag) || value == rundir.NoOut:
 		return value
 	case slices.Contains([]string{"from", "adapter", "parent"}, flag) && locate.IsName(value):
 		return value
 	case flag != "data":
-		return absolute(value)
+		return rundir.Absolute(value)
 	}
 	switch source, path := runfile.CutSource(value); {
 	case path == "":
 		return value
 	case source == "":
-		return absolute(path)
+		return rundir.Absolute(path)
 	default:
-		return source + ":" + absolute(path)
+		return source + ":" + rundir.Absolute(path)
 	}
 }
 
@@ -145,7 +138,7 @@ func resumeLine(cmd, to *cobra.Command, args []string, dir string) string {
 			words = append(words, name, fromAnywhere(f.Name, v.String()))
 		}
 	})
-	words = append(words, "--checkpoint", absolute(dir))
+	words = append(words, "--checkpoint", rundir.Absolute(dir))
 	if to.Flags().Lookup("resume") != nil { // `shoal run` resumes by itself
 		words = append(words, "--resume")
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/checkpoint"
 )
 
@@ -195,7 +196,7 @@ func TestPowerCut(t *testing.T) {
 }
 
 func powerCut(t *testing.T, run *shoal.RunFile, hash string, flags ...string) {
-	mine, file, dir := newLaptop(t), writeRun(t, run), checkpointsName(run.Name)
+	mine, file, dir := newLaptop(t), writeRun(t, run), rundir.CheckpointsName(run.Name)
 	all := []*program{mine.start(t, append([]string{"up", file, "--peers", "3"}, flags...)...)}
 	link := all[0].line(t, "shoal:")
 	all = append(all, newLaptop(t).start(t, "join", link), newLaptop(t).start(t, "join", link))
@@ -248,7 +249,7 @@ func TestOneDiskIsWiped(t *testing.T) {
 	t.Parallel()
 	run := gptRun(10)
 	run.Model.Dim, run.Model.Depth, run.Model.Context, run.Train.Batch, run.Train.Microbatch = 160, 64, 4, 4, 1
-	run.Mesh.Backups, run.Mesh.Reshard, run.Data.Path = 0, "true", absolute(run.Data.Path)
+	run.Mesh.Backups, run.Mesh.Reshard, run.Data.Path = 0, "true", rundir.Absolute(run.Data.Path)
 	one := upAlone(t, run)
 	memory := fmt.Sprintf("--memory=%dKiB", one.ModelParameters*16*40/100>>10) // weights, gradients and two moments
 	for _, wiped := range []int{0, 2} {
@@ -432,3 +433,5 @@ func TestDivergesOnIslands(t *testing.T) {
 	run.Train.LR, run.Train.WeightDecay, run.Train.Schedule, run.Train.Inner = 100, 1, "constant", 10
 	newLaptop(t).start(t, "up", writeRun(t, run)).refused(t, "gradients are not finite")
 }
+
+func wholeStep(dir string) int { return rundir.Saved(dir).Whole() }

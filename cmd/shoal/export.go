@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/locate"
 	"shoal/internal/pretrained"
 	"shoal/internal/text"
@@ -91,7 +92,7 @@ func (p modelPaths) ollamaName() string {
 	if onHub := locate.Name(name); onHub != name {
 		name, _, _ = strings.Cut(onHub, "@")
 	}
-	name = notForOllama.ReplaceAllString(strings.ToLower(filepath.Base(absolute(name))), "-")
+	name = notForOllama.ReplaceAllString(strings.ToLower(filepath.Base(rundir.Absolute(name))), "-")
 	return cmp.Or(strings.Trim(name[:min(len(name), 60)], "-._"), "model")
 }
 

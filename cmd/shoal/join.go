@@ -13,6 +13,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/cmd/shoal/internal/team"
 	"shoal/internal/checkpoint"
 	"shoal/internal/text"
@@ -88,11 +89,11 @@ func (a *app) offerToResume(n *nodeFlags, cfg shoal.Config) {
 	if err != nil {
 		return
 	}
-	dir, _ := privateFolder(cfg.Cache, l.Run)
-	dir = cmp.Or(cfg.Checkpoint, lastSavedIn(dir, l.Run))
-	if c := newest(dir); c != nil && checkpoint.FirstID(dir) == l.Run {
+	dir := cmp.Or(cfg.Checkpoint, rundir.LastSavedIn(cfg.Cache, l.Run))
+	if c := rundir.Newest(dir); c != nil && checkpoint.FirstID(dir) == l.Run {
 		step, command := c.Step, n.resumeCommand(dir)
-		if whole := wholeStep(dir); whole > 0 { // a later one was cut short, and nobody may be left to bring the rest
+		// A later one may have been cut short, with nobody left to bring the rest.
+		if whole := rundir.Saved(dir).Whole(); whole > 0 {
 			step, command = whole, strings.Replace(command, " --peers 2", "", 1)
 		}
 		fmt.Fprintf(a.progressTo(n.json), "this peer has saved step %d of the run, and can resume it if nobody else does\n"+

@@ -21,6 +21,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/localapi"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/cmd/shoal/internal/team"
 	"shoal/internal/cache"
 	"shoal/internal/sysinfo"
@@ -215,14 +216,14 @@ func (l *lending) join(ctx context.Context, j *team.Job) error {
 	defer stopServing()
 	defer time.AfterFunc(time.Second, debug.FreeOSMemory)          // by then nothing refers to the run
 	defer context.AfterFunc(ctx, func() { extendDeadline(ctx) })() // handing over takes time
-	kept, folders := spareModel(&cfg, obs, ""), newSpareCheckpoints(&cfg, obs)
+	kept, folders := rundir.NewSpareModel(&cfg, obs.live.Load, ""), rundir.NewSpareCheckpoints(&cfg, obs.live.Load)
 	r, err := shoal.Run(peer.Counting(ctx, j.Received), cfg)
-	folders.tidy("", r != nil && err == nil)
+	folders.Tidy("", r != nil && err == nil)
 	if live := obs.live.Load(); live != nil {
 		l.Say("this machine has computed " + counted(int(live.Computed()), "sample"))
 	}
-	if kept.dir != "" && err == nil {
-		l.Say("the owner was not there at the end, so the trained model is in " + absolute(kept.dir))
+	if kept.Dir != "" && err == nil {
+		l.Say("the owner was not there at the end, so the trained model is in " + rundir.Absolute(kept.Dir))
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/checkpoint"
 	"shoal/internal/locate"
 	"shoal/internal/pretrained"
@@ -149,7 +150,7 @@ func (n *nodeFlags) mapsPorts(cfg *shoal.Config) bool {
 
 // node runs this process's peer and shows its progress and result. All commands that train end here.
 func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
-	if cfg.Out == noOut {
+	if cfg.Out == rundir.NoOut {
 		cfg.Out = ""
 	}
 	if n.child {
@@ -194,34 +195,34 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 		heir = n.out
 	} else if cfg.RunFile != nil {
 		var removeUnused func()
-		cfg.Out, removeUnused = keepModel(n.out, cfg.RunFile, cfg.OnNotice)
+		cfg.Out, removeUnused = rundir.KeepModel(n.out, cfg.RunFile, cfg.OnNotice)
 		defer removeUnused()
 	}
-	kept := new(spare)
-	if n.out != noOut {
-		kept = spareModel(&cfg, obs, heir)
+	kept := new(rundir.SpareModel)
+	if n.out != rundir.NoOut {
+		kept = rundir.NewSpareModel(&cfg, obs.live.Load, heir)
 	}
-	folders := newSpareCheckpoints(&cfg, obs)
-	running, end := pausable(ctx, &cfg, folders, n.pausesAll)
+	folders := rundir.NewSpareCheckpoints(&cfg, obs.live.Load)
+	running, end := pausable(ctx, &cfg, obs, folders, n.pausesAll)
 	endTeam := n.team.announce(ctx, &cfg, obs)
 	r, err := shoal.Run(running, cfg)
 	endTeam()
 	end()
 	n.site.End(r, err)
 	n.site.stopPosting()
-	folders.tidy(cfg.Checkpoint, r != nil && err == nil)
+	folders.Tidy(cfg.Checkpoint, r != nil && err == nil)
 	d.Close()
-	tracked.ended(r, err, cmp.Or(kept.dir, cfg.Out))
+	tracked.ended(r, err, cmp.Or(kept.Dir, cfg.Out))
 	var stopped *shoal.PausedError
 	if errors.As(err, &stopped) {
 		if stopped.Dir != "" && stopped.Dir != n.checkpoint {
-			folders.remember(checkpoint.FirstID(stopped.Dir), stopped.Dir)
+			folders.Remember(checkpoint.FirstID(stopped.Dir), stopped.Dir)
 		}
 		if cfg.RunFile == nil && !stopped.Left && stopped.Step > 0 && ctx.Err() == nil {
 			fmt.Fprintln(a.progressTo(n.json), "the run is paused, and its owner will probably go on with it: to help then, "+
 				"add --wait 12h to the same `shoal join`")
 		}
-		err = a.endPaused(paused{stopped, cmp.Or(n.checkpoint, folders.current()), n.report, n.resumeCommand}, r, n.json)
+		err = a.endPaused(paused{stopped, cmp.Or(n.checkpoint, folders.Current()), n.report, n.resumeCommand}, r, n.json)
 	}
 	if r == nil {
 		undo()
@@ -231,11 +232,11 @@ func (a *app) node(ctx context.Context, n *nodeFlags, cfg shoal.Config) error {
 	}
 	comparePlan(r, n.plan)
 	failed := err
-	if err = errors.Join(err, a.finish(r, n.report, n.json)); kept.dir != "" || failed == nil && cfg.Out != "" {
+	if err = errors.Join(err, a.finish(r, n.report, n.json)); kept.Dir != "" || failed == nil && cfg.Out != "" {
 		if locate.IsName(cfg.From) || pretrained.IsAdapter(os.DirFS(cfg.From)) { // not the base's folder
 			cfg.From = ""
 		}
-		n.model = resultIn(cmp.Or(kept.dir, cfg.Out), &cfg)
+		n.model = resultIn(cmp.Or(kept.Dir, cfg.Out), &cfg)
 		printModel(a.progressTo(n.json), n.model, dataFlag(&cfg))
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/page"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/checkpoint"
 	"shoal/peer"
 )
@@ -112,7 +113,7 @@ func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 	site := n.site
 	site.stopBuild()
 	if dir := cmp.Or(n.model.adapter, n.model.dir); dir != "" {
-		site.OfferModel(dir, folderName(filepath.Base(absolute(dir))))
+		site.OfferModel(dir, rundir.Name(filepath.Base(rundir.Absolute(dir))))
 	}
 	if site.server != nil && site.Ended() {
 		if ctx.Err() != nil { // the interrupt that paused the run
@@ -138,7 +139,7 @@ func (a *app) closePage(ctx context.Context, n *nodeFlags) {
 
 // pagePortFile returns the file with the port of a run's page. It is kept and removed with the run's links.
 func pagePortFile(cfg *shoal.Config, run string) string {
-	return filepath.Join(cfg.Links, folderName(run), "page")
+	return filepath.Join(cfg.Links, rundir.Name(run), "page")
 }
 
 // serveAsBefore serves the page at the address of --page. If that leaves the port open, it is the one that the page had

@@ -7,15 +7,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"shoal"
-	"shoal/internal/checkpoint"
-	"shoal/internal/durable"
-	"shoal/internal/locate"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/text"
 )
 
@@ -57,8 +54,8 @@ func (a *app) pauseCommand() *cobra.Command {
 
 // pausable decides what an interrupt does. The last daemon of a run pauses it, or trains on if there is nowhere to
 // save. Any other peer leaves, or with forAll pauses the run too. Pass the returned context to shoal.Run.
-func pausable(ctx context.Context, cfg *shoal.Config, spare *spareCheckpoints, forAll bool) (running context.Context,
-	end func()) {
+func pausable(ctx context.Context, cfg *shoal.Config, obs *observers, spare *rundir.SpareCheckpoints, forAll bool) (
+	running context.Context, end func()) {
 	running, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	progress, notice, given := cfg.Progress, cfg.OnNotice, cfg.Checkpoint
 	cfg.Progress = func(p shoal.Progress) {
@@ -67,11 +64,11 @@ func pausable(ctx context.Context, cfg *shoal.Config, spare *spareCheckpoints, f
 		}
 		progress(p)
 	}
-	var folders pauseFolders
+	var folders rundir.PauseFolders
 	decided := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(decided)
-		l := spare.obs.live.Load()
+		l := obs.live.Load()
 		if l == nil || l.CanPause() != nil {
 			cancel(context.Cause(ctx))
 			return
@@ -79,16 +76,16 @@ func pausable(ctx context.Context, cfg *shoal.Config, spare *spareCheckpoints, f
 		extendDeadline(ctx)
 		switch st := l.Status(); {
 		case l.Last() || st.Stuck != "" && len(st.Members) <= 2: // there is nobody to train on
-			if folders.find(cmp.Or(given, spare.visible()), st.Name, l.CheckPause); len(folders.list) == 0 && l.Last() &&
+			if folders.Find(cmp.Or(given, spare.Visible()), st.Name, l.CheckPause); len(folders.List) == 0 && l.Last() &&
 				st.Step > 0 {
-				notice(folders.none())
+				notice(folders.None())
 				go keepAlive(ctx, running)
 				return
 			}
 			fallthrough
 		case forAll:
 			notice(pausing)
-			l.Pause(folders.list...)
+			l.Pause(folders.List...)
 		case cfg.Cluster == nil:
 			notice(leaving)
 		}
@@ -99,7 +96,7 @@ func pausable(ctx context.Context, cfg *shoal.Config, spare *spareCheckpoints, f
 			<-decided
 		}
 		cancel(nil)
-		folders.tidy()
+		folders.Tidy()
 	}
 }
 
@@ -134,7 +131,7 @@ func (p paused) tell(w io.Writer) {
 		return
 	case p.Dir == "":
 		fmt.Fprintf(w, "step %d of %d could not be saved: %s\n", p.Step, p.Steps, text.Line(p.Err.Error()))
-		c := newest(p.checkpoint)
+		c := rundir.Newest(p.checkpoint)
 		if c == nil {
 			fmt.Fprintln(w, "nothing was saved, so there is no checkpoint to resume from here")
 			return
@@ -177,60 +174,4 @@ func (a *app) endPaused(p paused, r *shoal.Report, asJSON bool) error {
 		fmt.Fprintf(a.stderr, "shoal: %s\n", text.Line(failed.Error()))
 	}
 	return p.PausedError
-}
-
-// resumeCommand returns a function that builds the command line for resuming from a checkpoint. A peer that joined, or
-// that read the run file from stdin, has no run file on disk, so the function writes one next to the checkpoint.
-func resumeCommand(cmd *cobra.Command, args []string, run *shoal.RunFile) func(dir string) string {
-	return func(dir string) string {
-		up, files := cmd, slices.Clone(args)
-		if cmd.Name() == "join" {
-			up = findUp(cmd)
-		}
-		var inputs []string
-		if up != cmd || len(args) == 1 && args[0] == "-" {
-			stored := checkpoint.OwnerOf(dir).RunFile
-			if stored == "" {
-				return resumeLine(cmd, up, nil, dir)
-			}
-			files = []string{filepath.Join(dir, "run.yaml")}
-			if err := durable.Write(files[0], []byte(stored), 0o666); err != nil {
-				return err.Error()
-			}
-			inputs = inputFlags(cmd, run, stored)
-		}
-		for i := range files {
-			files[i] = absolute(files[i])
-		}
-		if up.Name() == "up" && !cmd.Flags().Changed("peers") && wholeStep(dir) < lastStep(dir) {
-			inputs = append(inputs, "--peers", "2") // it waits for more if files are missing still
-		}
-		return resumeLine(cmd, up, append(files, inputs...), dir)
-	}
-}
-
-// inputFlags returns flags for the paths that a checkpoint's run file leaves out, unless cmd has these flags. run is
-// nil for a peer that joined. It knows no paths, so it resumes from its cache, or else gets placeholders to fill in.
-func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []string) {
-	saved, _ := shoal.ParseRunFile([]byte(stored)) // resuming reports any error
-	base, data := "PATH-TO-THE-MODEL", []string{"PATH-TO-THE-DATA"}
-	if run != nil {
-		base, data = locate.Name(absolute(run.Model.From)), run.Data.Paths()
-		for i := range data {
-			data[i] = absolute(data[i])
-		}
-	} else if cache, _ := cmd.Flags().GetString("cache"); cache != "none" {
-		return nil
-	}
-	if saved.LoRA.On() && base != "" && !cmd.Flags().Changed("from") {
-		if flags = []string{"--from", base}; run != nil && run.LoRA.From != "" && !cmd.Flags().Changed("adapter") {
-			flags = append(flags, "--adapter", locate.Name(absolute(run.LoRA.From)))
-		}
-	}
-	if saved.Data.Files() && !cmd.Flags().Changed("data") {
-		for _, path := range data {
-			flags = append(flags, "--data", saved.Data.Source+":"+path)
-		}
-	}
-	return flags
 }

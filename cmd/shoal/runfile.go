@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/family"
 	"shoal/internal/hub"
 	"shoal/internal/locate"
@@ -88,10 +89,10 @@ func makePathsAbsolute(r *shoal.RunFile) error {
 		if _, err := os.Stat(path); err != nil && r.Data.Source != "mnist" {
 			return wrongInput{fmt.Errorf("--data: %w", err)}
 		}
-		paths[i] = absolute(path)
+		paths[i] = rundir.Absolute(path)
 	}
-	r.Data.Path, r.Model.From = strings.Join(paths, "\n"), absolute(r.Model.From)
-	r.LoRA.From = absolute(r.LoRA.From)
+	r.Data.Path, r.Model.From = strings.Join(paths, "\n"), rundir.Absolute(r.Model.From)
+	r.LoRA.From = rundir.Absolute(r.LoRA.From)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -103,8 +104,8 @@ func (a *app) testnetCommand() *cobra.Command {
 			return err
 		}
 		if cfg.Resume {
-			if err := checkResume(cfg.Checkpoint, file, cfg.RunFile); err != nil {
-				return err
+			if err := rundir.CheckResume(cfg.Checkpoint, file, cfg.RunFile); err != nil {
+				return wrongInput{err}
 			}
 		}
 		planned, err := readPlan(plan, cfg.RunFile, cfg.Peers+cfg.Browsers)
@@ -126,18 +127,18 @@ func (a *app) testnetCommand() *cobra.Command {
 			return err
 		}
 		cfg.OnWait, cfg.OnNotice, cfg.OnHistory, cfg.OnWork = d.Wait, d.Notice, tracked.History, d.Work
-		var folders pauseFolders
+		var folders rundir.PauseFolders
 		if f.Changed("soak") {
 			cfg.Out = ""
 		} else {
 			var removeUnused func()
-			cfg.Out, removeUnused = keepModel(cfg.Out, cfg.RunFile, d.Notice)
+			cfg.Out, removeUnused = rundir.KeepModel(cfg.Out, cfg.RunFile, d.Notice)
 			defer removeUnused()
 			cfg.PauseFolder = func() (string, error) {
-				if len(folders.list) == 0 {
+				if len(folders.List) == 0 {
 					return "", errInterrupted
 				}
-				return folders.list[0], nil
+				return folders.List[0], nil
 			}
 		}
 		ctx := cmd.Context()
@@ -159,8 +160,8 @@ func (a *app) testnetCommand() *cobra.Command {
 			if cfg.PauseFolder != nil && trains.Load() {
 				extendDeadline(ctx)
 				fits := func(dir string) error { return shoal.CheckPause(*cfg.RunFile, dir) }
-				if folders.find(cfg.Checkpoint, cfg.RunFile.Name, fits); len(folders.list) == 0 {
-					d.Notice(folders.none())
+				if folders.Find(cfg.Checkpoint, cfg.RunFile.Name, fits); len(folders.List) == 0 {
+					d.Notice(folders.None())
 					go keepAlive(ctx, running)
 					return
 				}
@@ -172,7 +173,7 @@ func (a *app) testnetCommand() *cobra.Command {
 		if !stop() {
 			<-decided
 		}
-		folders.tidy()
+		folders.Tidy()
 		d.Close()
 		tracked.ended(r, err, cfg.Out)
 		var stopped *shoal.PausedError

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/cmd/shoal/internal/track"
 )
 
@@ -47,7 +48,7 @@ func (t *tracking) ended(r *shoal.Report, err error, model string) {
 		return
 	}
 	if t.result.Report = r; err == nil {
-		t.result.Model = absolute(model)
+		t.result.Model = rundir.Absolute(model)
 	}
 }
 

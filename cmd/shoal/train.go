@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -17,6 +15,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/recipe"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/fsdp"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
@@ -105,9 +104,9 @@ func isRunFile(args []string) bool {
 func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) error {
 	ctx, out := o.cmd.Context(), a.progressTo(n.json)
 	header := trainHeader(o)
-	path, run, dir, step := goOnFrom(header, n.checkpoint)
+	path, run, found := rundir.FindChosen(header, n.checkpoint)
 	if cfg.RunFile = run; run != nil {
-		lock, err := durable.TryLock(dir, "train") // before any advice to delete it
+		lock, err := durable.TryLock(found.Dir, "train") // before any advice to delete it
 		if lock.Close(); errors.As(err, new(*durable.InUseError)) {
 			return wrongInput{fmt.Errorf("this run is going on already: %w", err)}
 		}
@@ -119,9 +118,16 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 			return err
 		}
 		run.Model.From, run.LoRA.From = parent.dir, parent.adapter
-		cfg.Checkpoint, cfg.Resume = dir, true
-		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, delete %s\n",
-			step, run.Train.Steps, text.Line(dir))
+		cfg.Checkpoint, cfg.Resume = found.Dir, true
+		afresh := "delete " + text.Line(found.Dir)
+		if !found.Own && n.checkpoint == "" {
+			if cfg.Checkpoint, err = rundir.Adopt(found.Dir, run); err != nil {
+				return err
+			}
+			fmt.Fprintf(out, "copied      %s to %s, and the original stays as it is\n", text.Line(found.Dir), cfg.Checkpoint)
+			afresh = "delete the copy and move the original away"
+		}
+		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, %s\n", found.Step(), run.Train.Steps, afresh)
 	} else {
 		var err error
 		if path, err = chooseRun(o, out, header, &cfg, link); err != nil {
@@ -129,7 +135,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 		}
 	}
 	n.resumeCommand = func(dir string) string {
-		return resumeLine(o.cmd, findUp(o.cmd), []string{absolute(path)}, dir) +
+		return resumeLine(o.cmd, findUp(o.cmd), []string{rundir.Absolute(path)}, dir) +
 			"\n            or run the same `shoal train` again, in this folder"
 	}
 	if run == nil {
@@ -140,8 +146,8 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 		fmt.Fprintln(out, "others can help with `shoal join` and the link below:")
 	}
 	err := a.node(ctx, n, cfg)
-	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 && namedByDefault(dir, run) {
-		os.RemoveAll(dir) // nobody has asked for that folder
+	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 {
+		rundir.Remove(cfg.Checkpoint) // nobody has asked for that folder
 	}
 	if err != nil || n.json || n.model.dir == "" || !writesText(n.model) {
 		return err
@@ -161,8 +167,7 @@ func retell(cmd *cobra.Command, path, header string, run *shoal.RunFile) error {
 		}
 	}
 	after := append([]byte(header), runfile.Marshal(*run)...)
-	stored, _ := os.ReadFile(path)
-	if bytes.Equal(stored, before) && !bytes.Equal(after, before) && run.Validate() == nil {
+	if durable.Has(path, before) && !bytes.Equal(after, before) && run.Validate() == nil {
 		return durable.Write(path, after, 0o666)
 	}
 	return nil
@@ -184,27 +189,6 @@ func trainHeader(o *overrides) string {
 	return "# Chosen by: " + text.Line(commandLine(words...)) + "\n"
 }
 
-// goOnFrom looks in the current folder for a run file that begins with header, and whose run has a checkpoint. run is
-// nil if there is none. given is the --checkpoint folder.
-func goOnFrom(header, given string) (path string, run *shoal.RunFile, dir string, step int) {
-	files, _ := filepath.Glob("*.yaml") // the pattern is valid
-	for _, file := range files {
-		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || info.Size() > runfile.MaxBytes {
-			continue
-		}
-		content, err := os.ReadFile(file)
-		if err != nil || !bytes.HasPrefix(content, []byte(header)) {
-			continue
-		}
-		if r, err := runfile.Parse(content); err == nil {
-			if found := findStopped(&r, file, given); found.same && (run == nil || found.step > step) {
-				path, run, dir, step = file, &r, found.dir, found.step
-			}
-		}
-	}
-	return path, run, dir, step
-}
-
 // chooseRun sets cfg.RunFile for a new run, says how long it will take, and returns the file in which it is stored.
 func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config, link bitRate) (path string, err error) {
 	ctx := o.cmd.Context()
@@ -222,7 +206,8 @@ func chooseRun(o *overrides, out io.Writer, header string, cfg *shoal.Config, li
 	if err := printForecast(ctx, out, r, cfg, link); err != nil {
 		return "", err
 	}
-	if path, err = saveRunFile(header, &r.Run); err != nil {
+	content := append([]byte(header), runfile.Marshal(withNames(r.Run))...)
+	if path, err = rundir.SaveRunFile(rundir.Name(r.Run.Name), content); err != nil {
 		return "", wrongInput{fmt.Errorf("save the run file: %w: run this command in a folder that you can write to", err)}
 	}
 	return path, nil
@@ -308,22 +293,6 @@ func roughly(d time.Duration) string {
 		return fmt.Sprintf("%.0f minutes", d.Minutes())
 	}
 	return fmt.Sprintf("%.1f hours", d.Hours())
-}
-
-// saveRunFile writes r to the current folder. It never replaces a file, because the user may have edited it.
-func saveRunFile(header string, r *shoal.RunFile) (path string, err error) {
-	content, name := append([]byte(header), runfile.Marshal(withNames(*r))...), folderName(r.Name)
-	path = name + ".yaml"
-	for i := 2; ; i++ {
-		old, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			return path, durable.Write(path, content, 0o666)
-		}
-		if err != nil || bytes.Equal(old, content) {
-			return path, err
-		}
-		path = fmt.Sprintf("%s-%d.yaml", name, i)
-	}
 }
 
 // writesText reports whether a model can answer a prompt.

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/checkpoint"
 	"shoal/runfile"
 )
@@ -30,7 +31,7 @@ func (a *app) upCommand() *cobra.Command {
 			"  shoal up --from my-model/ --data more.txt\n" +
 			"  shoal init | shoal up -",
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 && resume && lastStep(n.checkpoint) > 0 { // the folder has the run file
+			if len(args) == 0 && resume && rundir.Saved(n.checkpoint).Last() > 0 { // the folder has the run file
 				return nil
 			}
 			return takesRunFile(cmd, args)
@@ -51,8 +52,8 @@ func (a *app) upCommand() *cobra.Command {
 				len(args) == 0 {
 				cfg.RunFile, err = o.apply(n.checkpoint, runfile.Read([]byte(stored)))
 			} else if cfg.RunFile, err = a.runFile(first(args), o); err == nil && resume && n.checkpoint == "" {
-				if found := findStopped(cfg.RunFile, first(args), ""); found.same {
-					n.checkpoint, cfg.Checkpoint = found.dir, found.dir
+				if found := rundir.Find(cfg.RunFile, first(args), ""); found.Same {
+					n.checkpoint, cfg.Checkpoint = found.Dir, found.Dir
 				}
 			}
 			if err != nil {
@@ -62,8 +63,8 @@ func (a *app) upCommand() *cobra.Command {
 				return err
 			}
 			if resume {
-				if err = checkResume(n.checkpoint, first(args), cfg.RunFile); err != nil {
-					return err
+				if err = rundir.CheckResume(n.checkpoint, first(args), cfg.RunFile); err != nil {
+					return wrongInput{err}
 				}
 			}
 			n.resumeCommand = resumeCommand(cmd, args, cfg.RunFile)

@@ -16,6 +16,7 @@ import (
 
 	"shoal/internal/data"
 	"shoal/internal/durable"
+	"shoal/internal/resume"
 )
 
 const (
@@ -121,14 +122,16 @@ type Entry struct {
 	Err      error     // why the manifest can't be used; ErrPartial or ErrParts if it is missing
 }
 
-// NewestWhole returns the step of the last of entries that is whole, or 0.
-func NewestWhole(entries []Entry) int {
-	for _, e := range slices.Backward(entries) {
-		if e.Whole() {
-			return e.Step
+// Summarize returns what package resume needs to know of each entry.
+func Summarize(entries []Entry) (list resume.Listing) {
+	for _, e := range entries {
+		c := resume.Checkpoint{Step: e.Step, Sealed: !e.Unsealed(), Whole: e.Whole()}
+		if m := e.Manifest; m != nil {
+			c.State, c.Start, c.First = Name(m.Position), m.ID, m.FirstID
 		}
+		list = append(list, c)
 	}
-	return 0
+	return list
 }
 
 var stepName = regexp.MustCompile(`^step-([0-9]{9,10})$`)

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
+	"shoal/internal/resume"
 	"shoal/internal/setting"
 )
 
@@ -34,6 +34,8 @@ func (k *checkpoints) entries() (list []checkpoint.Entry) {
 	}
 	return list
 }
+
+func (k *checkpoints) listing() resume.Listing { return checkpoint.Summarize(k.entries()) }
 
 // open claims the folder, and looks at what is in it.
 func (k *checkpoints) open(ctx context.Context) error {
@@ -141,20 +143,17 @@ func (k *checkpoints) lead(ctx context.Context) error {
 	if s.task.Gathering = s.cfg.Peers > 1 && (len(entries) > 0 || s.task.FirstID != s.runID); s.task.Gathering {
 		return nil
 	}
-	return k.choose(ctx, nil, false)
+	_, err = k.choose(ctx, nil, nil)
+	return err
 }
 
 // follow is the counterpart of lead for a peer that joins.
 func (k *checkpoints) follow() error {
 	s := k.s
-	entries := k.entries()
-	earlier := func(e checkpoint.Entry) bool {
-		return e.Whole() && e.Manifest.ID != s.runID && e.Manifest.FirstID != s.runID
-	}
-	if s.task.Resume == nil && !k.private && slices.ContainsFunc(entries, earlier) {
+	if here := k.listing(); s.task.Resume == nil && !k.private && here.Endangered(s.runID) {
 		return setting.Invalid("checkpoint", fmt.Errorf(
 			"%s has checkpoints up to step %d, but the run starts from scratch: give another folder",
-			k.folder(), entries[len(entries)-1].Step))
+			k.folder(), here.Last()))
 	}
 	return nil
 }

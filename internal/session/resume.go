@@ -12,6 +12,7 @@ import (
 	"shoal/internal/checkpoint"
 	"shoal/internal/mirror"
 	"shoal/internal/place"
+	"shoal/internal/resume"
 	"shoal/internal/setting"
 	"shoal/internal/task"
 	"shoal/report"
@@ -24,48 +25,55 @@ const sourceWait = 30 * time.Second
 
 var errStarterGone = errors.New("has gone before the run resumed")
 
-// choose opens the newest complete, undamaged checkpoint that this peer and the given ones have between them. It sets
-// newer ones aside if they are damaged. If none can be used, the error wraps the newest one's. everybody means that
-// no peer of the earlier start is missing.
-func (k *checkpoints) choose(ctx context.Context, others []swarm.Contact, everybody bool) error {
+// choose looks at the checkpoints that this peer and the given ones have between them, and does what package resume
+// decides. earlier are the daemons of the earlier start. Only a run that is gathering its peers is told to wait.
+func (k *checkpoints) choose(ctx context.Context, others, earlier []swarm.Contact) (wait bool, err error) {
 	s := k.s
 	all := s.copies.spread(k.life, others, sourceWait, k.readProgress())
+	now := resume.Situation{Steps: all.Steps(), Own: k.listing(), Gathering: s.task.Gathering, Cluster: s.job != nil,
+		Unattended: s.resumes && s.startIsCheckpoint()}
+	for i, o := range all.Others {
+		now.Present = append(now.Present, resume.Peer{ID: others[i].Peer, Silent: o.Silent,
+			Sealed: slices.ContainsFunc(o.Listings, func(l checkpoint.Listing) bool { return l.Manifest != nil })})
+	}
+	for _, c := range earlier {
+		now.Earlier = append(now.Earlier, c.Peer)
+	}
+	var opened *checkpoint.Checkpoint
 	var newest error
-	var damaged []int
-	steps := all.Steps()
-	for _, step := range steps {
-		c, err := all.Open(ctx, step, "")
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil {
+	choice := resume.Choose(now, func(step int) resume.Condition {
+		if opened, err = all.Open(ctx, step, ""); err == nil {
+			return resume.Usable
+		} else if ctx.Err() == nil {
 			s.notice("the checkpoint of step %d can't be used: %v", step, err)
-			if newest = cmp.Or(newest, err); !errors.Is(err, checkpoint.ErrParts) {
-				damaged = append(damaged, step)
-			}
-			continue
 		}
-		k.resumeFrom(c)
-		if err := k.setAside(func(e checkpoint.Entry) bool { return slices.Contains(damaged, e.Step) }); err != nil {
-			return err
+		if newest = cmp.Or(newest, err); errors.Is(err, checkpoint.ErrParts) {
+			return resume.Incomplete
 		}
-		return s.job.checkSameJob()
+		return resume.Damaged
+	})
+	if ctx.Err() != nil {
+		return false, context.Cause(ctx)
 	}
-	// If everybody is here, the rest of a part will never come, and neither will it in a cluster. But a checkpoint that
-	// was complete once is not given up unasked.
-	sealed := slices.ContainsFunc(k.entries(), func(e checkpoint.Entry) bool { return !e.Unsealed() })
-	for _, o := range all.Others {
-		everybody = everybody && !o.Silent &&
-			!slices.ContainsFunc(o.Listings, func(l checkpoint.Listing) bool { return l.Manifest != nil })
-	}
-	if steps == nil || (everybody || s.job != nil || s.resumes && s.startIsCheckpoint()) && damaged == nil && !sealed {
+	switch choice.Action {
+	case resume.GoOn:
+		k.resumeFrom(opened)
+		if err := k.setAside(func(e checkpoint.Entry) bool { return slices.Contains(choice.SetAside, e.Step) }); err != nil {
+			return false, err
+		}
+		return false, s.job.checkSameJob()
+	case resume.Afresh:
 		s.notice("there is no checkpoint in %s: the run starts from scratch", k.folder())
-		return nil
+		return false, nil
+	case resume.Wait:
+		s.notice("waiting for another peer of the earlier start, which has the missing files; if none is left, "+
+			"delete %s to start afresh", k.folder())
+		return true, nil
 	}
-	if errors.Is(newest, checkpoint.ErrParts) && others == nil {
+	if errors.Is(newest, checkpoint.ErrParts) && !now.Gathering {
 		newest = fmt.Errorf("%w; %s", newest, setting.WaitForPeers)
 	}
-	return setting.Invalid("checkpoint",
+	return false, setting.Invalid("checkpoint",
 		fmt.Errorf("no checkpoint in %s can be used; the newest failed because %w", k.folder(), newest))
 }
 
@@ -87,14 +95,13 @@ func (k *checkpoints) overtake(ctx context.Context, start *entry) (err error) {
 	if start.Run != nil || s.job != nil {
 		return nil
 	}
-	own := checkpoint.NewestWhole(slices.DeleteFunc(k.entries(), func(e checkpoint.Entry) bool {
-		return e.Whole() && e.Manifest.ID == s.runID // this start may have gone back from its own, for a reason
-	}))
-	if own <= s.firstStep()+closeSteps {
+	here := k.listing()
+	if here.Ahead(s.runID, s.firstStep()+closeSteps) == 0 { // spares the question
 		return nil
 	}
 	run := s.starts.ask(ctx, start.Contacts, s.starts.standing())[0]
-	if run.err != nil || run.Unsure || own <= run.Step+closeSteps {
+	own := here.Ahead(s.runID, run.Step+closeSteps)
+	if run.err != nil || run.Unsure || own == 0 {
 		return nil
 	}
 	c, err := s.copies.spread(k.life, nil, 0, nil).Open(ctx, own, "")
@@ -141,10 +148,9 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 		node.Close()
 		return nil, err
 	}
-	if here := k.entries(); len(here) > 0 {
-		last := here[len(here)-1].Step
-		s.starts.first.Store(int64(last))
-		k.tellWhatIsHere(checkpoint.NewestWhole(here), last)
+	if here := k.listing(); len(here) > 0 {
+		s.starts.first.Store(int64(here.Last()))
+		k.tellWhatIsHere(here.Whole(), here.Last())
 	}
 	s.starts.gathering.Store(true)
 	defer s.starts.gathering.Store(false)
@@ -159,20 +165,17 @@ func (k *checkpoints) gather(ctx context.Context, start entry) (run []byte, err 
 				s.cfg.OnWait(have, s.cfg.Peers)
 			}
 		} else {
-			others := []swarm.Contact{}
+			var others []swarm.Contact
 			for _, a := range arrivals {
 				if a.Member {
 					others = append(others, swarm.Contact{Peer: a.Peer, Addrs: a.Addrs})
 				}
 			}
-			missing := slices.ContainsFunc(earlier, func(c swarm.Contact) bool { return !hasContact(others, c.Peer) })
-			err = k.choose(ctx, others, len(earlier) > 0 && !missing)
-			if !errors.Is(err, checkpoint.ErrParts) || s.job != nil {
+			var wait bool
+			if wait, err = k.choose(ctx, others, earlier); !wait {
 				s.cfg.Peers = min(max(s.cfg.Peers, 1+len(others)), member.MaxMembers) // any of them may have files
 				break
 			}
-			s.notice("waiting for another peer of the earlier start, which has the missing files; if none is left, "+
-				"delete %s to start afresh", k.folder())
 		}
 		select {
 		case <-changed:
@@ -233,7 +236,7 @@ func (k *checkpoints) resumed(ctx context.Context) (c *checkpoint.Checkpoint, er
 	}
 	at := s.task.Resume.Position
 	entries := k.entries()
-	if i := slices.IndexFunc(entries, func(e checkpoint.Entry) bool { return e.Is(at) && e.Whole() }); i >= 0 {
+	if i := checkpoint.Summarize(entries).Find(checkpoint.Name(at)); i >= 0 {
 		k.resume, err = checkpoint.Open(entries[i])
 	}
 	if k.resume == nil {

@@ -120,6 +120,11 @@ var rules = []rule{
 		why: "place is arithmetic that swarm and fsdp share",
 	},
 	{
+		from:  []string{"shoal/internal/resume"},
+		never: []string{"shoal/...", "net", "os", "time"},
+		why:   "resume only decides, so that a table can test it",
+	},
+	{
 		from:  []string{"shoal/swarm/member"},
 		never: []string{"net", "os", "time", "sync"},
 		code:  true,
