@@ -462,3 +462,23 @@ func TestAdmitTooLate(t *testing.T) {
 		t.Errorf("with another id: %q, %v", refused, ok)
 	}
 }
+
+// Several steps may commit while a leaving member hands over its vote. It must still have something to save afterwards.
+func TestLeaverKeepsItsRanges(t *testing.T) {
+	s := newCluster(t, 2)
+	s.backups, s.decided, s.train = 1, never, false
+	s.grow(2)
+	s.cores[1].lead.confTick = s.cores[1].tick + confRetry // as if Raft had dropped the change of voters
+	s.cores[1].Leave("interrupted")
+	s.collect(1)
+	s.begin()
+	s.until(200, "it has left", s.cores[1].Left)
+	if s.step(1) < 3 {
+		t.Fatalf("it has left after only %d steps", s.step(1))
+	}
+	for _, e := range s.entries[1] {
+		if v := e.View; v != nil && v.Rank >= 0 && !v.Place.Holds(0, v.Rank) {
+			t.Errorf("view %d takes its ranges: %s", v.Number, v.Reason)
+		}
+	}
+}

@@ -155,12 +155,14 @@ func (p *plan) without(gone []Member) bool {
 // Commit, so that they never abort an attempt (docs/internals/protocol.md, rule 17).
 func (p *plan) regroup() {
 	arrived, left := p.c.arrived(), p.leaving()
+	// A member that leaves keeps its ranges until it is out, so that it can save them (rule 52).
+	lingers := slices.ContainsFunc(p.ids, func(id uint64) bool { return p.c.leaveReason(id) != "" && p.c.votes(id) })
 	switch {
 	case len(arrived) > 0 || len(left) > 0:
 		ids := slices.DeleteFunc(slices.Clone(p.ids), func(id uint64) bool { return slices.Contains(left, id) })
 		p.move(append(ids, arrived...))
 		p.reason = p.c.regrouped(arrived, left)
-	case p.c.st.Number > 0 && len(place.Missing(p.have, p.want)) == 0 && !p.have.Equal(p.want):
+	case p.c.st.Number > 0 && !lingers && len(place.Missing(p.have, p.want)) == 0 && !p.have.Equal(p.want):
 		p.have, p.view, p.reason = place.Settle(p.have, p.want), true, p.rebalanced()
 		p.want = p.wanted()
 	default:
