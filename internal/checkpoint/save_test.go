@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"shoal/fsdp"
+	"shoal/internal/durable"
 )
 
 // finished returns a checkpoint that all members have reported as saved.
@@ -141,7 +142,7 @@ func TestSavedAgain(t *testing.T) {
 	whole(10, files)
 
 	save(old, 10) // the old member wakes up
-	if err := os.WriteFile(filepath.Join(stepFolder(dir, 10), late[0].Name+".partABC"), nil, 0o666); err != nil {
+	if _, err := durable.WriteBeside(filepath.Join(stepFolder(dir, 10), late[0].Name), nil, 0o666); err != nil {
 		t.Fatal(err)
 	}
 	saved.Failed = "it was cut off"

@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -26,7 +28,7 @@ type world struct {
 	content []byte
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t testing.TB) *world {
 	w := &world{net: memnet.New(), dir: t.TempDir(), content: make([]byte, 3*maxRead+17)}
 	rand.NewChaCha8([32]byte{}).Read(w.content)
 	sum := sha256.Sum256(w.content)
@@ -38,7 +40,7 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	w.server = Serve(ServerConfig{Transport: w.net.Host("server"), Run: "run", Secret: "member", GuestSecret: "guest",
-		Dir: func() string { return w.dir }})
+		Dir: func() string { return w.dir }, Compare: func(_ string, s Standing) Standing { return s }})
 	t.Cleanup(w.server.Close)
 	return w
 }
@@ -139,4 +141,33 @@ func TestArrive(t *testing.T) {
 	if a, b := <-answers, <-answers; a != "description" || b != a {
 		t.Errorf("the answers are %q and %q", a, b)
 	}
+}
+
+// Whatever a member asks, it gets no bytes but those that it has named, and the server goes on.
+func FuzzRequest(f *testing.F) {
+	w := newWorld(f)
+	host := w.net.Host("fuzzer")
+	for _, q := range []request{{Kind: kindList}, {Kind: kindRead, Step: 7, File: w.file, Offset: 5, Length: 9},
+		{Kind: kindRead, Step: 7, File: w.file, Length: -1}, {Kind: kindCompare, Standing: Standing{Start: "a"}}} {
+		text, _ := json.Marshal(q)
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		conn, err := host.Open(t.Context(), "server", nil, Protocol)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		c, q, r := newStream(conn), request{}, reply{}
+		valid := json.Unmarshal(text, &q) == nil && len(text) <= maxRequest
+		if err := cmp.Or(c.send(hello{"run", "member"}), c.Send(text), c.receive(&r, maxReply)); (err == nil) != valid {
+			t.Fatalf("%q: %v", text, err)
+		}
+		if valid && q.Kind == kindRead && r.Refused == "" && !r.Again {
+			got := make([]byte, q.Length)
+			if err := c.ReadFull(got); err != nil || q.Length > 0 && !bytes.HasPrefix(w.content[q.Offset:], got) {
+				t.Errorf("%q gives other bytes: %v", text, err)
+			}
+		}
+	})
 }
