@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/sysinfo"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 )
 
@@ -49,9 +50,7 @@ func used(goroutines int) use {
 // leak. libp2p keeps some memory for every host ever opened, because it creates types for each, so the test measures
 // that with idle hosts and subtracts it.
 func TestAbortedAttempts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("makes many peers")
-	}
+	tier.NeedFull(t)
 	hostBytes(t, 5)
 	hosts := hostBytes(t, 20)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"fmt"
@@ -7,13 +7,15 @@ import (
 	"slices"
 	"testing"
 
+	"shoal/internal/testing/tier"
+
 	"shoal"
 )
 
 // The disk has room for fewer than two checkpoints. The first is saved and stays usable. The later ones fail and leave
 // no files behind. The user is told once, and training continues.
 func TestCheckpointsOnAFullDisk(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	full := t.TempDir()
 	runTogether(t, savingPeers(2, full, nil)...)

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"shoal"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -107,7 +108,7 @@ func foldersIn(t *testing.T, dir string) []string {
 // another strategy. Four peers also resume the run of a single peer. All must match the losses and hash of an
 // uninterrupted run.
 func TestResumeAtAnySize(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	four, one := t.TempDir(), t.TempDir()
 	interrupted(t, 17, savingPeers(4, four, nil))
@@ -163,7 +164,7 @@ func TestResumeAtAnySize(t *testing.T) {
 }
 
 func TestResumeWithoutACheckpoint(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	var said notices
 	want := runTogether(t, peers(1, nil)...)[0]
 	got := runTogether(t, savingPeers(2, filepath.Join(t.TempDir(), "new"), func(i int, c *shoal.Config) {
@@ -251,7 +252,7 @@ func TestCheckpointsOfAnEditedText(t *testing.T) {
 
 // A peer that joins a run with checkpoints must name a folder, which must not hold another run's checkpoints.
 func TestJoinerOfCheckpoints(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	dir := t.TempDir()
 	interrupted(t, 12, savingPeers(2, dir, nil))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -291,7 +292,7 @@ func TestJoinerOfCheckpoints(t *testing.T) {
 // Peers that lack some or all of the checkpoint's files read them from the others. A file that is damaged in one folder
 // is read from another. All then save in their own folders.
 func TestResumeWithoutTheFiles(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
 	interrupted(t, 22, savingPeers(2, dir, nil))
@@ -334,8 +335,8 @@ func checkComplete(t *testing.T, dir string, steps ...int) {
 			t.Errorf("step %d: %v", c.Step, err)
 		}
 		files, err := os.ReadDir(c.Path)
-		if err != nil || len(files) != len(shoal.ManifestOf(c).Files)+1 {
-			t.Errorf("step %d has %d files and a manifest of %d, %v", c.Step, len(files), len(shoal.ManifestOf(c).Files), err)
+		if err != nil || len(files) != len(manifestOf(c).Files)+1 {
+			t.Errorf("step %d has %d files and a manifest of %d, %v", c.Step, len(files), len(manifestOf(c).Files), err)
 		}
 	}
 	if !slices.Equal(have, steps) {
@@ -356,7 +357,7 @@ func savedFile(t *testing.T, dir string, step int, name string) string {
 // If a file of the newest checkpoint is truncated, changed or missing, the run names it and uses the previous
 // checkpoint. If no checkpoint is usable, the run doesn't start.
 func TestDamagedCheckpoint(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dir := t.TempDir()
 	interrupted(t, 22, savingPeers(3, dir, nil))
@@ -458,7 +459,7 @@ func TestExportCheckpoint(t *testing.T) {
 	}
 	defer trained.Close()
 	e, err := trained.Evaluate(t.Context(), shoal.Config{})
-	if err != nil || e.Accuracy != got.Eval.Accuracy || shoal.StateHashOf(trained) != got.StateHash {
+	if err != nil || e.Accuracy != got.Eval.Accuracy || stateHashOf(trained) != got.StateHash {
 		t.Errorf("%+v, %v; want accuracy %v, hash %s", e, err, got.Eval.Accuracy, got.StateHash)
 	}
 	if err := list[0].Export(t.Context(), out); err != nil {
@@ -469,8 +470,8 @@ func TestExportCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer earlier.Close()
-	if want := got.StepHashes["20"]; shoal.StateHashOf(earlier) != want {
-		t.Errorf("step 20 has hash %s, want %s", shoal.StateHashOf(earlier), want)
+	if want := got.StepHashes["20"]; stateHashOf(earlier) != want {
+		t.Errorf("step 20 has hash %s, want %s", stateHashOf(earlier), want)
 	}
 	if _, err := earlier.Evaluate(t.Context(), shoal.Config{}); err != nil { // Evaluate checks the hash
 		t.Error(err)
@@ -479,7 +480,7 @@ func TestExportCheckpoint(t *testing.T) {
 
 // Saving checkpoints, at any interval, doesn't change the result.
 func TestCheckpointsChangeNothing(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	golden := golden(t)
 	for _, c := range []runfile.Checkpoint{{Every: 1, Keep: 1}, {Every: 7, Keep: 3}} {
 		dir := t.TempDir()

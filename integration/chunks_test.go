@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -59,7 +60,7 @@ func manyChunksRun(source string) *shoal.RunFile {
 // Four peers reach the same hash whether all of them have the files or only one does. That holds with no disk cache, an
 // empty cache and a full one.
 func TestOnePeerHasTheData(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, source := range []string{"mnist", "text"} {
 		t.Run(source, func(t *testing.T) {
 			files, caches := manyChunks(t, source), t.TempDir()

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -12,11 +12,12 @@ import (
 	"shoal"
 	"shoal/internal/data"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 )
 
 // A run on files also has one hash for any number of peers. Each peer has its own copy of the files.
 func TestFilesOneRunOneHash(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	hashes := map[string]string{}
 	for _, source := range []string{"mnist", "text", "tokens"} {
 		t.Run(source, func(t *testing.T) {

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"reflect"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/report"
 )
 
@@ -18,7 +19,7 @@ func overfit(c *shoal.Config) {
 
 // A resumed run on other peers, with a new folder, hands over a best step from before its checkpoint.
 func TestBestStepIsKept(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	kept, out := t.TempDir(), t.TempDir()
 	var live *shoal.Live
 	var seen []report.StepEval
@@ -74,7 +75,7 @@ func TestBestStepIsKept(t *testing.T) {
 
 // Evaluations change no hash, and a peer that stands by knows their results too.
 func TestEvaluationWithStandby(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	cfgs := withSlowPeer()
 	cfgs[0].RunFile.Train.EvalEvery = 13
 	reports := runTogether(t, cfgs...)

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -10,14 +10,13 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
+	"shoal/internal/testing/tier"
 )
 
 // A peer that hangs while still sending heartbeats is skipped at the first deadline and removed at the second. The
 // others reach the usual hash. When the peer wakes up, it learns that the run has ended.
 func TestHangs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for two deadlines")
-	}
+	tier.NeedFull(t)
 	for name, at := range map[string]func(fsdp.Point) bool{
 		"in its forward pass":          func(p fsdp.Point) bool { return p.Phase == fsdp.PhaseForward },
 		"before it gives its last sum": func(p fsdp.Point) bool { return p.Phase == fsdp.PhaseReduce && p.Unit == 0 },

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -95,7 +95,7 @@ func sameRun(t *testing.T, want, got *shoal.Report) {
 // golden returns the committed state hash of the small run.
 func golden(t testing.TB) string {
 	t.Helper()
-	text, err := os.ReadFile("testdata/small.hash")
+	text, err := os.ReadFile("../testdata/small.hash")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,11 +123,4 @@ func (n *notices) count(part string) (c int) {
 		}
 	}
 	return c
-}
-
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("too slow for -short")
-	}
 }

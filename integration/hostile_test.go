@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/internal/text"
 )
 
 // A leaving member's reason is reduced to one line of plain text in notices, the status and the report.
 func TestWhatOthersSay(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	leaving, leave := context.WithCancelCause(ctx)

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"shoal/internal/island"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 	"shoal/report"
 	"shoal/swarm"
@@ -54,7 +55,7 @@ func TestIslandsOneHash(t *testing.T) {
 				return
 			}
 			m, err := shoal.OpenTrained(cfgs[1].Out)
-			if err != nil || shoal.StateHashOf(m) != want.StateHash {
+			if err != nil || stateHashOf(m) != want.StateHash {
 				t.Fatalf("the trained model: %v", err)
 			}
 			m.Close()
@@ -103,7 +104,7 @@ func flipBit(res *island.Result) *island.Result {
 
 // Over real connections, a volunteer fetches the data, sends a wrong result, and is put out.
 func TestWrongVolunteerIsNamed(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := onIslands(tasktest.OnFiles("text"))
 	run.Train.Steps, run.Trust.Volunteers = 80, "twice"
 	cfgs := islandPeers(run, 4, 1)
@@ -115,7 +116,7 @@ func TestWrongVolunteerIsNamed(t *testing.T) {
 	var results atomic.Int32
 	cfgs[0].Slow, cfgs[0].OnNotice = 8, said.add
 	cfgs[3].OnSelf = func(id string) { name = id }
-	shoal.HooksOf(&cfgs[3]).Tamper = func(res *island.Result) *island.Result {
+	hooksOf(&cfgs[3]).Tamper = func(res *island.Result) *island.Result {
 		if results.Add(1) == 1 { // its trial
 			return res
 		}
@@ -141,11 +142,11 @@ func TestWrongVolunteerIsNamed(t *testing.T) {
 }
 
 func TestReadmitOfAVolunteer(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := onIslands(tasktest.Small())
 	run.Train.Steps, run.Trust.Volunteers = 1_000_000, "twice"
 	cfgs := islandPeers(run, 4, 1)
-	shoal.HooksOf(&cfgs[3]).Tamper = flipBit
+	hooksOf(&cfgs[3]).Tamper = flipBit
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var live *shoal.Live

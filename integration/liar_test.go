@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"bytes"
@@ -48,9 +48,9 @@ type liar struct {
 func (l *liar) tell() { l.once.Do(func() { l.told(time.Now()) }) }
 
 func (l *liar) install(c *shoal.Config) {
-	shoal.HooksOf(c).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
+	hooksOf(c).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return lyingComm{c, l} }
 	if l.control != nil {
-		shoal.HooksOf(c).WrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
+		hooksOf(c).WrapTransport = func(t swarm.Transport) swarm.Transport { return lyingTransport{t, l} }
 	}
 }
 

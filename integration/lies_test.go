@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/swarm"
 )
 
@@ -43,7 +44,7 @@ func lyingRun() *shoal.RunFile {
 // correct hash.
 func TestLies(t *testing.T) {
 	speed.Mark(t)
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, shoal.Config{RunFile: lyingRun(), Cores: 1})[0]
 	sizes := []int{4, 8}
 	if *lieSeeds == 0 {
@@ -229,7 +230,7 @@ func TestOutMeansOut(t *testing.T) {
 
 // A run that diverges by itself is nobody's fault: it ends as it does on one peer.
 func TestDivergesHonestly(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	var ends []string
 	for _, n := range []int{1, 3} {
 		cfgs := peers(n, nil)
@@ -248,7 +249,7 @@ func TestDivergesHonestly(t *testing.T) {
 
 // An unreadable row in the report doesn't stop the other peers from finishing.
 func TestBrokenRow(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	l := &liar{lie: lie{ready: func(f []any) bool { f[readyRow] = []byte("{"); return true }}, told: func(time.Time) {}}
 	cfgs := peers(2, nil)
 	l.install(&cfgs[1])

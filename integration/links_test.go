@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -12,13 +12,14 @@ import (
 
 	"shoal"
 	"shoal/internal/checkpoint"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 )
 
 // A peer is banned, and the run is paused and resumed. The peer is still out, with the old link and without a key file.
 // No checkpoint has the secret, and nothing is left of the links when the run has finished.
 func TestBansLast(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
 	cfgs := peers(3, func(_ int, c *shoal.Config) { c.Links, c.Checkpoint = t.TempDir(), t.TempDir() })

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"shoal/internal/dataserve"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 	"shoal/swarm"
 	"shoal/swarm/wire"
@@ -63,7 +64,7 @@ func (b beforeControl) Open(ctx context.Context, peer string, addrs []string, pr
 
 // A peer that joins asks all daemons for the base, so the peer in its link need not send it.
 func TestBaseComesFromWhoeverHasIt(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run, size := adapting(t)
 	var first atomic.Value
 	var cut atomic.Bool
@@ -77,7 +78,7 @@ func TestBaseComesFromWhoeverHasIt(t *testing.T) {
 	}
 	cfgs[1].From = run.Model.From
 	var requests atomic.Int32
-	shoal.HooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport {
+	hooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport {
 		return beforeControl{cutOff{t, &first, &cut}, func() {
 			if requests.Add(1) == 2 { // the first asks for the run, and the second for its daemons
 				<-second
@@ -120,7 +121,7 @@ func (s damagingStream) Read(p []byte) (int, error) {
 }
 
 func TestWrongChunkOfTheBase(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run, _ := adapting(t)
 	want := runTogether(t, shoal.Config{RunFile: run, Cores: 1})[0]
 	var first atomic.Value
@@ -133,7 +134,7 @@ func TestWrongChunkOfTheBase(t *testing.T) {
 			close(second)
 		}
 	}
-	shoal.HooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport {
+	hooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport {
 		return beforeControl{damaging{t, &first, &flipped}, func() {
 			if requests.Add(1) == 2 { // so that it learns of a second peer with the base
 				<-second
@@ -155,7 +156,7 @@ func TestBaseThatCannotBeCached(t *testing.T) {
 }
 
 func TestBaseThatDoesNotFit(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, form := range []string{"fp32", "nf4"} {
 		shape := tasktest.TinyLlama
 		shape.Dim, shape.Hidden, shape.Depth = 128, 1024, map[string]int{"fp32": 4, "nf4": 24}[form]

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ var numerics = flag.Bool("numerics", false,
 func textRun(reduce string, seed uint64) *shoal.RunFile {
 	r, err := runfile.Parse([]byte(`name: numerics
 model: {type: gpt, vocab: 256, context: 64, dim: 64, depth: 2, heads: 4}
-data: {source: text, path: examples/harbour.txt}
+data: {source: text, path: ../examples/harbour.txt}
 train: {steps: 120, batch: 16, microbatch: 2, lr: 3e-3, schedule: cosine, warmup: 20, weight_decay: 0.1, clip: 1.0}
 `))
 	if err != nil {
@@ -86,7 +86,7 @@ func TestNumerics(t *testing.T) {
 
 // writeNumerics puts the table between its two marks in docs/internals/numerics.md.
 func writeNumerics(t *testing.T, formats []string, got map[string]*finals) {
-	const file, begin, end = "docs/internals/numerics.md", "<!-- table of make numerics -->\n", "<!-- end -->\n"
+	const file, begin, end = "../docs/internals/numerics.md", "<!-- table of make numerics -->\n", "<!-- end -->\n"
 	var b strings.Builder
 	b.WriteString("\n| `precision.reduce` | loss, seeds 1, 2, 3 | mean | held-out loss, seeds 1, 2, 3 | mean " +
 		"| spread of seeds | retries |\n")

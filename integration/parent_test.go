@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"shoal/internal/dataserve"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 	"shoal/swarm"
 )
@@ -25,7 +26,7 @@ import (
 func tuning(t *testing.T, dir string) *shoal.RunFile {
 	t.Helper()
 	run, err := shoal.ParseRunFile(fmt.Appendf(nil, "model: {from: '%s', context: 16}\n"+
-		"data: {source: text, path: examples/harbour.txt, eval: 4}\n"+
+		"data: {source: text, path: ../examples/harbour.txt, eval: 4}\n"+
 		"train: {steps: 2, batch: 4, microbatch: 1, eval_every: 0}\nmesh: {backups: 0, standby: never}", dir))
 	if err != nil {
 		t.Fatal(err)
@@ -63,14 +64,14 @@ func (c cutStream) Write(p []byte) (int, error) {
 // Of three peers, the second has a copy of the parent. The third gets no weights from the first, so it fetches its part
 // from the second.
 func TestParentIsFetched(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	const size = 6 << 20 // nearly all in the position table, which costs no computing
 	dir := tasktest.Parent(t, runfile.Model{Type: "gpt", Vocab: 320, Context: size / 4 / 32, Dim: 32, Depth: 1, Heads: 2},
 		task.BuildModel)
 	run := tuning(t, dir)
 	want := runTogether(t, shoal.Config{RunFile: run, Cores: 1})[0]
 	planning := shoal.PlanConfig{RunFile: run, Peers: 3, Cores: 1, Link: 8e6}
-	shoal.MeasureFor(&planning, time.Nanosecond)
+	measureFor(&planning, time.Nanosecond)
 	plan, err := shoal.MakePlan(t.Context(), planning)
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +87,7 @@ func TestParentIsFetched(t *testing.T) {
 	cfgs[0].RunFile, cfgs[0].OnSelf = run, func(id string) { first.Store(id) }
 	cfgs[1].From = dir
 	cfgs[2].OnNotice, cfgs[2].OnLive = said.add, func(*shoal.Live) { admitted.Store(true) }
-	shoal.HooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport { return cutOff{t, &first, &admitted} }
+	hooksOf(&cfgs[2]).WrapTransport = func(t swarm.Transport) swarm.Transport { return cutOff{t, &first, &admitted} }
 	got := runTogether(t, cfgs...)[2]
 	sameRun(t, want, got)
 	const headers = 10_000
@@ -136,7 +137,7 @@ func TestJoinerWithAnotherParent(t *testing.T) {
 
 // A run resumes with its parent or without it, but not with another one.
 func TestResumeWithParent(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	dir, kept := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), t.TempDir()
 	run := tuning(t, dir)
 	run.Train.Steps, run.Checkpoint.Every = 3, 2

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -29,7 +30,7 @@ func piped(n int, change func(i int, c *shoal.Config)) []shoal.Config {
 
 // The peers' legs cover the model, and the formulas give their bytes.
 func TestPipeline(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for backups := range 2 {
 		t.Run(fmt.Sprint(backups, " backups"), func(t *testing.T) {
 			run := runfile.Default()
@@ -57,7 +58,7 @@ func TestPipeline(t *testing.T) {
 
 // With LoRA, a peer fetches only its blocks of the base.
 func TestPipelineFetchesItsPart(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 16, Dim: 192, Depth: 16, Heads: 2}
 	run := tuning(t, tasktest.Parent(t, shape, task.BuildModel))
 	run.LoRA, run.Train.Steps = runfile.LoRA{Rank: 2, Alpha: 4, Targets: runfile.AllLinear, Base: "fp32"}, 6
@@ -79,7 +80,7 @@ func TestPipelineFetchesItsPart(t *testing.T) {
 
 // The centre sends the parameters to two others, and each of those sends a gradient of the same size back.
 func TestCentral(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	speed.Mark(t)
 	run := runfile.Default()
 	run.Train.Steps, run.Train.Warmup, run.Train.Batch, run.Train.Microbatch, run.Data.Eval = 20, 1, 12, 1, 1
@@ -101,7 +102,7 @@ func TestCentral(t *testing.T) {
 
 // A leg that hangs while its peer sends heartbeats goes to its backup.
 func TestPipelineHangs(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -135,7 +136,7 @@ func TestPipelineHangs(t *testing.T) {
 
 // A model that fits no peer is planned as a pipeline without backups, and with less traffic than sharded steps.
 func TestPlanOfPipeline(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := runfile.Default()
 	run.Model.Dim, run.Model.Heads, run.Model.Depth, run.Train.Batch, run.Train.Microbatch = 256, 4, 12, 8, 8
 	plan := func(run runfile.Run, shared bool) *shoal.Plan {

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"encoding/json"
@@ -15,6 +15,7 @@ import (
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -24,7 +25,7 @@ func near(got, want, tolerance float64) bool { return math.Abs(got-want) <= tole
 // TestPlanOfBytes compares predicted memory and traffic with real runs. A busy machine makes peers seem unequal, so the
 // cases with more than two peers use formats in which work is dealt evenly, regardless of speed.
 func TestPlanOfBytes(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, c := range []struct {
 		strategy string
 		peers    int
@@ -69,7 +70,7 @@ func TestPlanOfBytes(t *testing.T) {
 // smallPlan returns the settings for a quick plan of the small run.
 func smallPlan(change func(*shoal.PlanConfig)) shoal.PlanConfig {
 	c := shoal.PlanConfig{RunFile: tasktest.Small(), Peers: 2, Cores: 1, Memory: 1 << 30}
-	shoal.MeasureFor(&c, 50*time.Millisecond)
+	measureFor(&c, 50*time.Millisecond)
 	if change != nil {
 		change(&c)
 	}
@@ -162,7 +163,7 @@ func TestPlanOfSlowLink(t *testing.T) {
 
 // Planning works with fewer microbatches than peers, and with too many peers to give each its own streams.
 func TestPlanOfMany(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, c := range []struct{ peers, here, batch int }{{2, 1, 4}, {3, 2, 4}, {5, 5, 8}, {32, 1, 16}, {20, 20, 100}} {
 		p, err := shoal.MakePlan(t.Context(), smallPlan(func(cfg *shoal.PlanConfig) {
 			cfg.Peers, cfg.Here, cfg.RunFile.Train.Batch, cfg.Memory = c.peers, c.here, c.batch, 0
@@ -202,7 +203,7 @@ func TestPlanRefuses(t *testing.T) {
 
 // A model that is larger than any machine gets an answer too.
 func TestPlanOfHugeModel(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	p, err := shoal.MakePlan(t.Context(), smallPlan(func(c *shoal.PlanConfig) {
 		c.RunFile.Model.Dim, c.RunFile.Model.Depth = 8192, 1024
 	}))
@@ -216,7 +217,7 @@ func TestPlanOfHugeModel(t *testing.T) {
 
 // The plan of uneven chats has the peak of the step with the longest, wherever that is. Its ranking counts downloads.
 func TestPlanOfChats(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	var chats strings.Builder
 	for i := range 20 {
 		words := map[bool]int{true: 480, false: 3}[i == 7]
@@ -273,7 +274,7 @@ func TestPlanFits(t *testing.T) {
 
 // TestPlanOfPacking compares the predicted compression with a real run.
 func TestPlanOfPacking(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := tasktest.Small()
 	run.Wire.Packing = "on"
 	sent, packed := int64(0), int64(0)

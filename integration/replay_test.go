@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"shoal/internal/island"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 )
 
 var honestRuns = flag.Int("honest", 4, "number of runs in TestReplayOfHonestRuns")
@@ -44,7 +45,7 @@ func keeping(run *shoal.RunFile, n, every int, dir string) []shoal.Config {
 }
 
 func TestReplayOfHonestRuns(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for seed := range *honestRuns {
 		run, dir := tasktest.Small(), t.TempDir()
 		run.Train.Seed, run.Train.Steps, run.Train.EvalEvery = uint64(seed), 24, 5
@@ -81,7 +82,7 @@ func (c flipping) Give(ctx context.Context, kind fsdp.Kind, tag uint32, parts []
 }
 
 func TestReplayFindsAFlippedBit(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	t.Run("large", func(t *testing.T) { findFlippedBit(t, 22, 440) })
 	// A small error may be rounded away in the parameters, and lie in the optimizer's state for a while.
 	t.Run("small", func(t *testing.T) { findFlippedBit(t, 12, 500) })
@@ -96,7 +97,7 @@ func findFlippedBit(t *testing.T, bit, by int) {
 	var now atomic.Bool
 	cfgs[0].Progress = func(p shoal.Progress) { now.CompareAndSwap(false, p.Step == flipped-1) }
 	for i := range cfgs {
-		shoal.HooksOf(&cfgs[i]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return flipping{c, &now, bit} }
+		hooksOf(&cfgs[i]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm { return flipping{c, &now, bit} }
 	}
 	runTogether(t, cfgs...)
 	wrong, all := replayed(t, shoal.Config{Checkpoint: dir}, 0, 0)
@@ -115,7 +116,7 @@ func TestReplayFindsAWrongIsland(t *testing.T) {
 	run, dir := onIslands(tasktest.Small()), t.TempDir()
 	run.Train.Steps = 24
 	cfgs, results := keeping(run, 1, 8, dir), 0
-	shoal.HooksOf(&cfgs[0]).Tamper = func(res *island.Result) *island.Result {
+	hooksOf(&cfgs[0]).Tamper = func(res *island.Result) *island.Result {
 		if results++; results == 14 {
 			return flipBit(res)
 		}
@@ -155,7 +156,7 @@ func TestReplayNeedsTheRunsInputs(t *testing.T) {
 
 // testdata/islands has a checkpoint of version 2, which every later release must read and reproduce.
 func TestIslandsCheckpointOpens(t *testing.T) {
-	dir := copyFolder(t, "testdata/islands")
+	dir := copyFolder(t, "../testdata/islands")
 	if wrong, all := replayed(t, shoal.Config{Checkpoint: dir}, 0, 0); len(wrong) > 0 || all != 1 {
 		t.Errorf("%d stretches, of which %+v are wrong", all, wrong)
 	}

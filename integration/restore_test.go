@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"shoal"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 )
 
 // Without backups, one of three peers dies after step 15. The others roll back to the checkpoint of step 10 on their
@@ -79,7 +80,7 @@ func TestGoesBack(t *testing.T) {
 // The run rolls back while two of its peers lack the checkpoint's files. These two stay members, and get the files or
 // their shards from the others. All finish as if nothing had happened.
 func TestGoesBackWithoutAllFiles(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := tasktest.Small()
 	run.Train.Steps, run.Mesh.Backups, run.Mesh.LostAfter = 450, 0, 1
 	want := runTogether(t, peers(1, func(_ int, c *shoal.Config) { c.RunFile = run })...)[0]

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"shoal"
 	"shoal/fsdp"
 	"shoal/internal/checkpoint"
+	"shoal/internal/testing/tier"
 )
 
 // folders returns n new folders, one for each peer's machine.
@@ -75,7 +76,7 @@ func awaitFiles(t *testing.T, dirs ...string) {
 	for limit := time.After(time.Minute); ; {
 		list, _ := shoal.Checkpoints(dirs[0])
 		for i := range list {
-			if list[i].Err == nil && !slices.ContainsFunc(shoal.ManifestOf(&list[i]).Files, func(f checkpoint.File) bool {
+			if list[i].Err == nil && !slices.ContainsFunc(manifestOf(&list[i]).Files, func(f checkpoint.File) bool {
 				return !slices.ContainsFunc(dirs, func(dir string) bool {
 					_, err := os.Stat(filepath.Join(dir, filepath.Base(list[i].Path), f.Name))
 					return err == nil
@@ -96,7 +97,7 @@ func awaitFiles(t *testing.T, dirs ...string) {
 // Nobody names a folder or a number of steps. What the starter's disk has at a power cut is enough to resume alone,
 // whether it holds the whole state or has to fetch the rest. Once the run is done, nothing is left.
 func TestSavedByTheClock(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for name, c := range map[string]struct {
 		peers  int
 		change func(*shoal.Config)
@@ -142,7 +143,7 @@ func TestSavedByTheClock(t *testing.T) {
 
 // One member pauses in the middle of a step or of the last evaluation. All drop it, and save in their own folders.
 func TestPauseDropsTheStep(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for name, c := range map[string]struct {
 		at     fsdp.Point
 		change func(*shoal.Config)
@@ -186,7 +187,7 @@ func TestPauseDropsTheStep(t *testing.T) {
 // One of three peers hangs for good in step 13, though its process lives. The other two are told to exit. No log helps
 // them, and neither holds everything, but what they save by themselves is a checkpoint.
 func TestPartsAreACheckpoint(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	for _, shared := range []bool{true, false} {
 		t.Run(fmt.Sprint("shared folder: ", shared), func(t *testing.T) {
@@ -254,7 +255,7 @@ func TestPartsAreACheckpoint(t *testing.T) {
 // Four peers without backups, each with a disk of its own. One disk is lost. The other three and a newcomer resume,
 // and none of them ever needs the whole model.
 func TestResumeFromSeveralDisks(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	want := runTogether(t, peers(1, nil)...)[0]
 	dirs := folders(t, 4)
 	_, errs := runAll(t.Context(), func() {}, peers(4, func(i int, c *shoal.Config) {
@@ -292,7 +293,7 @@ func TestResumeFromSeveralDisks(t *testing.T) {
 
 // A peer that joins a resuming run has a newer checkpoint than the starter. The run goes on from that one.
 func TestNewestCheckpointWins(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for name, mode := range map[string]func(*shoal.Config){"sharded": func(*shoal.Config) {}, "islands": inRounds} {
 		t.Run(name, func(t *testing.T) {
 			dirs := folders(t, 2)
@@ -313,7 +314,7 @@ func TestNewestCheckpointWins(t *testing.T) {
 
 // Without backups, one of three peers dies. No survivor has all of the checkpoint, but they have it between them.
 func TestGoesBackToSeveralDisks(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	t.Parallel()
 	want := runTogether(t, peers(1, nil)...)[0]
 	dirs := folders(t, 3)

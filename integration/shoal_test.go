@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/kernel/cpu/gemm"
 	"shoal/runfile"
 )
@@ -21,7 +22,7 @@ var update = flag.Bool("update", false, "rewrite the golden hash")
 func TestOneRunOneHash(t *testing.T) {
 	want := runTogether(t, peers(1, nil)...)[0]
 	if *update {
-		if err := os.WriteFile("testdata/small.hash", []byte(want.StateHash+"\n"), 0o644); err != nil {
+		if err := os.WriteFile("../testdata/small.hash", []byte(want.StateHash+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -77,7 +78,7 @@ func TestOneRunOneHash(t *testing.T) {
 			packing("on")(i, c)
 		}},
 	}
-	if testing.Short() {
+	if !tier.Full() {
 		tests = slices.DeleteFunc(tests, func(c test) bool { return c.name != "reshard true" && c.name != "all at once" })
 	}
 	for _, path := range gemm.Paths() {
@@ -116,7 +117,7 @@ func TestOneRunOneHash(t *testing.T) {
 
 // fixed16 gives one hash for any number of peers. fp32 warns that it doesn't.
 func TestReduceOverStreams(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := func(n int, reduce string, log *bytes.Buffer) *shoal.Report {
 		return runTogether(t, peers(n, func(i int, c *shoal.Config) {
 			if i == 0 {

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
+	"shoal/internal/testing/tier"
 	"shoal/swarm"
 )
 
@@ -62,7 +63,7 @@ func TestStandsBy(t *testing.T) {
 }
 
 func TestNeverStandsBy(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	cfgs := withSlowPeer()
 	cfgs[0].RunFile.Mesh.Standby = "never"
 	if r := runTogether(t, cfgs...)[0]; len(r.Views) != 1 || standingBy(r) != 0 {
@@ -111,11 +112,11 @@ func skipEntries() func(*swarm.Node, context.Context) (swarm.Entry, error) {
 }
 
 func TestStandbyMissesSteps(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	cfgs, engines := withSlowPeer(), 0
-	shoal.HooksOf(&cfgs[2]).Next = skipEntries()
-	slowed := shoal.HooksOf(&cfgs[2]).WrapComm
-	shoal.HooksOf(&cfgs[2]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm {
+	hooksOf(&cfgs[2]).Next = skipEntries()
+	slowed := hooksOf(&cfgs[2]).WrapComm
+	hooksOf(&cfgs[2]).WrapComm = func(c fsdp.TimedComm) fsdp.Comm {
 		engines++
 		return slowed(c)
 	}

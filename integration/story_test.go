@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"context"
@@ -22,6 +22,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/report"
 )
 
@@ -48,7 +49,7 @@ func chatting(t *testing.T, parent, more string) *shoal.RunFile {
 
 // previewing makes a peer ask at every evaluation. The map gets the answers by step.
 func previewing(c *shoal.Config) map[int][]report.Preview {
-	c.Previews, shoal.HooksOf(c).EveryPreview = true, true
+	c.Previews, hooksOf(c).EveryPreview = true, true
 	return watchPreviews(c)
 }
 
@@ -67,7 +68,7 @@ func watchPreviews(c *shoal.Config) map[int][]report.Preview {
 // However the work is shared, all members get the answers that a lone peer gets, and the result is that of a run
 // without any. The last answer is what the saved model says.
 func TestPreviews(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	parent := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
 	for name, more := range map[string]string{"all parameters": "", "adapters": "lora: {rank: 2}"} {
 		for _, mode := range []string{"fsdp", "pipeline", "islands"} {
@@ -146,7 +147,7 @@ const smallSamples = 4*100 + 2*16
 
 // A watcher sees the owner's prompts and generated digits, and nothing of the files.
 func TestWatchersSeeNoData(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	parent := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
 	for _, prompts := range [][]string{nil, {"<b>mine</b>\x1b[2J"}} {
 		var live *shoal.Live
@@ -168,10 +169,10 @@ func TestWatchersSeeNoData(t *testing.T) {
 
 // The guesses are those of the kept model: as many are right as in its evaluation on the same pictures.
 func TestGuesses(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	r := runTogether(t, peers(1, func(_ int, c *shoal.Config) {
 		c.Previews, c.RunFile.Data.Eval, c.RunFile.Train.EvalEvery, c.RunFile.Train.Keep = true, 6, 3, "best"
-		shoal.HooksOf(c).EveryPreview = true
+		hooksOf(c).EveryPreview = true
 	})...)[0]
 	right := 0.0
 	for _, item := range r.Previews.Items {
@@ -236,7 +237,7 @@ func TestNoPreviewsHaveAReason(t *testing.T) {
 
 // After a pause, the run still knows who has helped and what the model said, and may have other words.
 func TestStoryOutlastsAPause(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, mode := range []string{"fsdp", "islands"} {
 		t.Run(mode, func(t *testing.T) {
 			dir := t.TempDir()
@@ -244,7 +245,7 @@ func TestStoryOutlastsAPause(t *testing.T) {
 				return peers(n, func(i int, c *shoal.Config) {
 					if c.Name = fmt.Sprint(about, i); i == 0 {
 						c.RunFile.About, c.RunFile.By, c.RunFile.Train.EvalEvery = about, "Ada", 4
-						c.Previews, shoal.HooksOf(c).EveryPreview = true, true
+						c.Previews, hooksOf(c).EveryPreview = true, true
 					}
 					if mode == "islands" {
 						inRounds(c)
@@ -266,7 +267,7 @@ func TestStoryOutlastsAPause(t *testing.T) {
 				t.Fatal(errs)
 			}
 			cfgs = configure(1, "second")
-			cfgs[0].Checkpoint, cfgs[0].Resume, shoal.HooksOf(&cfgs[0]).EveryPreview = dir, true, false
+			cfgs[0].Checkpoint, cfgs[0].Resume, hooksOf(&cfgs[0]).EveryPreview = dir, true, false
 			seen := watchPreviews(&cfgs[0])
 			r, before := runTogether(t, cfgs...)[0], reports[0].Previews
 			if before.Step < 8 || !slices.Equal(seen[before.Step], before.Items) || r.Previews.Step != 30 {
@@ -289,7 +290,7 @@ func TestStoryOutlastsAPause(t *testing.T) {
 
 // Steps that the run takes again count once, and a peer that has died keeps its share of those that stand.
 func TestSharesAfterARollback(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	var said notices
 	reports := runTogether(t, savingPeers(3, t.TempDir(), func(i int, c *shoal.Config) {
 		switch c.Name = fmt.Sprint("<i>\"", i); i {
@@ -316,7 +317,7 @@ func TestSharesAfterARollback(t *testing.T) {
 
 // A member that joins late gets the answers and the credits so far.
 func TestLateJoinerGetsTheStory(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	cfgs := peers(2, func(_ int, c *shoal.Config) { c.Listen = loopback })
 	cfgs[0].RunFile.Train.EvalEvery = 4
 	previewing(&cfgs[0])
@@ -355,7 +356,7 @@ func TestLateJoinerGetsTheStory(t *testing.T) {
 
 // A volunteer that has nobody to confirm it adds nothing, however many islands it computes.
 func TestLoneVolunteerHasNoShare(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	run := onIslands(tasktest.Small())
 	run.Trust.Volunteers = "twice"
 	cfgs := islandPeers(run, 2, 1)

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"math"
@@ -6,13 +6,14 @@ import (
 
 	"shoal"
 	"shoal/fsdp"
+	"shoal/internal/testing/tier"
 	"shoal/report"
 )
 
 // Each peer's row shows where its time went and what it did in one step. With fp32, work is dealt evenly, so the other
 // peer has to wait for the slow one.
 func TestTimesInReport(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	ids := make([]string, 2)
 	reports := runTogether(t, peers(2, func(i int, c *shoal.Config) {
 		if i == 0 {

@@ -1,4 +1,4 @@
-package shoal_test
+package integration
 
 import (
 	"sync"
@@ -8,6 +8,7 @@ import (
 	"shoal/fsdp"
 	"shoal/internal/place"
 	"shoal/internal/task"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -32,7 +33,7 @@ func allComputed(t *testing.T, want []int64, run func() *shoal.Report) *shoal.Re
 
 // TestReceivedBytes compares the bytes counted on the peers' streams with the formula in docs/reference/costs.md.
 func TestReceivedBytes(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	for _, c := range []struct{ strategy, reshard, reduce string }{
 		{"fsdp", "auto", "fixed32"}, {"fsdp", "true", "fixed32"}, {"zero2", "auto", "fixed32"},
 		{"zero1", "auto", "fixed32"}, {"ddp", "auto", "fixed32"}, {"fsdp", "true", "fixed16"},
@@ -81,7 +82,7 @@ func TestReceivedBytes(t *testing.T) {
 // TestPrefetchOverStreams checks in a trace that the next unit is requested before the current one is finished, and
 // that gradients are sent during the backward pass of other units.
 func TestPrefetchOverStreams(t *testing.T) {
-	skipIfShort(t)
+	tier.NeedFull(t)
 	var mu sync.Mutex
 	var events []fsdp.Event
 	runTogether(t, peers(2, func(i int, c *shoal.Config) {

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"crypto/rand"
-	"flag"
 	"testing"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
@@ -13,9 +12,6 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/upgrader"
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 )
-
-// long enables the tests that take minutes.
-var long = flag.Bool("long", false, "send 64 MiB each way between browser and daemon ten times, and check memory")
 
 const (
 	sumProto  = "/shoal/test/sum/1"

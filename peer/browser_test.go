@@ -21,6 +21,7 @@ import (
 
 	"shoal/internal/testing/browsertest"
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 )
 
 // TestBrowser starts daemons and runs the tests in *_js_test.go against them: in Chromium, on a secure and an insecure
@@ -30,13 +31,7 @@ func TestBrowser(t *testing.T) {
 		t.Skip("builds for WebAssembly and starts browsers")
 	}
 	dir := browsertest.Build(t, ".", true)
-	args := func(run string) []string {
-		args := []string{"-test.run=" + run, "-test.v"}
-		if *long {
-			args = append(args, "-long")
-		}
-		return args
-	}
+	args := func(run string) []string { return []string{"-test.run=" + run, "-test.v"} }
 	t.Run("contract", func(t *testing.T) {
 		t.Parallel()
 		browsertest.GoTest{Dir: dir, Args: args("^TestContract"), Env: startContract(t).env()}.Run(t)
@@ -44,7 +39,7 @@ func TestBrowser(t *testing.T) {
 	t.Run("tab", func(t *testing.T) {
 		t.Parallel()
 		page := browsertest.Page{}
-		if *long {
+		if tier.Long() {
 			page.Timeout = 15 * time.Minute
 		}
 		browsertest.GoTest{Dir: dir, Args: args("^TestTab"), Env: startTabDaemons(t, "127.0.0.1"), Page: page}.Run(t)

@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/testing/tier"
+
 	ma "github.com/multiformats/go-multiaddr"
 )
 
@@ -185,7 +187,7 @@ func TestTabBulk(t *testing.T) {
 		t.Run(k.String(), func(t *testing.T) {
 			h := newTab(t)
 			rounds, before := 1, uint64(0)
-			if *long {
+			if tier.Long() {
 				rounds = 10
 			}
 			for i := range rounds {

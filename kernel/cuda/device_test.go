@@ -3,23 +3,15 @@
 package cuda
 
 import (
-	flags "flag"
 	"path/filepath"
 	"testing"
 
+	"shoal/internal/testing/tier"
 	"shoal/kernel"
 	"shoal/kernel/cuda/internal/driver"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/kernel/kerneltest"
 )
-
-var long = flags.Bool("long", false, "also try old GPUs on all ops, and a fault in each kernel")
-
-func needLong(t *testing.T) {
-	if !*long {
-		t.Skip("needs -long: run it with `make long`")
-	}
-}
 
 // loaded is the test driver's library. Once it has been loaded by path, the process also finds it by name.
 var loaded uintptr
@@ -56,7 +48,7 @@ func TestDevice(t *testing.T) {
 
 // A GTX 10 and a T4 give the specified bits, even if they are asked to be fast.
 func TestOldGPUs(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	for _, capability := range []string{"61", "75"} {
 		t.Run(capability, func(t *testing.T) {
 			t.Setenv("SHOAL_TESTDRIVER", "capability="+capability)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/testing/tier"
 	"shoal/kernel"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/kernel/kerneltest"
@@ -33,7 +34,7 @@ func TestCuBLAS(t *testing.T) {
 	if !strings.Contains(d.Fast(), "cuBLAS 12.1.3") {
 		t.Errorf("Fast: %q, want it to mention cuBLAS", d.Fast())
 	}
-	if *long {
+	if tier.Long() {
 		if err := d.Prove(ref.New()); err != nil {
 			t.Error(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/testing/tier"
 	"shoal/kernel/cpu"
 	"shoal/kernel/cpu/gemm"
 )
@@ -46,7 +47,7 @@ func TestProofRunsEveryKernel(t *testing.T) {
 
 // A sound card must not be refused because of the processor that it is compared with.
 func TestProofWithEveryProcessor(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	for _, path := range gemm.Paths() {
 		if _, err := prove(t, "capability=90", path); err != nil {
 			t.Errorf("%s: %v", path, err)
@@ -60,7 +61,7 @@ var unflushed = regexp.MustCompile(
 
 func TestProofFindsOneBadKernel(t *testing.T) {
 	names := []string{"matmul_nt_large"}
-	if *long {
+	if tier.Long() {
 		names = kernelsIn(ptxSM80 + ptxSM90a)
 	}
 	for _, name := range names {

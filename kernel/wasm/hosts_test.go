@@ -4,7 +4,6 @@ package wasm_test
 
 import (
 	"encoding/json"
-	"flag"
 	"io/fs"
 	"net/url"
 	"os"
@@ -14,16 +13,15 @@ import (
 	"testing"
 
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/tier"
 	"shoal/kernel"
 	"shoal/kernel/cpu"
 	"shoal/kernel/wasm"
 )
 
-var long = flag.Bool("long", false, "try all ops on every kind of device, for a minute")
-
 // TestHosts runs this package's js/wasm tests in Node, in an isolated page and in a plain page. The first kind of
 // device on each host runs the whole suite. For the other kinds the fingerprint stands in for the op tests, unless
-// -long is set. The noasm tag makes no difference here, so the test is left out under it.
+// the tier is long. The noasm tag makes no difference here, so the test is left out under it.
 func TestHosts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs Node and Chromium")
@@ -35,7 +33,7 @@ func TestHosts(t *testing.T) {
 	old := func(t *testing.T, args ...string) string { return inNode(t, folder, false, args) }
 	want := fingerprint(t)
 	right := "^(memory|each|fingerprint)$"
-	if *long {
+	if tier.Long() {
 		right = "^(ops|memory|each|fingerprint)$"
 	}
 	for _, c := range []struct {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -9,8 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"unicode/utf8"
 
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
 	"shoal/internal/wirebench"
 )
 
@@ -18,7 +19,7 @@ import (
 func wire(t *testing.T, args ...string) (stdout string, code int, stderr string) {
 	t.Helper()
 	var out, err bytes.Buffer
-	code = run(t.Context(), append([]string{"bench", "wire"}, args...), strings.NewReader(""), &out, &err)
+	code = cli.Run(t.Context(), append([]string{"bench", "wire"}, args...), strings.NewReader(""), &out, &err)
 	return out.String(), code, err.String()
 }
 
@@ -37,7 +38,7 @@ func checkWireJSON(t *testing.T, text string) {
 }
 
 func TestBenchWire(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	table, code, stderr := wire(t)
 	if code != exitOK || stderr != "" {
 		t.Fatalf("exit code %d: %s", code, stderr)
@@ -54,7 +55,7 @@ func TestBenchWire(t *testing.T) {
 
 // Both ends exit on their own after the measurement.
 func TestBenchWireTwoEnds(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	p := startProgram(t, "bench", "wire", "--listen", "127.0.0.1:0")
 	var address string
 	for line := range p.stdout {
@@ -83,7 +84,7 @@ func TestBenchWireTwoEnds(t *testing.T) {
 
 func TestBenchWireInterrupted(t *testing.T) {
 	p := startProgram(t, "bench", "wire", "--listen", "127.0.0.1:0", "--json")
-	var all wireAddresses
+	var all struct{ Addresses []string }
 	if err := json.Unmarshal([]byte(<-p.stdout), &all); err != nil || len(all.Addresses) != 4 {
 		t.Fatalf("got %+v, %v", all, err)
 	}
@@ -117,37 +118,6 @@ func TestBenchWireUsage(t *testing.T) {
 		_, code, stderr := wire(t, tc.args...)
 		if code != exitWrongInput || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%q: exit code %d, %q", tc.args, code, stderr)
-		}
-	}
-}
-
-func TestWireTable(t *testing.T) {
-	r := &wirebench.Result{
-		Connection: "webtransport, QUIC", RoundTrip: wirebench.RoundTrip{Idle: 41.4, Behind: 123_456},
-		Put: wirebench.Rate{MBS: 1234.56, CPUPerGB: 0.9}, Get: wirebench.Rate{MBS: 0.04}, Both: wirebench.Rate{MBS: 100},
-		Packing: []wirebench.Class{{Name: "parameters, float32", Width: 4, Packed: 3.37, Pack: 1200, Unpack: 1700.4,
-			Pays: true}},
-	}
-	const want = `webtransport, QUIC: round trip 41 us, behind a bulk transfer 123 ms
-
-                             MB/s   CPU s per GB
-there                      1234.6           0.90
-back                          0.0           0.00
-both ways at once           100.0           0.00
-
-packing                     bytes   packed bytes  pack MB/s  unpack MB/s   pays
-parameters, float32             4           3.37       1200         1700    yes
-`
-	var b strings.Builder
-	if err := printWire(&b, r); err != nil {
-		t.Fatal(err)
-	}
-	if b.String() != want {
-		t.Errorf("got\n%swant\n%s", b.String(), want)
-	}
-	for line := range strings.Lines(b.String()) {
-		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 {
-			t.Errorf("a line of %d columns: %q", n, line)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package e2e
 
 import (
 	"fmt"
@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/testnet"
 )
 
 // The error names the process at fault, no matter which process complains first.
 func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	for _, c := range []struct {
 		name   string
 		signal syscall.Signal
@@ -45,7 +46,7 @@ func TestTestnetNamesTheProcessAtFault(t *testing.T) {
 
 // On a machine without a network, `up` warns that other machines can't join.
 func TestNoAddress(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	ns := namespaces(t, 1)
 	cut := startCommand(t, "ip", "-n", ns[0], "link", "del", "shoal0")
 	cut.end(t, patient)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -26,6 +26,7 @@ import (
 	"shoal/internal/buildwasm"
 	"shoal/internal/testing/browsertest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 	"shoal/report"
 	"shoal/testnet"
@@ -34,9 +35,7 @@ import (
 // needBrowser skips the test if Chromium is missing.
 func needBrowser(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds the browser's peer, and starts browsers")
-	}
+	tier.NeedFull(t)
 	browsertest.NeedChromium(t)
 }
 
@@ -74,7 +73,7 @@ func gptRun(steps int) *shoal.RunFile {
 	r := smallRun(steps)
 	r.SetModel("gpt")
 	r.SetSource("text")
-	r.Data.Path, r.Data.Eval = "../../examples/harbour.txt", 0
+	r.Data.Path, r.Data.Eval = "../../../examples/harbour.txt", 0
 	r.Model.Vocab, r.Model.Context, r.Model.Dim, r.Model.Depth, r.Model.Heads = 256, 64, 64, 4, 4
 	r.Train.Batch, r.Train.Microbatch = 64, 4
 	return r
@@ -82,7 +81,7 @@ func gptRun(steps int) *shoal.RunFile {
 
 // checkTabs checks that every tab held a part of the model and computed, or the hash would say nothing about tabs.
 // Callers make sure of that on any machine: at first a peer counts as at most four times slower than the quickest, so
-// 16 microbatches are enough. How much a tab computes depends on speed: with -long it should be 5% of the samples.
+// 16 microbatches are enough. How much a tab computes depends on speed: in the long tier it should be 5% of the samples.
 func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	t.Helper()
 	var all int64
@@ -104,7 +103,7 @@ func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 			t.Errorf("a tab computes with %s, owns %d parameters, and did %d samples; views %+v",
 				p.Backend, p.ParametersOwned, p.Samples, r.Views)
 		}
-		if *long {
+		if tier.Long() {
 			speed.Limit(t, 20*p.Samples >= all, "a tab did %d of %d samples, want at least 5%%", p.Samples, all)
 		}
 	}
@@ -124,19 +123,19 @@ func TestTabsEndWithOneHash(t *testing.T) {
 	speed.Mark(t)
 	needBrowser(t)
 	steps := 10
-	if *long {
+	if tier.Long() {
 		steps = 60
 	}
 	for _, m := range []struct {
 		name string
 		run  *shoal.RunFile
 	}{{"vit", tabsRun(steps)}, {"gpt", gptRun(steps)}} {
-		if !*long && m.name == "vit" { // TestTabKilled covers the vision transformer
+		if !tier.Long() && m.name == "vit" { // TestTabKilled covers the vision transformer
 			continue
 		}
 		want := runTestnet(t, testnet.Config{RunFile: m.run, Peers: 3}).StateHash
 		for _, n := range []struct{ daemons, tabs int }{{1, 3}, {2, 2}} {
-			if !*long && n.daemons > 1 {
+			if !tier.Long() && n.daemons > 1 {
 				continue
 			}
 			t.Run(m.name, func(t *testing.T) {
@@ -176,7 +175,7 @@ func TestTabKilled(t *testing.T) {
 // A tab whose machine sleeps for a minute joins again.
 func TestTabStoppedForLong(t *testing.T) {
 	needBrowser(t)
-	needLong(t)
+	tier.NeedLong(t)
 	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
 		"--page", "none")
 	link := up.line(t, "shoal:")
@@ -267,7 +266,7 @@ func nodeFolder(t *testing.T) (script string) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"shoal-peer.mjs", "start.mjs"} {
-		text, err := os.ReadFile(filepath.Join("../../wasm/web", name))
+		text, err := os.ReadFile(filepath.Join("../../../wasm/web", name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -275,7 +274,7 @@ func nodeFolder(t *testing.T) (script string) {
 			t.Fatal(err)
 		}
 	}
-	kernel, err := filepath.Abs("../../kernel/wasm")
+	kernel, err := filepath.Abs("../../../kernel/wasm")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -289,7 +288,7 @@ func nodeFolder(t *testing.T) (script string) {
 
 // A tab stays in the run when the daemon whose link it used dies, and when that daemon comes back.
 func TestTabOutlivesDaemon(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	needBrowser(t)
 	dist(t) // build before timing starts
 	up := startProgram(t, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--listen", "127.0.0.1:0",
@@ -314,7 +313,7 @@ func TestTabOutlivesDaemon(t *testing.T) {
 
 // A tab rejoins on its own after losing its network for a few seconds.
 func TestTabCut(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	needBrowser(t)
 	l := newLAN(t, 3)
 	up := l.start(0, "up", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--page", "none")
@@ -337,7 +336,7 @@ func TestTabCut(t *testing.T) {
 // A browser peer's memory stays flat over thousands of steps, while three other tabs join and are killed.
 func TestTabMemory(t *testing.T) {
 	needBrowser(t)
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 3000
 	node := browsertest.NeedNode(t)
 	file := writeRun(t, smallRun(steps))
@@ -387,7 +386,7 @@ func TestTabMemory(t *testing.T) {
 // `up` serves the page and prints its URL with the link as the fragment. Only clients with the secret can see the run.
 // That holds also if the browser peer is not embedded.
 func TestPage(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	file := writeRun(t, smallRun(1_000_000))
 	up := startProgram(t, "up", file, "--listen", "127.0.0.1:0", "--page", "127.0.0.1:0")
 	link := up.line(t, "shoal:")
@@ -431,7 +430,7 @@ func TestPage(t *testing.T) {
 
 // A program without the browser's peer builds it in a checkout, while it already serves the page.
 func TestPageBuildsThePeer(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	h, err := page.NewHandler(page.Config{Dist: os.DirFS(t.TempDir())})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
@@ -12,12 +12,13 @@ import (
 	"shoal/internal/cache"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
 // init and up share one entry, although init measures the chats with another context. --cache none keeps nothing.
 func TestCacheCommand(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", "")
 	lists := func(want string) {

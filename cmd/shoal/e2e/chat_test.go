@@ -1,10 +1,9 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -15,7 +14,9 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/cli"
 	"shoal/internal/pretrained"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -27,20 +28,11 @@ func downloaded(t *testing.T, name string) string {
 		parts = parts[:1]
 	}
 	for _, part := range parts {
-		if err := os.CopyFS(dir, os.DirFS(filepath.Join("../../testdata/hf", part))); err != nil {
+		if err := os.CopyFS(dir, os.DirFS(filepath.Join("../../../testdata/hf", part))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return dir
-}
-
-func saveAs(t *testing.T, dir, name, content string) string {
-	t.Helper()
-	path := filepath.Join(dir, name)
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // chatLine returns one JSONL line: a chat whose system prompt is "Go.". The turns are not escaped.
@@ -75,33 +67,16 @@ func savingPeer(t *testing.T, r *runfile.Run) shoal.Config {
 	return shoal.Config{RunFile: r, Out: t.TempDir(), Cache: t.TempDir(), Cores: 1, Listen: []string{"127.0.0.1:0"}}
 }
 
-func folderContents(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := map[string]string{}
-	for _, e := range entries {
-		content, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		files[e.Name()] = string(content)
-	}
-	return files
-}
-
 func chatWith(t *testing.T, input string, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	code = run(t.Context(), append([]string{"chat"}, args...), strings.NewReader(input), &out, &errs)
+	code = cli.Run(t.Context(), append([]string{"chat"}, args...), strings.NewReader(input), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
 // Two peers fine-tune a base model on a chat. Each saves a folder that matches the exported checkpoint and works with
 // `chat`.
 func TestTunedFolder(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	parent := downloaded(t, "llama")
 	saveAs(t, parent, "tokenizer_config.json", `{"eos_token": "<|endoftext|>"}`)
 	data := "chat:" + saveAs(t, t.TempDir(), "chats.jsonl", strings.Repeat(chatLine("hi", `\u001böl`, "hi", "two"), 20))
@@ -185,7 +160,8 @@ func TestDownloadedFolders(t *testing.T) {
 	}
 	for _, dir := range []string{base, filepath.Join(release1, "gpt-model")} {
 		var want strings.Builder
-		io.WriteString(printable(&want), shoalOut(t, "sample", dir, "--prompt=The ", "--tokens=9", "--temperature=0"))
+		io.WriteString(cli.Printable(&want),
+			shoalOut(t, "sample", dir, "--prompt=The ", "--tokens=9", "--temperature=0"))
 		if _, out, errs := chatWith(t, "The \n", dir, "--tokens=9"); out != want.String() || len(out) <= len("The \n") {
 			t.Errorf("%s continues with %q, %q; want %q", dir, out, errs, &want)
 		}
@@ -193,17 +169,5 @@ func TestDownloadedFolders(t *testing.T) {
 	data := "chat:" + saveAs(t, t.TempDir(), "chats.jsonl", strings.Repeat(chatLine("hi", "#"), 3))
 	if out := shoalOut(t, "eval", instruct, "--data", data); !strings.Contains(out, " of 6 held-out labels") {
 		t.Errorf("eval printed %q", out)
-	}
-}
-
-// Ctrl-C ends the loop while it waits for a line.
-func TestPromptLoopIsInterruptible(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	r, w := io.Pipe()
-	defer w.Close()
-	go func() { io.WriteString(w, "no newline yet"); cancel() }()
-	a := &app{stdin: r, stdout: io.Discard, stderr: io.Discard}
-	if err := a.promptLoop(ctx, modelPaths{dir: filepath.Join(release1, "gpt-model")}); err != context.Canceled {
-		t.Errorf("the loop ended with %v", err)
 	}
 }

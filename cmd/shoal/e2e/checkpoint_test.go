@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -83,7 +85,7 @@ func saving(t *testing.T, dir string) bool {
 // If all peers are killed while saving, a different number of peers can resume from the previous checkpoint. The
 // partial checkpoint is removed.
 func TestKilledWhileSaving(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	r := smallRun(150)
 	r.Checkpoint.Every = 5
 	file := writeRun(t, r)
@@ -177,7 +179,7 @@ func TestGoingBackIsReported(t *testing.T) {
 // Peers, including the leader, are killed as they start to save, and others join. The checkpoints are still complete,
 // and any number of peers can resume from them with the same losses and hash.
 func TestCheckpointsWhilePeersChange(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	r := smallRun(50)
 	r.Checkpoint.Every = 10
 	file := writeRun(t, r)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/testing/tier"
+
 	"shoal"
 )
 
 // Three peers join without the data files and fetch them.
 func TestJoinWithoutData(t *testing.T) {
-	skipShort(t)
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	tier.NeedFull(t)
+	text, err := os.ReadFile("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 )
 
 // container creates a cgroup with a memory limit and returns its folder.
@@ -65,7 +66,7 @@ func runIn(t *testing.T, dir string, args ...string) (code int, output string) {
 
 // If a container has too little memory, `plan` says so and `up` refuses to start instead of being killed.
 func TestContainer(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	dir := container(t, 200)
 	for _, c := range []struct {
 		name       string

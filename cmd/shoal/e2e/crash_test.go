@@ -1,16 +1,18 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/tier"
 )
 
 // The owner is killed before the first checkpoint, and two friends train on. The same command finds them again.
 func TestOwnerReturnsAfterACrash(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	mine, train := newLaptop(t), []string{"train", "notes.txt", "--steps=5000", "--peers=3"}
 	saveAs(t, mine.dir, "notes.txt", strings.Repeat("High tide at noon.\n", 3000))

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/tier"
 )
 
 // A classroom behind one router: 23 daemons and 8 browser peers join from one address and fill the run.
@@ -15,7 +16,7 @@ import (
 // connect to all the others. Eight at once on two cores can stay silent for longer than any failure detector waits, and
 // are then rightly taken out.
 func TestManyAtOneAddress(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	needBrowser(t)
 	node, script := browsertest.NeedNode(t), nodeFolder(t)
 	l := newLAN(t, 2)

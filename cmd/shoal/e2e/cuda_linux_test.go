@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/report"
 	"shoal/testnet"
@@ -18,7 +19,7 @@ import (
 
 // One GPU peer and two CPU peers end with the same hash as one CPU, even if the GPU's shards are offloaded.
 func TestGPUPeer(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
@@ -43,7 +44,7 @@ func TestGPUPeer(t *testing.T) {
 
 // A peer whose GPU disappears exits with a one-line error. The others finish with the right hash.
 func TestGPUVanishes(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := smallRun(100)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
@@ -68,7 +69,7 @@ func TestGPUVanishes(t *testing.T) {
 
 // An unusable GPU is an error with --device cuda. By default the peer falls back to the processor and says why.
 func TestUselessGPU(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	file := writeRun(t, smallRun(2))
 	for _, c := range []struct {
 		want, settings string
@@ -102,7 +103,7 @@ func TestUselessGPU(t *testing.T) {
 
 // `shoal devices` shows each GPU or why it is unusable, and the driver's path or why it failed to load.
 func TestDevicesWithGPU(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	driver := testdriver.Build(t)
 	damaged := t.TempDir()
 	if err := os.WriteFile(filepath.Join(damaged, "libcuda.so.1"), nil, 0o644); err != nil {
@@ -131,7 +132,7 @@ func TestDevicesWithGPU(t *testing.T) {
 
 // A peer that offers more memory than its GPU has gets no more of the model than fits there.
 func TestGPUOffersWhatItHas(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := smallRun(2)
 	run.Model.Image, run.Model.Dim, run.Model.Depth, run.Train.Batch, run.Mesh.Backups, run.Data.Eval = 14, 64, 12, 8, 0, 0
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
@@ -148,7 +149,7 @@ func TestGPUOffersWhatItHas(t *testing.T) {
 
 // A peer takes the first usable GPU that no other peer has, even if several machines share a home folder.
 func TestSeveralGPUs(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	file := writeRun(t, smallRun(2))
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
@@ -168,7 +169,7 @@ func TestSeveralGPUs(t *testing.T) {
 // A GPU may multiply in bf16 if the run need not be exact. Its copies of the shards must still match the other peers'
 // copies, which the audit checks after each step.
 func TestFastGPUPeer(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := smallRun(6)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 2, 10
 	run.Precision.Exact, run.Precision.Compute, run.Mesh.AuditEvery = false, "bf16", 1
@@ -194,9 +195,9 @@ func upWithGPU(t *testing.T, file, settings string) string {
 
 // A GTX 10 and a T4 end with the README's hash.
 func TestOldGPUsTrain(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	for _, card := range []string{"capability=61", "capability=75"} {
-		out := upWithGPU(t, "../../examples/small.yaml", card)
+		out := upWithGPU(t, "../../../examples/small.yaml", card)
 		if !strings.Contains(out, "computing on GPU 0") || !strings.Contains(out, "state hash  0240510e3bbe95d36ca54b57") {
 			t.Errorf("%s:\n%s", card, out)
 		}
@@ -206,10 +207,10 @@ func TestOldGPUsTrain(t *testing.T) {
 // Whatever the size of its GPU, a peer trains to the same hash. This run's activations are as large as its state, so
 // some GPUs turn out to be too small only during the first step.
 func TestGPUOfAnySize(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run, err := shoal.ParseRunFile([]byte(`
 model: {type: llama, vocab: 256, context: 128, dim: 64, depth: 4, heads: 2, hidden: 192}
-data: {source: text, path: ../../examples/harbour.txt, eval: 2}
+data: {source: text, path: ../../../examples/harbour.txt, eval: 2}
 train: {steps: 2, batch: 4, microbatch: 4, lr: 2e-3, seed: 1}`))
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -15,22 +15,24 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
+
 	"shoal"
-	"shoal/runfile"
 )
 
 // Testnet passes the data's location to the first peer in the run file, and to the others with --data.
 func TestTestnetOnFiles(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	var hashes []string
 	for _, args := range [][]string{
-		{"--run", "../../examples/harbour.yaml", "--peers", "1"},
-		{"--run", "../../examples/harbour.yaml", "--peers", "2"},
-		{"--run", "../../examples/harbour.yaml", "--peers", "2", "--data", "text:../../examples/harbour.txt"},
+		{"--run", "../../../examples/harbour.yaml", "--peers", "1"},
+		{"--run", "../../../examples/harbour.yaml", "--peers", "2"},
+		{"--run", "../../../examples/harbour.yaml", "--peers", "2", "--data", "text:../../../examples/harbour.txt"},
 	} {
 		var stdout, stderr bytes.Buffer
 		args = append([]string{"testnet", "--steps", "3", "--json", "--report", t.TempDir(), "--out", "none"}, args...)
-		if code := run(t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != exitOK {
+		if code := cli.Run(t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != exitOK {
 			t.Fatalf("%v: exit code %d: %s", args, code, stderr.String())
 		}
 		var r shoal.Report
@@ -46,8 +48,8 @@ func TestTestnetOnFiles(t *testing.T) {
 
 // The run file that `init --data` prints works unchanged from any folder.
 func TestInitForData(t *testing.T) {
-	skipShort(t)
-	text := shoalOut(t, "init", "--data", "text:../../examples/harbour.txt", "--steps", "2", "--batch", "2")
+	tier.NeedFull(t)
+	text := shoalOut(t, "init", "--data", "text:../../../examples/harbour.txt", "--steps", "2", "--batch", "2")
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("run.yaml", inPowerShell(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -56,14 +58,6 @@ func TestInitForData(t *testing.T) {
 	out := shoalOut(t, "up", "run.yaml", "--listen", "127.0.0.1:0", "--page", "none", "--json")
 	if err := json.Unmarshal([]byte(out), &r); err != nil || r.Name != "harbour" || r.Steps != 2 {
 		t.Errorf("%v: %s", err, out)
-	}
-	for path, want := range map[string]string{"a/My corpus (2).txt": "My-corpus--2", "/b": "b", "wiki.en.txt": "wiki-en",
-		"Mein Tagebuch über Köln.txt": "Mein-Tagebuch-uber-Koln", "Ko\u0308ln.txt": "Koln", "Дневник.txt": "Dnevnik",
-		"Ημερολόγιο.txt": "Imerologio", "Łódź.txt": "Lodz",
-		"港口 2.txt": "2", "港口.txt": "text"} {
-		if got := nameFor(&runfile.Data{Source: "text", Path: path}); got != want {
-			t.Errorf("a run on %s is named %q, want %q", path, got, want)
-		}
 	}
 }
 
@@ -87,7 +81,7 @@ func TestInitLooksAtData(t *testing.T) {
 // A path alone is enough for each kind of data: the program detects the kind and picks a suitable model. The first line
 // of output describes the data.
 func TestForms(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	dir := t.TempDir()
 	put := func(name string, b []byte) {
 		t.Helper()
@@ -99,7 +93,7 @@ func TestForms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	text, err := os.ReadFile("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +181,7 @@ func TestForms(t *testing.T) {
 // The first release trained on a compressed text without decompressing it. A run resumed from its checkpoint must use
 // the same raw bytes and end with the same hash.
 func TestRelease1PackedText(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	const want = "6989dca1a4b0188ab59a36cd82caec2ceb31e21d0b671f8a8a891f94fa0ee00e"
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(release1, "packed-checkpoints"))); err != nil {
@@ -212,7 +206,7 @@ func TestRelease1PackedText(t *testing.T) {
 
 // With a text that the model was not trained on, `eval` uses the whole text, not just the last tenth.
 func TestEvalOfOtherText(t *testing.T) {
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	text, err := os.ReadFile("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,29 +219,6 @@ func TestEvalOfOtherText(t *testing.T) {
 		if want := fmt.Sprintf(" of %d held-out labels", n-1); !strings.Contains(out, want) {
 			t.Errorf("%d bytes: %s, want %q", n, out, want)
 		}
-	}
-}
-
-// A data path in a run file is relative to the file's folder.
-func TestPathOfARunFile(t *testing.T) {
-	dir := t.TempDir()
-	for text, want := range map[string]string{
-		"data: {source: mnist, path: a/b}":  filepath.Join(dir, "a", "b"),
-		"data: {source: mnist, path: /a/b}": "/a/b",
-		"data: {source: mnist}":             "",
-	} {
-		path := filepath.Join(dir, "run.yaml")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		r, err := new(app).runFile(path, new(overrides))
-		if err != nil || r.Data.Path != want {
-			t.Errorf("%s: path is %q, %v, want %q", text, r.Data.Path, err, want)
-		}
-	}
-	r, err := (&app{stdin: strings.NewReader("data: {source: mnist, path: a/b}")}).runFile("-", new(overrides))
-	if err != nil || r.Data.Path != "a/b" {
-		t.Errorf("from stdin: path is %q, %v", r.Data.Path, err)
 	}
 }
 

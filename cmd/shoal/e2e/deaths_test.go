@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"fmt"
@@ -15,13 +15,15 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
+	"shoal/internal/testing/usercache"
 )
 
 // processesUp starts a run of n processes and waits until it can survive the given number of deaths. all[0] is the
 // creator.
 func processesUp(t *testing.T, n int, run *shoal.RunFile, deaths int) (all []*program, names []string, link string) {
 	t.Helper()
-	ownCache(t)
+	usercache.Own(t)
 	up := startProgram(t, "up", writeRun(t, run), "--peers", strconv.Itoa(n), "--listen", "127.0.0.1:0", "--cores", "1")
 	link = up.line(t, "shoal:")
 	all, names = []*program{up}, []string{up.name(t)}
@@ -61,9 +63,9 @@ func killed(t *testing.T, hash string, all []*program, victims ...int) {
 }
 
 // Five daemons with two backups survive any two simultaneous kills. By default the test kills the leader and one other
-// peer. With -long it tries every pair.
+// peer. In the long tier it tries every pair.
 func TestTwoOfFiveKilled(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	const steps = 500
 	hash := undisturbed(t, steps)
 	run := smallRun(steps)
@@ -77,7 +79,7 @@ func TestTwoOfFiveKilled(t *testing.T) {
 		lead := leader(t, all)
 		killed(t, hash, all, lead, (lead+1)%5)
 	})
-	if !*long {
+	if !tier.Long() {
 		return
 	}
 	for a := range 5 {
@@ -89,7 +91,7 @@ func TestTwoOfFiveKilled(t *testing.T) {
 
 // Three daemons survive the kill of any one. TestKilledCreator covers the first.
 func TestOneOfThreeKilled(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 400
 	hash := undisturbed(t, steps)
 	for victim := 1; victim < 3; victim++ {
@@ -102,7 +104,7 @@ func TestOneOfThreeKilled(t *testing.T) {
 
 // With two daemons, only one is a voter. The run survives the kill of the other.
 func TestWhoDoesNotVoteIsKilled(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 400
 	hash := undisturbed(t, steps)
 	all, _, _ := processesUp(t, 2, smallRun(steps), 0)
@@ -136,7 +138,7 @@ func freeAddress(t *testing.T) string {
 
 // After the run's creator is gone, a newcomer can join through another peer's address.
 func TestJoinWithoutTheCreator(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	const steps = 2500 // long enough that the run is still going when the newcomer arrives
 	hash := undisturbed(t, steps)
@@ -173,7 +175,7 @@ func interrupted(t *testing.T, p *program) {
 // Two peers leave at the same time. Both hand over their shards, and nothing is lost.
 func TestTwoCtrlC(t *testing.T) {
 	speed.Mark(t)
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 500
 	hash := undisturbed(t, steps)
 	all, names, _ := processesUp(t, 4, smallRun(steps), 1)
@@ -198,7 +200,7 @@ func TestTwoCtrlC(t *testing.T) {
 // If all peers leave at once, none waits for another to take over. They save a checkpoint instead.
 func TestCtrlCOfAll(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	all, _, _ := processesUp(t, 3, smallRun(1_000_000), 0)
 	all[0].after(t, 1)
 	for _, p := range all {
@@ -223,7 +225,7 @@ func TestCtrlCOfAll(t *testing.T) {
 // The last peer can't hand over its shards, so it saves a checkpoint.
 func TestCtrlCOfTheLast(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	all, _, _ := processesUp(t, 2, smallRun(1_000_000), 0)
 	all[1].cmd.Process.Signal(os.Interrupt)
 	interrupted(t, all[1])
@@ -240,7 +242,7 @@ func TestCtrlCOfTheLast(t *testing.T) {
 // A second Ctrl-C exits at once, even if the other peers don't answer. The run survives.
 func TestCtrlCTwice(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	all, names, _ := processesUp(t, 3, smallRun(1_000_000), 1)
 	for _, p := range all[1:] {
 		p.cmd.Process.Signal(syscall.SIGSTOP) // otherwise all[0] would leave before the second Ctrl-C

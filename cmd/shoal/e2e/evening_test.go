@@ -1,8 +1,9 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,8 +13,10 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/cli"
 	"shoal/cmd/shoal/internal/rundir"
 	"shoal/internal/checkpoint"
+	"shoal/internal/testing/tier"
 )
 
 // laptop is a machine with folders of its own. Its peers listen on loopback.
@@ -54,7 +57,7 @@ func withFriends(t *testing.T, laptops []laptop, up *program, flags ...string) [
 // paste runs a command line that the program has printed.
 func (l laptop) paste(t *testing.T, line string) *program {
 	t.Helper()
-	_, command, _ := strings.Cut(line, invoked())
+	_, command, _ := strings.Cut(line, cli.Invoked())
 	return l.begin(t, exec.Command("sh", "-c", "exec "+quote(self(t))+command))
 }
 
@@ -104,7 +107,7 @@ func TestPauseCommand(t *testing.T) {
 
 // Ctrl-C of `shoal train` pauses its helper too. The same command goes on, and measures and chooses nothing.
 func TestTrainGoesOn(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	mine, train := newLaptop(t), []string{"train", "notes.txt", "--steps=40"}
 	saveAs(t, mine.dir, "notes.txt", strings.Repeat("High tide at noon.\n", 3000))
@@ -133,7 +136,7 @@ func TestTrainGoesOn(t *testing.T) {
 
 // A user comes back to a killed run, and types something else than yesterday.
 func TestWrongTurnsOnTheNextDay(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	mine, run := newLaptop(t), smallRun(150)
 	hash, file := undisturbed(t, 150), writeRun(t, run)
@@ -169,7 +172,7 @@ func TestWrongTurnsOnTheNextDay(t *testing.T) {
 
 // After a pause of three peers, a friend that has only a part resumes. The one that waits says so, and needs the link.
 func TestFriendResumes(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	laptops := []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
 	all := withFriends(t, laptops, laptops[0].up(t, smallRun(150), 3, slowly), "--wait=1h", slowly)
@@ -189,7 +192,7 @@ func TestFriendResumes(t *testing.T) {
 
 // All three peers lose power, and the friends' disks are wiped. The starter has fetched their files.
 func TestPowerCut(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	const steps = 600
 	powerCut(t, smallRun(steps), undisturbed(t, steps), "--save-every=1s", "--slow=20")
@@ -217,11 +220,11 @@ func cutPower(t *testing.T, all ...*program) {
 }
 
 // private returns the folder in which the laptop saves the run that it has joined, or "".
-func (l laptop) private() string { return first(l.find("*/shoal/checkpoints/run-*")) }
+func (l laptop) private() string { return cmp.Or(l.find("*/shoal/checkpoints/run-*")...) }
 
 // Two peers that each hold everything save whole checkpoints, so either can resume alone. The friend gives no flag.
 func TestEitherResumes(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run, mine, friend := smallRun(200), newLaptop(t), newLaptop(t)
 	run.Checkpoint.Every = 10
@@ -245,7 +248,7 @@ func TestEitherResumes(t *testing.T) {
 
 // Four peers without backups each offer 40% of the state. All lose power, and one loses its disk.
 func TestOneDiskIsWiped(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run := gptRun(10)
 	run.Model.Dim, run.Model.Depth, run.Model.Context, run.Train.Batch, run.Train.Microbatch = 160, 64, 4, 4, 1
@@ -381,7 +384,7 @@ func TestResumesFromTheCache(t *testing.T) {
 
 // A peer that resumes with only a part of the data waits for one that has the rest.
 func TestResumesWithPartOfTheData(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run, mine, friend := gptRun(200), newLaptop(t), newLaptop(t)
 	const once = "Neap tide."
@@ -410,7 +413,7 @@ func TestResumesWithPartOfTheData(t *testing.T) {
 // The base's folder is overwritten during a run. The weights are no longer needed, because they have been converted.
 // Without the other files a joiner is refused, and the starter, who can mend it, is told.
 func TestBaseIsOverwritten(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run := adapterRun(t, downloaded(t, "llama"), "fp32", 100_000)
 	up := newLaptop(t).up(t, run, 1, slowly)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"cmp"
@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/testing/tier"
+
 	"shoal"
 )
 
@@ -23,7 +25,7 @@ var evenings = flag.Int("evenings", 200, "number of seeded evenings in TestEveni
 // Each evening has one to three laptops, which are stopped, killed, frozen and paused in any order and phase. The next
 // day their users type only what was printed. The hash is always right, and polite stops lose at most one step.
 func TestEvenings(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 80
 	runs := []*shoal.RunFile{smallRun(steps), smallRun(steps), islandRun(steps),
 		adapterRun(t, downloaded(t, "llama"), "fp32", steps), smallRun(steps), smallRun(steps)}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bufio"
@@ -17,11 +17,13 @@ import (
 	"syscall"
 	"testing"
 
+	"shoal/cmd/shoal/internal/cli"
 	"shoal/internal/chat"
 	"shoal/internal/pretrained"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 )
 
 // ollamaLines returns the commands that a run's output lists for ollama, as words. None of them may need quotes.
@@ -31,7 +33,7 @@ func ollamaLines(t *testing.T, output string) (commands [][]string) {
 	if !found {
 		t.Fatalf("no commands for ollama in %s", output)
 	}
-	for line := range strings.Lines(strings.ReplaceAll(lines, invoked(), "shoal")) {
+	for line := range strings.Lines(strings.ReplaceAll(lines, cli.Invoked(), "shoal")) {
 		commands = append(commands, strings.Fields(line))
 	}
 	return commands
@@ -164,7 +166,7 @@ func startOllama(t *testing.T) (address string, ollama func(args ...string) stri
 // Each family learns two answers. After the commands that the run prints, ollama gives them, from a prompt with as many
 // tokens as Shoal's.
 func TestInOllama(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	address, ollama := startOllama(t)
 	chats := "chat:" + saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chatLine("hi", "the sea", "and?", "one ship"), 20))
 	for _, c := range [][2]string{
@@ -173,7 +175,7 @@ func TestInOllama(t *testing.T) {
 		{"smollm3", "smollm3"}, {"granite", "granite"},
 	} {
 		t.Run(c[0]+" with the tokenizer of "+c[1], func(t *testing.T) {
-			shape, err := pretrained.Architecture(os.DirFS("../../testdata/hf/" + c[0]))
+			shape, err := pretrained.Architecture(os.DirFS("../../../testdata/hf/" + c[0]))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -185,7 +187,7 @@ func TestInOllama(t *testing.T) {
 				shape.Depth, shape.FullEvery, shape.NoRopeEvery = 6, 3*shape.FullEvery, 2*shape.NoRopeEvery
 			}
 			parent := tasktest.Parent(t, shape, task.BuildModel)
-			for name, content := range folderContents(t, "../../testdata/tokenizers/"+c[1]) {
+			for name, content := range folderContents(t, "../../../testdata/tokenizers/"+c[1]) {
 				saveAs(t, parent, name, content)
 			}
 			t.Chdir(t.TempDir())

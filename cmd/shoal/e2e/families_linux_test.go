@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/reftest"
+	"shoal/internal/testing/tier"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/testnet"
 )
@@ -16,7 +17,7 @@ var newFamilies = []string{"qwen3-yarn", "mistral", "gemma3", "phi3", "phi4", "s
 // Each family has one hash on every CPU path, in a tab and on a GPU. The chats are longer than the windows, and than a
 // group of rows in attention.
 func TestFamiliesHaveOneHash(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	needBrowser(t)
 	t.Setenv("LD_LIBRARY_PATH", testdriver.Build(t))
 	chats := chatLine("hi", "Ahoy there.") + chatLine("who", strings.Repeat("A small boat. ", 7))
@@ -49,7 +50,7 @@ func TestFamiliesHaveOneHash(t *testing.T) {
 
 // No family needs a setting that the user doesn't know, and the printed commands fit the model.
 func TestFamiliesNeedNoSettings(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	chat := strings.Replace(chatLine("hi", "Ahoy there."), "Go.", `Go.\nNow.`, 1)
 	chats := saveAs(t, t.TempDir(), "a.jsonl", strings.Repeat(chat, 20))
 	for _, name := range newFamilies {

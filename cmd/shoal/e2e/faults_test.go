@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"cmp"
@@ -13,11 +13,12 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/testnet"
 )
 
 var (
-	faultCells = flag.String("faults", "", "number of cells that TestFaults tests, or all (default: 6 with -long)")
+	faultCells = flag.String("faults", "", "number of cells that TestFaults tests, or all (default: 6 in the long tier)")
 	faultSeed  = flag.Uint64("faults-seed", 1, "seed for choosing those cells")
 )
 
@@ -25,7 +26,7 @@ var (
 func TestFaults(t *testing.T) {
 	speed.Mark(t)
 	if *faultCells == "" {
-		needLong(t)
+		tier.NeedLong(t)
 	}
 	var cells []testnet.Cell
 	for _, c := range testnet.Cells() {
@@ -77,7 +78,7 @@ func faultsOf(t *testing.T, list ...string) (all []testnet.Fault) {
 
 // Kills, stops, leaves and joins don't change the trained model.
 func TestFaultsKeepTheHash(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	timed(t)
 	run := smallRun(400)
 	run.Data.Eval = 0

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/testnet"
 )
 
@@ -62,7 +63,7 @@ func TestNobodyFindsTheRun(t *testing.T) {
 
 // TestTwoTestnets runs two testnets of the same run file at once, on one machine.
 func TestTwoTestnets(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	var reports [2]*shoal.Report
 	var errs [2]error
 	var wait sync.WaitGroup

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -78,7 +81,7 @@ func (a *afterFirst) Write(b []byte) (int, error) {
 
 // The result is still printed if its files can't be written at the end, as when the disk has filled up.
 func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	block := func(dir, name string) string { // creates a folder where the file should go
 		if err := os.MkdirAll(filepath.Join(dir, name, "x"), 0o700); err != nil {
 			t.Error(err)
@@ -106,7 +109,7 @@ func TestResultIsShownThoughItCantBeWritten(t *testing.T) {
 			if c.late != "" {
 				out.f = func() { block(c.args[len(c.args)-1], c.late) }
 			}
-			code := run(t.Context(), withoutModel(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)),
+			code := cli.Run(t.Context(), withoutModel(append([]string{"testnet", "--run", file, "--peers", "2"}, c.args...)),
 				strings.NewReader(""), &out, &errOut)
 			stdout, stderr := out.String(), errOut.String()
 			errs := stderr[strings.Index(stderr, "shoal: "):] // skip the progress lines, which --json sends to stderr

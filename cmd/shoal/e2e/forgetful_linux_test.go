@@ -1,13 +1,15 @@
-package main
+package e2e
 
 import (
 	"testing"
 	"time"
+
+	"shoal/internal/testing/tier"
 )
 
 // Routers forget a connection after 30 s of silence. No step is lost in ten minutes, and the relay still finds the run.
 func TestForgetfulRouters(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	n := newInternet(t, public, portwise, portwise, symmetric, portwise)
 	for i := 1; i < len(n.routers); i++ {
 		for _, name := range []string{"udp_timeout", "udp_timeout_stream", "tcp_timeout_established"} {

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"os/exec"
@@ -9,6 +9,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -21,7 +22,7 @@ type slowStart struct {
 }
 
 func newSlowStart(t *testing.T) *slowStart {
-	needLong(t)
+	tier.NeedLong(t)
 	s := &slowStart{slowLAN: newSlowLAN(t, 3, "2mbit", 20*time.Millisecond)}
 	s.parent = tasktest.Parent(t, runfile.Model{Type: "gpt", Vocab: 320, Context: 65536, Dim: 64, Depth: 1, Heads: 2},
 		task.BuildModel)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -71,7 +71,7 @@ func TestSpeechesBesidePeft(t *testing.T) {
 		out := shoalOut(t, "train", file, "--from", parent, "--lora", "--out", tuned, "--json", "--page", "none",
 			"--listen", "127.0.0.1:0")
 		files, _ := filepath.Glob("*.yaml") // the pattern is valid
-		text, unread := os.ReadFile(first(files))
+		text, unread := os.ReadFile(cmp.Or(files...))
 		run, err = shoal.ParseRunFile(text)
 		if err = cmp.Or(unread, err, json.Unmarshal([]byte(out), &r)); err != nil || r.Steps < 100 {
 			t.Fatalf("%d steps, %v: %s", r.Steps, err, out)
@@ -145,7 +145,7 @@ func readSample(t *testing.T, set shoal.Dataset, i int) tokenSample {
 // rightAnswers asks a model n questions about ships and ports that are not in the training data.
 func rightAnswers(t *testing.T, dir string, n int, flags ...string) (right int) {
 	t.Helper()
-	lines, err := os.ReadFile("../../examples/log-held.jsonl")
+	lines, err := os.ReadFile("../../../examples/log-held.jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}

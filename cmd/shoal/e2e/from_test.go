@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"cmp"
@@ -16,11 +16,12 @@ import (
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 	"shoal/testnet"
 )
 
-const logChats = "chat:../../examples/log.jsonl"
+const logChats = "chat:../../../examples/log.jsonl"
 
 // initFrom returns the run that `shoal init --from` prints.
 func initFrom(t *testing.T, parent string, flags ...string) *shoal.RunFile {
@@ -104,7 +105,7 @@ func TestFromInRunFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		code, stdout, stderr := command(t, "up", file, "--data", "text:../../examples/harbour.txt",
+		code, stdout, stderr := command(t, "up", file, "--data", "text:../../../examples/harbour.txt",
 			"--page", "none", "--listen", "127.0.0.1:0")
 		if want == "" && (code != exitOK || !strings.Contains(stdout, "parent      tiny (hash ")) ||
 			want != "" && (code != exitWrongInput || !strings.Contains(stderr, want)) {
@@ -115,7 +116,7 @@ func TestFromInRunFile(t *testing.T) {
 
 func TestParentIsNotOverwritten(t *testing.T) {
 	dir := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel)
-	code, _, stderr := command(t, "up", "--from", dir, "--data", "text:../../examples/harbour.txt", "--out", dir+"/.",
+	code, _, stderr := command(t, "up", "--from", dir, "--data", "text:../../../examples/harbour.txt", "--out", dir+"/.",
 		"--page", "none", "--listen", "127.0.0.1:0")
 	if code != exitWrongInput || !strings.Contains(stderr, "is the model that the run starts from") {
 		t.Errorf("exit code %d, %s", code, stderr)
@@ -125,7 +126,7 @@ func TestParentIsNotOverwritten(t *testing.T) {
 // A run that starts from a folder or checkpoint of the first release has exactly its parameters. The step is clipped so
 // hard that the update underflows.
 func TestFromRelease1(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	for kind, data := range map[string]string{"gpt": "text:" + filepath.Join(release1, "text.txt"), "vit": "digits"} {
 		stored := storedReport(t, kind+".json")
 		for parent, want := range map[string]string{
@@ -185,7 +186,7 @@ func oneHashFrom(t *testing.T, parent string, slow float64, flags ...string) {
 
 func TestFineTuningHasOneHash(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), 200)
 }
 
@@ -196,7 +197,7 @@ func TestCarelessFineTuning(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(out, "config.json"), []byte(`{"mine": 1}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, stdout, stderr := command(t, "up", writeRun(t, run), "--data", "../../examples/harbour.txt", "--out", out,
+	code, stdout, stderr := command(t, "up", writeRun(t, run), "--data", "../../../examples/harbour.txt", "--out", out,
 		"--cores", "1", "--page", "none", "--listen", "127.0.0.1:0")
 	for _, want := range []string{"training didn't help", "to config.json.bak"} {
 		if code != exitOK || !strings.Contains(stdout+stderr, want) {
@@ -206,11 +207,11 @@ func TestCarelessFineTuning(t *testing.T) {
 }
 
 func TestEvalGuessesTheKind(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	parent, tuned := tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), t.TempDir()
 	upAlone(t, initFrom(t, parent, "--data", logChats, "--steps", "1"), "--out", tuned)
 	for _, dir := range []string{parent, tuned} {
-		for _, data := range []string{"chat:../../examples/log-held.jsonl", tasktest.WriteFiles(t, "text")} {
+		for _, data := range []string{"chat:../../../examples/log-held.jsonl", tasktest.WriteFiles(t, "text")} {
 			_, path := runfile.CutSource(data)
 			_, want, _ := command(t, "eval", dir, "--other-data", "--cores", "1", "--data", data)
 			code, got, stderr := command(t, "eval", dir, "--other-data", "--cores", "1", "--data", path)

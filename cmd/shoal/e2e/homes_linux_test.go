@@ -1,9 +1,10 @@
-package main
+package e2e
 
 import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 	"shoal/swarm"
 	"shoal/testnet"
@@ -44,11 +46,14 @@ func carriedBy(t *testing.T, relay *program) float64 {
 	}
 	lines := relay.said()
 	_, amount, _ := strings.Cut(lines[len(lines)-1], "between them, ")
-	var size byteSize
-	if err := size.Set(strings.ReplaceAll(strings.TrimSuffix(amount, " carried so far"), " ", "")); err != nil {
+	var size float64
+	var unit string
+	_, err := fmt.Sscanf(amount, "%f %s carried so far", &size, &unit)
+	power := slices.Index([]string{"B", "KiB", "MiB", "GiB"}, unit)
+	if err != nil || power < 0 {
 		t.Fatalf("%q: %v", lines, err)
 	}
-	return float64(size)
+	return math.Ldexp(size, 10*power)
 }
 
 // twoHomes trains between sites 1 and 2, which meet at a relay at site 0. It returns whether the connection was direct.
@@ -81,7 +86,7 @@ func TestHomesMeet(t *testing.T) {
 }
 
 func TestHomesMeetDespiteLoss(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	timed(t)
 	if !twoHomes(t, newLossyInternet(t, public, portwise, portwise), 10*time.Second) {
 		t.Error("the connection is not direct")
@@ -101,7 +106,7 @@ func TestHomesMeetOverIPv6(t *testing.T) {
 
 // All pairs of routers train to the same hash, and those that can connect directly do.
 func TestPairsOfRouters(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	timed(t)
 	kinds := []site{cone, portwise, symmetric}
 	for _, a := range kinds {
@@ -236,7 +241,7 @@ func TestPublicMemberDies(t *testing.T) {
 }
 
 func TestPublicMemberDiesDespiteLoss(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	timed(t)
 	publicMemberDies(t, newLossyInternet(t, public, portwise, portwise), 10*time.Second)
 }
@@ -259,7 +264,7 @@ func TestRunOutlivesRelay(t *testing.T) {
 		t.Errorf("view %d after %d, faults %+v", s.View, before.View, s.Faults)
 	}
 	n.start(4, "join", second, "--slow=20").line(t, "step ")
-	if *long {
+	if tier.Long() {
 		n.relay(0)
 		for deadline := time.Now().Add(patient); n.start(5, "doctor", first).end(t, patient) != exitOK; {
 			if time.Now().After(deadline) {
@@ -271,7 +276,7 @@ func TestRunOutlivesRelay(t *testing.T) {
 
 // A public member carries nothing for homes that can connect directly.
 func TestPublicMemberCarriesNothing(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	n, run := newInternet(t, public, portwise, portwise), tabsRun(60)
 	for _, p := range aroundPublic(t, n, run) {
 		p.line(t, "state hash")
@@ -285,7 +290,7 @@ func TestPublicMemberCarriesNothing(t *testing.T) {
 // One public member carries for nine homes that can't reach each other. They get smaller shares, and it says that its
 // line is the limit.
 func TestNineHomes(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const steps = 400
 	n, dir := newInternet(t, append([]site{public}, slices.Repeat([]site{symmetric}, 9)...)...), t.TempDir()
 	run := smallRun(steps)

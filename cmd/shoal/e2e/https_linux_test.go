@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -25,6 +25,7 @@ import (
 	"shoal/internal/chromium"
 	"shoal/internal/testing/browsertest"
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 	"shoal/status"
 	"shoal/wasm/web"
@@ -205,7 +206,7 @@ func TestRunWithDomain(t *testing.T) {
 // browser starts a browser at site i, and returns a function that passes commands to scripts/pagetest/visit.mjs.
 func (n *secureInternet) browser(t *testing.T, i int, engine, path string) (p *program, do func(commands ...string)) {
 	t.Helper()
-	script, _ := filepath.Abs("../../scripts/pagetest/visit.mjs")
+	script, _ := filepath.Abs("../../../scripts/pagetest/visit.mjs")
 	if _, err := os.Stat(filepath.Join(filepath.Dir(script), "node_modules", "playwright-core")); err != nil {
 		need.Skip(t, "playwright", err)
 	}
@@ -233,7 +234,7 @@ func (n *secureInternet) browser(t *testing.T, i int, engine, path string) (p *p
 // Each engine joins a run in one home from another, by the relay's https address, and saves the model. When the run's
 // only daemon is gone, that address still shows the result.
 func TestBrowsersAtRelay(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	if !web.Built() {
 		need.Skip(t, "page", "the browser's peer is not embedded")
 	}
@@ -272,7 +273,7 @@ func TestBrowsersAtRelay(t *testing.T) {
 
 // A volunteer's tab computes for a site in a home. It waits through a pause, and comes back without a click.
 func TestVolunteerAtRelay(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	if !web.Built() {
 		need.Skip(t, "page", "the browser's peer is not embedded")
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
 )
 
 // These tests check the promises in docs/install.md and docs/reference/files.md.
@@ -16,7 +19,7 @@ import (
 func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), []string{"completion", shell}, nil, &stdout, &stderr); code != exitOK ||
+		if code := cli.Run(t.Context(), []string{"completion", shell}, nil, &stdout, &stderr); code != exitOK ||
 			!strings.Contains(stdout.String(), "shoal") {
 			t.Errorf("%s: exit code %d, %d bytes, stderr %q", shell, code, stdout.Len(), &stderr)
 		}
@@ -24,7 +27,7 @@ func TestCompletion(t *testing.T) {
 	// The completion scripts call __complete.
 	for typed, want := range map[string]string{"testn": "testnet", "up --ide": "--identity"} {
 		var stdout, stderr bytes.Buffer
-		run(t.Context(), append([]string{"__complete"}, strings.Fields(typed)...), nil, &stdout, &stderr)
+		cli.Run(t.Context(), append([]string{"__complete"}, strings.Fields(typed)...), nil, &stdout, &stderr)
 		if !strings.HasPrefix(stdout.String(), want) {
 			t.Errorf("%q is completed as %q, want %q", typed, &stdout, want)
 		}
@@ -33,7 +36,7 @@ func TestCompletion(t *testing.T) {
 
 // A run without path flags leaves nothing in the home or temporary folder.
 func TestNothingIsWritten(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	file := writeRun(t, smallRun(2))
 	home := t.TempDir()
 	t.Setenv("HOME", home)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -13,6 +13,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/tier"
 	"shoal/peer"
 	"shoal/runfile"
 	"shoal/testnet"
@@ -24,7 +25,7 @@ import (
 func shakespeare(t *testing.T) *shoal.RunFile {
 	needLinks(t)
 	path, _ := filepath.Abs(os.Getenv("SHOAL_SHAKESPEARE"))
-	text, err := os.ReadFile("../../examples/text.yaml")
+	text, err := os.ReadFile("../../../examples/text.yaml")
 	if info, _ := os.Stat(path); info == nil || info.IsDir() {
 		t.Skip("needs Tiny Shakespeare: set SHOAL_SHAKESPEARE to the absolute path of its input.txt")
 	}
@@ -252,7 +253,7 @@ func TestIslandsOnLinksMemory(t *testing.T) {
 
 // A daemon whose line would make the run slower than one peer becomes a worker, unless it is to keep the model.
 func TestSlowLineOnlyComputes(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := islandRun(1_000_000)
 	run.Model.Dim, run.Model.Depth, run.Model.Heads, run.Train.Inner = 128, 4, 4, 2
 	for _, flag := range variants("", "--out="+filepath.Join(t.TempDir(), "model")) {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"maps"
@@ -11,6 +11,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/browsertest"
+	"shoal/internal/testing/tier"
 	"shoal/report"
 	"shoal/runfile"
 	"shoal/testnet"
@@ -38,7 +39,7 @@ func sameRounds(t *testing.T, want, got *shoal.Report) {
 }
 
 func TestIslandsSurvive(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := islandRun(400)
 	run.Checkpoint.Every = 100
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1, Checkpoint: t.TempDir()})
@@ -87,14 +88,10 @@ func TestCheck(t *testing.T) {
 	if code != exitWrongInput || !strings.Contains(stderr, "no checkpoint of step 15, use one of 0, 30, 40") {
 		t.Errorf("exit code %d, stderr %q", code, stderr)
 	}
-	wrong := shoal.Stretch{From: 400, To: 500, First: 431, Last: 438, Wrong: "the loss differs"}
-	if got := verdictOn(wrong); got != "steps 401 to 500: WRONG, first in steps 431 to 438: the loss differs" {
-		t.Errorf("got %q", got)
-	}
 }
 
 func TestPlanOfIslands(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := islandRun(400)
 	run.Train.Microbatch = 1
 	out := shoalOut(t, "plan", writeRun(t, run), "--peers", "2", "--here", "2", "--workers", "1", "--link", "20Mbit")
@@ -106,7 +103,7 @@ func TestPlanOfIslands(t *testing.T) {
 }
 
 func TestInitChoosesForTheLink(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	code, stdout, stderr := command(t, "init", "--steps", "3000", "--link", "20Mbit", "--peers", "4")
 	run, err := runfile.Parse([]byte(stdout))
 	if code != exitOK || err != nil || !run.Train.InRounds() || run.Train.Steps <= 3000 || run.Mesh.Timing != "wan" {

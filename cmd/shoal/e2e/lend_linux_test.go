@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 	"shoal"
 	"shoal/cmd/shoal/internal/team"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 )
 
 // statField returns a field of a stat file in /proc, numbered as in proc(5).
@@ -41,7 +42,7 @@ func (p *program) coresUsed(t *testing.T, during time.Duration) float64 {
 }
 
 func TestLendKeepsToCoresAndMemory(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	const memory = 256 << 20
 	owner, run := newAccount(t), islandRun(1_000_000)
@@ -72,7 +73,7 @@ func TestLendKeepsToCoresAndMemory(t *testing.T) {
 
 // Owner and lender are in homes whose routers allow no direct connection. The relay restarts between two runs.
 func TestLendBetweenHomes(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	timed(t)
 	n := newInternet(t, public, portwise, symmetric)
 	relay, at := n.relay(0, "--carry", "100Mbit")
@@ -97,7 +98,7 @@ func TestLendBetweenHomes(t *testing.T) {
 
 // The owner has another address than the link says, and changes it again while the lender's cable is out.
 func TestLendFindsTheOwnersNewAddress(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	l := newLAN(t, 2)
 	move := func(address string) {

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -43,7 +43,7 @@ func (l *lan) limit(rate string, machines ...int) {
 // With four equal peers on equal links, the step time is within 25% of the plan and no peer stands by.
 func TestFourOnLinks(t *testing.T) {
 	speed.Only(t)
-	text, err := filepath.Abs("../../examples/harbour.txt")
+	text, err := filepath.Abs("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,13 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
 	"testing"
 
 	"shoal"
+	"shoal/internal/testing/tier"
 	"shoal/report"
 	"shoal/runfile"
 	"shoal/testnet"
@@ -26,7 +27,7 @@ func runLong(t *testing.T, cfg testnet.Config) *shoal.Report {
 
 // The default run ends with the same hash on 4, 1 and 3 processes, with a held-out accuracy of at least 95%.
 func TestDefaultRun(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	run := runfile.Default()
 	var want string
 	for _, n := range []int{4, 1, 3} {
@@ -46,8 +47,8 @@ func TestDefaultRun(t *testing.T) {
 // TestMemoryOf64Million trains 64 million parameters on one process and on four. Without backups, each of the four may
 // use at most 45% of the single process's peak memory. A backup is another quarter of the state, and may add 25%.
 func TestMemoryOf64Million(t *testing.T) {
-	needLong(t)
-	text, err := os.ReadFile("../../examples/64m.yaml")
+	tier.NeedLong(t)
+	text, err := os.ReadFile("../../../examples/64m.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

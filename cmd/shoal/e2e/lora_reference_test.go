@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -27,7 +27,7 @@ func TestReferenceLoRADemo(t *testing.T) {
 	run, base := demo(t, "--lora", "16")
 	tuned, whole := t.TempDir(), t.TempDir()
 	r := upAlone(t, run, "--out", tuned, "--cores", "2")
-	lines, err := os.ReadFile("../../examples/log-held.jsonl")
+	lines, err := os.ReadFile("../../../examples/log-held.jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"fmt"
@@ -12,12 +12,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -34,11 +33,11 @@ func TestInitLoRA(t *testing.T) {
 
 func TestLoRAHasOneHash(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	for _, flag := range []string{"--qlora", "--lora"} {
 		t.Run(flag, func(t *testing.T) {
 			if flag == "--lora" {
-				needLong(t)
+				tier.NeedLong(t)
 			}
 			oneHashFrom(t, tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), 200, flag)
 		})
@@ -182,22 +181,6 @@ func TestAdapterAndModelReplaceEachOther(t *testing.T) {
 		if _, whole := folderContents(t, out)["config.json"]; whole == r.LoRA.On() ||
 			!slices.Equal(weights, []string{filepath.Join(out, want)}) {
 			t.Errorf("the folder has %v, want only %s", slices.Collect(maps.Keys(folderContents(t, out))), want)
-		}
-	}
-}
-
-// A checkpoint has neither the base nor the data, so without a cache the command to resume must name both.
-func TestResumeNamesBaseAndData(t *testing.T) {
-	run := adapterRun(t, downloaded(t, "llama"), "nf4", 1)
-	stored := string(runfile.Marshal(run.WithoutPaths()))
-	cmd := new(cobra.Command)
-	cmd.Flags().String("cache", "none", "")
-	for known, want := range map[*shoal.RunFile][]string{
-		run: {"--from", run.Model.From, "--data", "chat:" + run.Data.Path},
-		nil: {"--from", "PATH-TO-THE-MODEL", "--data", "chat:PATH-TO-THE-DATA"},
-	} {
-		if got := inputFlags(cmd, known, stored); !slices.Equal(got, want) {
-			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/tier"
+	"shoal/internal/testing/usercache"
 	"shoal/peer"
 )
 
@@ -90,7 +92,7 @@ func TestLostShardsGoBack(t *testing.T) {
 // If all holders of a shard are suspended for longer than mesh.lost_after, the others roll back. The suspended peers
 // rejoin as newcomers when they resume.
 func TestStoppedForTooLong(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	k := startSaving(t, 5, 800, 2, false)
 	for _, p := range k.all[:2] {
@@ -110,7 +112,7 @@ func TestStoppedForTooLong(t *testing.T) {
 
 // The run survives another kill during a rollback.
 func TestKilledGoingBack(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	k := startSaving(t, 7, 400, 2, false)
 	left := k.killed(t, 2)
@@ -122,8 +124,8 @@ func TestKilledGoingBack(t *testing.T) {
 // If the quorum is lost along with the shards, the survivor waits. `shoal recover` rolls it back to the last
 // checkpoint.
 func TestRecoverGoesBack(t *testing.T) {
-	needLong(t)
-	ownCache(t)
+	tier.NeedLong(t)
+	usercache.Own(t)
 	k := startSaving(t, 3, 400, 2, false)
 	for _, p := range k.all[:2] {
 		p.cmd.Process.Kill()
@@ -219,7 +221,7 @@ func TestLostShardsComeBack(t *testing.T) {
 
 // --resume continues a run whose peers were all killed. Without a checkpoint, it starts over and says so.
 func TestResumeWhenAllAreGone(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	k := startSaving(t, 2, 400, 60, false)
 	file, dir, hash := k.file, k.dirs[0], k.hash
 	for _, p := range k.all {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/testing/tier"
 	"shoal/testnet"
 )
 
@@ -61,7 +62,7 @@ func TestModelOfWhoHasLeft(t *testing.T) {
 
 // A testnet writes its model even if the first peer is killed.
 func TestModelOfKilledPeer(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	out := filepath.Join(t.TempDir(), "model")
 	r := runTestnet(t, testnet.Config{RunFile: smallRun(30), Peers: 3, Out: out, Faults: faultsOf(t, "kill 1@step:10")})
 	checkModel(t, out, r.StateHash)

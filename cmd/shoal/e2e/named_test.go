@@ -1,11 +1,10 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -22,6 +21,7 @@ import (
 	"shoal"
 	"shoal/internal/testing/hubtest"
 	"shoal/internal/testing/reftest"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 )
 
@@ -56,7 +56,7 @@ func upJSON(t *testing.T, args ...string) (r shoal.Report) {
 }
 
 func TestNameFetchesWhatIsNeeded(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	h, folder, commit := tinyOnHub(t)
 	shoalOut(t, "tokens", tinyName)
 	shoalOut(t, "show", "chats.jsonl", "--from", tinyName)
@@ -164,7 +164,7 @@ func TestResumeKeepsTheRevision(t *testing.T) {
 }
 
 func TestTrainChoosesTheMethod(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	tinyOnHub(t)
 	train := slices.Concat([]string{"train", "chats.jsonl", "--from", tinyName, "--steps", "2"}, onLoopback)
 	if out := shoalOut(t, train...); !strings.Contains(out, "method      LoRA, since") ||
@@ -179,14 +179,6 @@ func TestTrainChoosesTheMethod(t *testing.T) {
 	upJSON(t, "chats.yaml", "--checkpoint", "kept")
 	if out := shoalOut(t, train...); !strings.Contains(out, "going on    from step") {
 		t.Error(out)
-	}
-	run, err := shoal.ParseRunFile(file)
-	d, said := runfile.DraftOf(&run), new(strings.Builder)
-	if err := errors.Join(err, chooseBase(t.Context(), said, d, 1000)); err != nil {
-		t.Fatal(err)
-	}
-	if run, _ = d.Run(); run.LoRA.Base != "nf4" || !strings.Contains(said.String(), "QLoRA, since") {
-		t.Errorf("with little memory, the base is %s: %s", run.LoRA.Base, said)
 	}
 }
 
@@ -233,7 +225,7 @@ func goOnFromAdapter(t *testing.T, adapter string) *shoal.RunFile {
 }
 
 func TestAdapterIsTrainedFurther(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	h, folder, _ := tinyOnHub(t)
 	first := adapterRun(t, folder, "nf4", 10)
 	first.LoRA.Targets, first.LoRA.Blocks, first.LoRA.Alpha = "q_proj up_proj", 1, 6
@@ -294,7 +286,7 @@ func TestAdapterIsTrainedFurther(t *testing.T) {
 
 // The same weights in another architecture are not the adapter's base, and a name means the adapter's revision.
 func TestAdapterKeepsItsBase(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	h, folder, _ := tinyOnHub(t)
 	upAlone(t, initFrom(t, tinyName, "--data", "chats.jsonl", "--lora", "--steps", "1"), "--out", "tuned")
 	config := folderContents(t, folder)["config.json"]

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 )
 
 // lan is an isolated network whose machines are network namespaces. Machine i has the address 10.77.0.1+i.
@@ -126,7 +127,7 @@ func (l *lan) part(a, b int, broken bool) {
 // TestTwoMachines trains in two network namespaces that have no loopback address in common: the peers can only meet at
 // the addresses in the link and in the log.
 func TestTwoMachines(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	ns := namespaces(t, 2)
 	file := writeRun(t, smallRun(6))
 	up := startCommand(t, "ip", "netns", "exec", ns[0], self(t), "up", file, "--peers", "3", "--report", t.TempDir())

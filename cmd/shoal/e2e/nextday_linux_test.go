@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/testing/tier"
+
 	"shoal"
 )
 
@@ -16,7 +18,7 @@ func lastWord(line string) string { return line[strings.LastIndex(line, " ")+1:]
 
 // bothWays runs f for a sharded run and for one on islands. The runs don't end.
 func bothWays(t *testing.T, f func(t *testing.T, run *shoal.RunFile)) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	for name, run := range map[string]*shoal.RunFile{"sharded": smallRun(100_000), "islands": islandRun(100_000)} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +69,7 @@ func TestLinksLast(t *testing.T) {
 	}
 	late := newLaptop(t).start(t, "join", link, "--wait=1h", slowly)
 	late.line(t, "waiting for the run until ")
-	if *long {
+	if tier.Long() {
 		<-time.After(3 * time.Minute) // longer than any timeout
 	}
 
@@ -85,7 +87,7 @@ func TestLinksLast(t *testing.T) {
 
 // The only site sleeps for three minutes, and its worker waits for it.
 func TestWorkerOutwaitsASleep(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	l := newLAN(t, 2)
 	up := l.start(0, "up", writeRun(t, islandRun(100_000)), "--peers=2", slowly)
@@ -102,7 +104,7 @@ func TestWorkerOutwaitsASleep(t *testing.T) {
 
 // The page keeps its port and its codes, although a lower port has become free.
 func TestPageAddressLasts(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	l, file, dir := newLAN(t, 1), writeRun(t, smallRun(100_000)), t.TempDir()
 	other := l.start(0, "up", file, "--peers=2")

@@ -1,15 +1,17 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/tier"
 )
 
 // If the result depends on the set of peers, every peer says so exactly once.
 func TestResultDependsOnPeers(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	const words = "the result depends on the peers"
 	once := func(who, text string) {
 		t.Helper()

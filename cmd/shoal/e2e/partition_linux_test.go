@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"slices"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -93,7 +95,7 @@ func TestBrokenPath(t *testing.T) {
 	}{{"to the leader", 0, 1}, {"between followers", 1, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
 			if tc.a > 0 {
-				needLong(t)
+				tier.NeedLong(t)
 			}
 			l := newLAN(t, 3)
 			run, hash, slow := paced(t, 3, 8*time.Second)
@@ -123,7 +125,7 @@ func TestBrokenPath(t *testing.T) {
 
 // A machine that loses its network for a while rejoins afterwards.
 func TestUnplugged(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const away = 20 * time.Second
 	l := newLAN(t, 3)
 	run, hash, slow := paced(t, 3, 40*time.Second)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
@@ -10,6 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
 )
 
 // When the last peer is stopped, it saves a checkpoint and prints a command to resume. Pasting that command into a
@@ -61,7 +64,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 			}
 			p.cmd.Process.Signal(c.signal)
 			p.line(t, "saved       step ")
-			command := strings.TrimPrefix(p.line(t, "to resume   "), "to resume   "+invoked())
+			command := strings.TrimPrefix(p.line(t, "to resume   "), "to resume   "+cli.Invoked())
 			if code := p.end(t, patient); code != exitInterrupted || p.stderr.Len() > 0 {
 				t.Errorf("exit code %d, stderr %q", code, p.stderr)
 			}
@@ -95,8 +98,8 @@ func TestResumeLineKeepsOutNone(t *testing.T) {
 
 // For a run without a run file, the command to resume names the data by its absolute path.
 func TestStoppedRunOfData(t *testing.T) {
-	skipShort(t)
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	tier.NeedFull(t)
+	text, err := os.ReadFile("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bufio"
@@ -9,11 +9,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"shoal/internal/testing/tier"
 )
 
 // If the reader exits after one line, as `head -1` does, the run still finishes and writes its report.
 func TestReaderThatGoes(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	report := filepath.Join(t.TempDir(), "report")
 	for _, args := range [][]string{
 		{"testnet", "--run", writeRun(t, smallRun(20)), "--peers", "2", "--report", report},

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"shoal"
 	"shoal/internal/task"
 	"shoal/internal/task/tasktest"
+	"shoal/internal/testing/tier"
 	"shoal/kernel/cuda/testdriver"
 	"shoal/report"
 	"shoal/runfile"
@@ -49,7 +50,7 @@ func TestResumesAsAPipeline(t *testing.T) {
 
 // Adapters on a quantized base survive a death in each phase, and a join.
 func TestPipelineWithAdapters(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run := adapterRun(t, downloaded(t, "llama"), "nf4", 12)
 	run.Train.Microbatch = 1
@@ -69,10 +70,10 @@ func TestPipelineWithAdapters(t *testing.T) {
 
 // Only the starter has the model's files. When it is killed, its heirs already have its blocks of the base.
 func TestHeirsHaveTheBase(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 128, Dim: 192, Depth: 16, Heads: 2}
-	text, _ := filepath.Abs("../../examples/harbour.txt")
+	text, _ := filepath.Abs("../../../examples/harbour.txt")
 	run := tuningRun(t, tasktest.Parent(t, shape, task.BuildModel), "text:"+text, 40, 2e-2)
 	run.LoRA = runfile.LoRA{Rank: 2, Alpha: 4, Targets: runfile.AllLinear, Base: "fp32"}
 	run.Precision.Params = "fp32"
@@ -86,7 +87,7 @@ func TestHeirsHaveTheBase(t *testing.T) {
 
 // Three peers have folders of their own and no backups. When one dies, the others go back to the last checkpoint.
 func TestPipelineWithoutBackups(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	const steps = 150
 	run, hash, laptops := smallRun(steps), undisturbed(t, steps), []laptop{newLaptop(t), newLaptop(t), newLaptop(t)}
@@ -134,7 +135,7 @@ func TestPipelineWaitsForAPeer(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name != "interrupted" {
-				needLong(t)
+				tier.NeedLong(t)
 			}
 			mine, friend := newLaptop(t), newLaptop(t)
 			up := mine.up(t, run, 2, offer, "--save-every="+c.every)
@@ -165,7 +166,7 @@ func TestPipelineWaitsForAPeer(t *testing.T) {
 
 // The first peer fits the model alone, and has no checkpoint yet. It begins again by itself.
 func TestPipelineBeginsAgain(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run, hash, _ := tooLarge(t)
 	all := withFriends(t, []laptop{{}, newLaptop(t)}, newLaptop(t).up(t, run, 2, "--slow=4"), "--slow=4")
@@ -193,7 +194,7 @@ func TestPipelineWaitsForMemory(t *testing.T) {
 func TestInitKeepsAStrategy(t *testing.T) {
 	parallel(t)
 	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 64, Dim: 256, Depth: 12, Heads: 4}
-	flags := []string{"init", "--from", tasktest.Parent(t, shape, task.BuildModel), "--data=../../examples/harbour.txt",
+	flags := []string{"init", "--from", tasktest.Parent(t, shape, task.BuildModel), "--data=../../../examples/harbour.txt",
 		"--peers=2", "--link=20Mbit"}
 	for _, c := range []struct {
 		flags []string
@@ -217,7 +218,7 @@ func TestTrainChoosesTheWay(t *testing.T) {
 	parallel(t)
 	shape := runfile.Model{Type: "gpt", Vocab: 320, Context: 64, Dim: 256, Depth: 12, Heads: 4}
 	from := tasktest.Parent(t, shape, task.BuildModel)
-	text, _ := filepath.Abs("../../examples/harbour.txt")
+	text, _ := filepath.Abs("../../../examples/harbour.txt")
 	for flag, piped := range map[string]bool{"--memory=160MiB": true, "--memory=2GiB": false} {
 		mine := newLaptop(t)
 		p := mine.start(t, "train", text, "--from", from, "--peers=2", "--steps=200", flag)
@@ -236,7 +237,7 @@ func hasLeg(r *shoal.Report, accept func(p report.Peer) bool) bool {
 }
 
 func TestGPUOwnsALeg(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	run := smallRun(3)
 	run.Model.Image, run.Model.Depth, run.Data.Eval = 14, 8, 10
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash
@@ -252,7 +253,7 @@ func TestGPUOwnsALeg(t *testing.T) {
 }
 
 func TestTabOwnsALeg(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	needBrowser(t)
 	run := smallRun(20)
 	want := runTestnet(t, testnet.Config{RunFile: run, Peers: 1}).StateHash

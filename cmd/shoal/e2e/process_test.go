@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bufio"
@@ -24,7 +24,9 @@ import (
 	"time"
 
 	"shoal"
+	"shoal/cmd/shoal/internal/cli"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/internal/testing/usercache"
 	"shoal/peer"
 	"shoal/runfile"
@@ -33,9 +35,9 @@ import (
 
 // TestMain lets the test binary act as the shoal program, so that tests can start it as a process.
 func TestMain(m *testing.M) {
-	buildsPeer = false
+	cli.BuildsPeer = false
 	if os.Getenv(asProgram) != "" {
-		main()
+		cli.Main()
 	}
 	os.Setenv(asProgram, strconv.Itoa(os.Getpid()))
 	os.Setenv(noPortMapping, "1") // tests leave the real router alone
@@ -237,7 +239,7 @@ func runTestnet(t *testing.T, cfg testnet.Config) *shoal.Report {
 }
 
 func TestProcessesEndWithOneHash(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run := smallRun(12)
 	one := runTestnet(t, testnet.Config{RunFile: run, Peers: 1})
 	if one.Steps != 12 || len(one.Loss) != 12 || len(one.StateHash) != 64 {
@@ -369,7 +371,7 @@ func checkGone(t *testing.T, pids []int) {
 
 func TestKilledPeerEndsTestnet(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	pids, result, _ := startLong(t, testnet.Config{Peers: 3})
 	syscall.Kill(pids[1], syscall.SIGKILL)
 	err := within(t, 10*time.Second, result)
@@ -382,10 +384,11 @@ func TestKilledPeerEndsTestnet(t *testing.T) {
 
 func TestCancelledTestnetLeavesNothing(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	pids, result, cancel := startLong(t, testnet.Config{Peers: 3})
-	cancel(errInterrupted)
-	if err := within(t, 5*time.Second, result); !errors.Is(err, errInterrupted) {
+	why := errors.New("enough")
+	cancel(why)
+	if err := within(t, 5*time.Second, result); !errors.Is(err, why) {
 		t.Errorf("error %v, want the cause of the end", err)
 	}
 	checkGone(t, pids)
@@ -401,7 +404,7 @@ func TestTestnetTimeout(t *testing.T) {
 
 func TestCtrlCEndsTestnet(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	p := startProgram(t, "testnet", "--run", writeRun(t, smallRun(1_000_000)), "--peers", "2", "--report", t.TempDir())
 	p.line(t, "step ")
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.cmd.Process.Pid))

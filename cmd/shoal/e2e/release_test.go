@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -94,7 +94,7 @@ func (r storedRun) train(t *testing.T, dir string, from int) {
 
 // A release's run files still train to the same hash.
 func TestReleasesTrain(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	eachStoredRun(t, func(t *testing.T, r storedRun) { r.train(t, t.TempDir(), 0) })
 }
 
@@ -112,7 +112,7 @@ func TestReleasesResume(t *testing.T) {
 // The second release learned answers that were marked as bad, held-out files, and a table's commas. Its checkpoints go
 // on with those samples, and a new run doesn't.
 func TestRelease2Reading(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	base := downloaded(t, "llama")
 	for data, want := range map[string]string{
 		"marked.jsonl": "b9d82d04ae4a27ba97338857bec4442f8698ed6c0040b118d1ca329265e276b3",
@@ -136,7 +136,7 @@ func TestRelease2Reading(t *testing.T) {
 
 // `shoal check` finds nothing wrong with a release's checkpoints.
 func TestReleasesCheck(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	eachStoredRun(t, func(t *testing.T, r storedRun) {
 		args := r.withData("check", r.path(r.name+"-checkpoints"))
 		if r.parent != "" {
@@ -175,7 +175,7 @@ func TestReleasesModels(t *testing.T) {
 
 // A run accepts the first release's plan, which identifies its run file by hash.
 func TestRelease1Plan(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	code, stdout, stderr := command(t, "testnet", "--run", filepath.Join(release1, "small.yaml"), "--peers", "2",
 		"--json", "--checkpoint", t.TempDir(), "--plan", filepath.Join(release1, "plan.json"), "--report", t.TempDir())
 	var got shoal.Report
@@ -185,29 +185,4 @@ func TestRelease1Plan(t *testing.T) {
 	if got.Plan == nil {
 		t.Error("the report doesn't compare the run with the plan")
 	}
-}
-
-// Every command and flag of every release is still there.
-func TestReleasesFlags(t *testing.T) {
-	root := (&app{}).root()
-	root.InitDefaultCompletionCmd()
-	for _, release := range []string{release1, release2} {
-		text, err := os.ReadFile(filepath.Join(release, "flags.txt"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			command, flag, ok := strings.Cut(strings.TrimSpace(line), "--")
-			cmd, rest, err := root.Find(strings.Fields(command))
-			if !ok || err != nil || len(rest) > 0 {
-				t.Errorf("%s: %q: no such command (%v)", release, line, err)
-			} else if !hasFlag(cmd, flag) {
-				t.Errorf("%s: shoal %shas no --%s", release, command, flag)
-			}
-		}
-	}
-}
-
-func hasFlag(cmd *cobra.Command, name string) bool {
-	return cmd.Flags().Lookup(name) != nil || cmd.InheritedFlags().Lookup(name) != nil
 }

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/need"
+	"shoal/internal/testing/tier"
 )
 
 const someToken = "0123456789abcdef0123456789abcdef"
@@ -45,7 +46,7 @@ func TestRunInCluster(t *testing.T) {
 		all[i] = j.rank(i)
 		all[i].says(t, "waiting for the run at 10.77.0.1:29500")
 	}
-	if *long {
+	if tier.Long() {
 		<-time.After(40 * time.Second) // longer than any single dial or search
 	}
 	all[0] = j.rank(0)
@@ -86,7 +87,7 @@ func TestRunSurvivesOnlyVoter(t *testing.T) {
 
 // A job whose peers have all been killed resumes from its checkpoint when it is started again.
 func TestRunResumes(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run, hash, slow := paced(t, 2, 8*time.Second)
 	run.Checkpoint.Every = 20
@@ -185,17 +186,6 @@ func TestRunRefuses(t *testing.T) {
 	j.start(1, j.args[:2]...).refused(t, "needs a token")
 }
 
-// A token is the same however an editor has saved it.
-func TestTokenFile(t *testing.T) {
-	for _, text := range []string{someToken, " " + someToken + "\r\n", "\ufeff" + someToken,
-		string(inPowerShell(someToken))} {
-		c := clusterFlags{tokenFile: saveAs(t, t.TempDir(), "token", text)}
-		if got, err := c.token(); got != someToken || err != nil {
-			t.Errorf("%q was read as %q, %v", text, got, err)
-		}
-	}
-}
-
 // slurmConf describes a cluster of one machine. Its arguments are the machine's name and a folder.
 const slurmConf = `ClusterName=shoal
 SlurmctldHost=%[1]s(127.0.0.1)
@@ -216,7 +206,7 @@ PartitionName=all Nodes=ALL Default=YES State=UP
 
 // examples/slurm.sh runs two tasks under a real Slurm. Whichever is killed, the other ends with the right hash.
 func TestSlurm(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	need.Program(t, "slurmd")
 	l, dir := newLAN(t, 1), t.TempDir()
 	host, _ := os.Hostname()
@@ -234,7 +224,7 @@ func TestSlurm(t *testing.T) {
 		})
 	}
 	run, hash, slow := paced(t, 2, 5*time.Second)
-	script, err := filepath.Abs("../../examples/slurm.sh")
+	script, err := filepath.Abs("../../../examples/slurm.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -40,7 +40,7 @@ func TestShow(t *testing.T) {
 		{append([]string{table}, reading...), exitOK, shown},
 		{[]string{runFile}, exitOK, shown},
 		{[]string{filepath.Join(dir, "pictures")}, exitOK, []string{"1          0  cats\n", "classes: cats, dogs"}},
-		{[]string{"../../examples/harbour.txt", "--samples=1"}, exitOK, []string{"sample 1: 129 tokens", "held-out sample"}},
+		{[]string{"../../../examples/harbour.txt", "--samples=1"}, exitOK, []string{"sample 1: 129 tokens", "held-out sample"}},
 		{[]string{table, "--from", base}, exitWrongInput, []string{`["Entry" "Summary" "Note"]`, "add --columns QUESTION,"}},
 		{append([]string{table}, reading[:4]...), exitWrongInput, []string{"row 5", "leave them out with --skip-bad"}},
 		{[]string{table, "--from", base, "--columns", "entry"}, exitWrongInput, []string{"two different names"}},

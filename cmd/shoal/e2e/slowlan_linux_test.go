@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/binary"
@@ -17,6 +17,7 @@ import (
 
 	"shoal/internal/testing/need"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 )
 
 // slowLAN is a lan with limited bandwidth and added latency. The kernel's token bucket filter (tbf) limits the rate. A
@@ -227,7 +228,7 @@ func (l *slowLAN) traffic() (list []int64) {
 // TestSlowLAN tests the fixture: connecting takes two delays, and a transfer runs at the configured rate.
 func TestSlowLAN(t *testing.T) {
 	speed.Mark(t)
-	needLong(t)
+	tier.NeedLong(t)
 	const rate, bytes, delay = 100e6, 10 << 20, 20 * time.Millisecond
 	l := newSlowLAN(t, 2, "100mbit", delay)
 	var server net.Listener

@@ -1,12 +1,14 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"encoding/json"
 	"strconv"
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -92,9 +94,9 @@ func (p *program) report(t *testing.T) *shoal.Report {
 
 // Seven processes join the moment the link is known. They must form a single mesh every time.
 func TestEightStartAtOnce(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	times := 1
-	if *long {
+	if tier.Long() {
 		times = 50
 	}
 	for i := range times {
@@ -107,7 +109,7 @@ func TestEightStartAtOnce(t *testing.T) {
 
 // Two simultaneous runs of the same run file never mix their peers.
 func TestTwoRunsStartAtOnce(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	const peers = 4
 	all := startAll(t, 2, peers)
 	runs, seen := map[string]bool{}, map[string]bool{}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
@@ -12,6 +12,7 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 	"shoal/testnet"
 )
@@ -45,8 +46,8 @@ func removals(r *shoal.Report) (reasons []string) {
 // Killed and suspended peers must be removed, and no others.
 func TestStarvedMachine(t *testing.T) {
 	speed.Mark(t)
-	needLong(t)
-	text, err := os.ReadFile("../../examples/small.yaml")
+	tier.NeedLong(t)
+	text, err := os.ReadFile("../../../examples/small.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,11 +1,13 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
 	"syscall"
 	"testing"
+
+	"shoal/internal/testing/tier"
 
 	"shoal"
 )
@@ -36,7 +38,7 @@ func TestStopInLongEvaluation(t *testing.T) {
 
 // Sharded peers that are all stopped drop their step, which a scheduler wouldn't wait for.
 func TestStopInLongStep(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	t.Parallel()
 	run, kept := smallRun(1000), t.TempDir()
 	run.Train.Batch = 128

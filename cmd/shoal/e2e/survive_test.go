@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"os"
@@ -12,6 +12,8 @@ import (
 
 	"shoal"
 	"shoal/internal/testing/speed"
+	"shoal/internal/testing/tier"
+	"shoal/internal/testing/usercache"
 	"shoal/testnet"
 )
 
@@ -55,7 +57,7 @@ func TestKilledCreator(t *testing.T) {
 // keeps what it held.
 func TestCtrlC(t *testing.T) {
 	speed.Mark(t)
-	skipShort(t)
+	tier.NeedFull(t)
 	const steps = 1200
 	hash := undisturbed(t, steps)
 	up := startProgram(t, "up", writeRun(t, smallRun(steps)), "--peers", "2", "--listen", "127.0.0.1:0")
@@ -73,7 +75,7 @@ func TestCtrlC(t *testing.T) {
 
 // A peer can join after training has started.
 func TestLateJoiner(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	parallel(t)
 	const steps = 2000
 	hash := undisturbed(t, steps)
@@ -108,10 +110,10 @@ func TestStoppedPeer(t *testing.T) {
 // A peer resumes after 30 seconds, long after it was removed. The others ignore its messages and tell it that it is no
 // longer a member, so it rejoins as a newcomer. All peers end with the right hash.
 func TestStoppedForLong(t *testing.T) {
-	needLong(t)
+	tier.NeedLong(t)
 	const away = 30 * time.Second
 	run, hash, slow := paced(t, 3, 40*time.Second)
-	ownCache(t)
+	usercache.Own(t)
 	up := startProgram(t, "up", writeRun(t, run), "--peers", "3", "--listen", "127.0.0.1:0", slow)
 	link := up.line(t, "shoal:")
 	other := startProgram(t, "join", link, "--listen", "127.0.0.1:0", slow)
@@ -149,7 +151,7 @@ func TestRecover(t *testing.T) {
 	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "stopped": syscall.SIGSTOP} {
 		t.Run(name, func(t *testing.T) {
 			if signal == syscall.SIGSTOP {
-				needLong(t)
+				tier.NeedLong(t)
 			}
 			recovers(t, signal)
 		})

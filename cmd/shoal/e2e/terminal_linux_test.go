@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/csv"
@@ -21,6 +21,8 @@ import (
 	"shoal/internal/testing/hubtest"
 	"shoal/internal/testing/need"
 	"shoal/internal/testing/reftest"
+	"shoal/internal/testing/termtest"
+	"shoal/internal/testing/tier"
 )
 
 // A user has a home folder with nothing in it, and no other programs.
@@ -108,7 +110,7 @@ func (w *window) shows(pattern string) string {
 	w.t.Helper()
 	re, timeout := regexp.MustCompile(pattern), time.After(patient)
 	for open := true; ; {
-		shown := onScreen(w.output())
+		shown := termtest.Visible(w.output())
 		if m := re.FindStringSubmatch(shown); m != nil {
 			return m[len(m)-1]
 		}
@@ -130,7 +132,7 @@ func (w *window) ends(code int) string {
 	defer timeout.Stop()
 	for range w.changed {
 	}
-	all := strings.Join(replay(w.output(), 80), "\n")
+	all := strings.Join(termtest.Rows(w.output(), 80), "\n")
 	if got := w.cmd.ProcessState.ExitCode(); got != code {
 		w.t.Fatalf("exit code %d, want %d:\n%s", got, code, all)
 	}
@@ -146,7 +148,7 @@ const pinnedLink = `(?m)^invite +(http://\S+)\n`
 
 // A name and a spreadsheet are enough for a model that gives the right answer. Nobody is waited for.
 func TestOneCommand(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	hubtest.New(t).PutFolder(tinyName, downloaded(t, "llama"))
 	u := newUser(t)
 	saveAs(t, u.home, "chats.csv", "question,answer\n"+strings.Repeat("hi,Ahoy\n", 40))
@@ -189,7 +191,7 @@ func TestReferenceLoRADemoInOneCommand(t *testing.T) {
 
 // A friend enters a run that is under way by the link on the screen. What either of them writes stays text.
 func TestFriendEntersLater(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	const hostile = "<b>\x1b]0;title\a\x1b[2J\u009b31m"
 	hubtest.New(t).PutFolder(tinyName, downloaded(t, "llama"))
 	owner, friend := newUser(t), newUser(t)
@@ -233,7 +235,7 @@ func statusOf(u user) (s shoal.Status) {
 
 // With --peers a run waits, and says for how many. If it takes volunteers, the screen has only their link.
 func TestWaitingOnATerminal(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	for _, public := range []bool{false, true} {
 		run, label, role := smallRun(40), "invite", "member"
 		if run.Train.EvalEvery = 10; public {
@@ -245,8 +247,8 @@ func TestWaitingOnATerminal(t *testing.T) {
 		link := w.shows(`(?m)^` + label + ` +(http://\S+)\n(?s:.*)1 of 2 peers, waiting [1-9]\d* s for 1 more to join`)
 		has(t, owner.types("status").ends(exitOK), "now       waiting for 1 more peer to join")
 		has(t, owner.types("invite", "--for", role).ends(exitOK), link)
-		if n := strings.Count(strings.Join(replay(w.output(), 80), "\n"), "#"); n != 1 {
-			t.Errorf("the screen has %d links:\n%s", n, onScreen(w.output()))
+		if n := strings.Count(strings.Join(termtest.Rows(w.output(), 80), "\n"), "#"); n != 1 {
+			t.Errorf("the screen has %d links:\n%s", n, termtest.Visible(w.output()))
 		}
 		guest := newUser(t).types(append([]string{"join", link}, onThisMachine...)...)
 		has(t, w.ends(exitOK), "state hash")

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
@@ -146,7 +146,7 @@ func TestReferenceTrackers(t *testing.T) {
 	})
 	compareLogs(t, reftest.Python(t, "trackers.py", logs, mlflow, downloads), &r, run.Train.LR)
 	code, stdout, stderr = command(t, "eval", filepath.Join(downloads, "model"))
-	if code != exitOK || !strings.Contains(stdout, lossText(float64(r.Kept.Loss))) {
+	if code != exitOK || !strings.Contains(stdout, fmt.Sprintf("%.4f", r.Kept.Loss)) {
 		t.Errorf("MLflow's model isn't that of %+v: %s%s", r.Kept, stdout, stderr)
 	}
 	t.Logf("%d steps and %d evaluations agree; the model is from step %d", r.Steps, len(r.Evals), r.Kept.Step)

@@ -1,4 +1,6 @@
-package main
+//go:build unix
+
+package e2e
 
 import (
 	"bytes"
@@ -7,6 +9,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/testing/tier"
 )
 
 // trainOn writes a file to the current folder and runs `shoal train` on it.
@@ -17,20 +22,19 @@ func trainOn(t *testing.T, name, content, typed string, flags ...string) (code i
 	}
 	var out, errs bytes.Buffer
 	args := append([]string{"train", name, "--listen", "127.0.0.1:0", "--page", "none"}, flags...)
-	code = run(t.Context(), args, strings.NewReader(typed), &out, &errs)
+	code = cli.Run(t.Context(), args, strings.NewReader(typed), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
 func TestTrainEndsAtAPrompt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures the machine's speed")
-	}
+	tier.NeedFull(t)
 	t.Chdir(t.TempDir())
 	const edited = "# the user's own file\n"
 	if err := os.WriteFile("my-notes.yaml", []byte(edited), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	code, out, errs := trainOn(t, "my notes.txt", strings.Repeat("High tide at noon.\n", 3000), "Low ti\n", "--steps", "3")
+	const linkWarning = "before you share the link: anyone who joins can read the data and the model"
 	inOrder := regexp.MustCompile(`(?s)3 steps in about \d.*--steps 51 .*my-notes-2.yaml.*shoal:.*` + linkWarning +
 		`.*state hash +([0-9a-f]{64}).*\nLow ti.{20}`).FindStringSubmatch(out)
 	if code != exitOK || inOrder == nil {

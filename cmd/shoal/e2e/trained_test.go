@@ -1,36 +1,19 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
+	"shoal/internal/testing/tier"
 	"shoal/runfile"
 	"shoal/testnet"
 )
-
-// command runs the program in this process.
-func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	var out, errs bytes.Buffer
-	code = run(t.Context(), withoutModel(args), strings.NewReader(""), &out, &errs)
-	return code, out.String(), errs.String()
-}
-
-// withoutModel adds --out none unless args has --out, so that runs don't write models into the source tree.
-func withoutModel(args []string) []string {
-	if (args[0] == "up" || args[0] == "testnet") &&
-		!slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "--out") }) {
-		return append(slices.Clone(args), "--out", "none")
-	}
-	return args
-}
 
 // smallText returns a run of a byte-level language model on a repetitive text.
 func smallText(t *testing.T) (run runfile.Run, file string) {
@@ -53,7 +36,7 @@ train: {steps: 60, batch: 16, microbatch: 4, lr: 1e-2, warmup: 5, clip: 1}
 
 // TestTrainedModel checks that 1 and 3 processes write the same language model, then runs `eval` and `sample` on it.
 func TestTrainedModel(t *testing.T) {
-	skipShort(t)
+	tier.NeedFull(t)
 	run, file := smallText(t)
 	var models [][]byte
 	var hashes []string

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -100,14 +100,6 @@ func TestNoInvitationWithoutVolunteers(t *testing.T) {
 	guest := page.Authorization(member.For(peer.Volunteer).Code())
 	if code, body := askPage(t, pageURL+"run.json", guest); code != http.StatusUnauthorized {
 		t.Errorf("a volunteer gets %d, %s", code, body)
-	}
-}
-
-func TestChecksInWords(t *testing.T) {
-	for value, want := range map[string]string{"twice": "each of", "unchecked": "not checked", "0.07": "7% of"} {
-		if got := checks(runfile.Trust{Volunteers: value}); !strings.Contains(got, want) {
-			t.Errorf("%s: %q, want %q in it", value, got, want)
-		}
 	}
 }
 

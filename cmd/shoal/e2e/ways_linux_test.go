@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ import (
 // longText returns the path of a text that fills all batches of these runs.
 func longText(t *testing.T) string {
 	needLinks(t)
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	text, err := os.ReadFile("../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,12 +6,15 @@ import (
 	"embed"
 	"encoding/json"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"shoal/internal/testing/tier"
 )
 
 // GoTest is a test binary for js/wasm that runs in a dedicated Worker of a page, or in Node.
@@ -20,6 +23,13 @@ type GoTest struct {
 	Args []string          // flags for the test binary, such as "-test.v"
 	Env  map[string]string // its environment
 	Page Page              // Files, Handle and Path are not used
+}
+
+// env adds the tier of the test that runs the binary.
+func (g GoTest) env() map[string]string {
+	env := map[string]string{tier.Variable: os.Getenv(tier.Variable)}
+	maps.Copy(env, g.Env)
+	return env
 }
 
 //go:embed gotest
@@ -35,7 +45,7 @@ func (g GoTest) Run(t testing.TB) {
 	p := g.Page
 	p.Files = map[string]fs.FS{"/": os.DirFS(g.Dir), "/gotest/": files}
 	setup := func(w http.ResponseWriter, _ *http.Request) {
-		json.NewEncoder(w).Encode(map[string]any{"args": g.Args, "env": g.Env})
+		json.NewEncoder(w).Encode(map[string]any{"args": g.Args, "env": g.env()})
 	}
 	p.Handle = map[string]http.Handler{"/gotest/setup.json": http.HandlerFunc(setup)}
 	p.Path = "/gotest/gotest.html"
@@ -53,7 +63,7 @@ func (g GoTest) RunNode(t testing.TB, node ...string) {
 	runner := filepath.Join(strings.TrimSpace(string(root)), "lib", "wasm", "wasm_exec_node.js")
 	cmd := exec.Command(path, append(append(node, runner, filepath.Join(g.Dir, "main.wasm")), g.Args...)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // Go's runtime in js has room for 8 KiB of arguments and environment
-	for k, v := range g.Env {
+	for k, v := range g.env() {
 		cmd.Env = append(cmd.Env, k+"="+v)
 	}
 	out, err := cmd.CombinedOutput()

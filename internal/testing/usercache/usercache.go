@@ -35,3 +35,11 @@ func Run(m *testing.M) int {
 	}
 	return m.Run()
 }
+
+// Own gives the test an empty cache folder, so that `shoal status` sees no other processes.
+func Own(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
+		t.Setenv(name, dir)
+	}
+}

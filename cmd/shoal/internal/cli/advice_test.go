@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"go/ast"
@@ -23,7 +23,7 @@ var (
 // stringLiterals returns the strings in the non-test files that match a pattern relative to the module's root.
 func stringLiterals(t *testing.T, pattern string) (list []string) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join("../..", pattern))
+	paths, err := filepath.Glob(filepath.Join("../../../..", pattern))
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no files match %s: %v", pattern, err)
 	}
@@ -61,18 +61,6 @@ func TestLibraryNamesNoFlags(t *testing.T) {
 			if namesFlag.MatchString(s) {
 				t.Errorf("%s: %q names a flag: use a phrase from internal/setting", dir, s)
 			}
-		}
-	}
-}
-
-func TestErrorsNameFlags(t *testing.T) {
-	small := filepath.Join("../..", "examples", "small.yaml")
-	for want, args := range map[string][]string{
-		"as in --link 100Mbit": {"plan", small, "--latency", "1ms"},
-		"Config.Files.yaml":    {"plan", "Config.Files.yaml"}, // the user's own text is unchanged
-	} {
-		if code, _, stderr := command(t, args...); code != exitWrongInput || !strings.Contains(stderr, want) {
-			t.Errorf("%v: exit code %d, %q, want %q", args, code, stderr, want)
 		}
 	}
 }

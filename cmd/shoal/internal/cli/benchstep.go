@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -99,8 +99,8 @@ func (a *app) benchStep(ctx context.Context, cfg testnet.Config, asJSON bool) er
 	return s.print(a.stdout)
 }
 
-// stepTimes is the result of `shoal bench step`. Other programs rely on its JSON form.
-type stepTimes struct {
+// StepTimes is the result of `shoal bench step`. Other programs rely on its JSON form.
+type StepTimes struct {
 	Name             string         `json:"name"`    // the run's name
 	Steps            int            `json:"steps"`   // number of timed steps
 	StepMS           float64        `json:"step_ms"` // duration of an average step
@@ -115,8 +115,8 @@ type stepPeerTime struct {
 	TimeMS  report.Times `json:"time_ms"` // breakdown of an average step
 }
 
-func newStepTimes(r *shoal.Report) *stepTimes {
-	s := &stepTimes{Name: r.Name, Steps: r.Steps - 1, StepMS: 1000 * r.StepSeconds()}
+func newStepTimes(r *shoal.Report) *StepTimes {
+	s := &StepTimes{Name: r.Name, Steps: r.Steps - 1, StepMS: 1000 * r.StepSeconds()}
 	samples := int64(0)
 	for i := range r.Peers {
 		p := &r.Peers[i]
@@ -130,7 +130,7 @@ func newStepTimes(r *shoal.Report) *stepTimes {
 }
 
 // print writes a table of at most 80 columns.
-func (s *stepTimes) print(w io.Writer) error {
+func (s *StepTimes) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s of %s: %.1f ms per step, %s samples/s\n\n",
 		s.Name, counted(s.Steps, "step"), counted(len(s.Peers), "peer"), s.StepMS, text.Rate(s.SamplesPerSecond))

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bufio"
@@ -179,7 +179,7 @@ func nextLine(ctx context.Context, lines *bufio.Scanner) (string, error) {
 }
 
 func (c *conversation) reply(ctx context.Context, line string) error {
-	s, out := c.sampling, printable(c.stdout)
+	s, out := c.sampling, Printable(c.stdout)
 	s.Prompt = line
 	c.sampling.Seed++ // so that asking again can give another reply
 	if !c.chats {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -20,20 +20,20 @@ import (
 // plain lists the ASCII characters that need no quoting in a shell.
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,+@%"
 
-// invoked returns the command that the user typed to start this program.
-func invoked() string {
+// Invoked returns the command that the user typed to start this program.
+func Invoked() string {
 	if strings.Contains(filepath.ToSlash(os.Args[0]), "/go-build") {
 		return "go run shoal/cmd/shoal" // from any folder of the module
 	}
 	return quote(os.Args[0])
 }
 
-// invokedAnywhere is like invoked, but its result works from any folder.
+// invokedAnywhere is like Invoked, but its result works from any folder.
 func invokedAnywhere() string {
-	if name := os.Args[0]; name != filepath.Base(name) && !filepath.IsAbs(name) && invoked() == quote(name) {
+	if name := os.Args[0]; name != filepath.Base(name) && !filepath.IsAbs(name) && Invoked() == quote(name) {
 		return quote(rundir.Absolute(name))
 	}
-	return invoked()
+	return Invoked()
 }
 
 // fromAnywhere makes the path in a flag's value absolute. It leaves other values unchanged.
@@ -56,7 +56,7 @@ func fromAnywhere(flag, value string) string {
 	}
 }
 
-// commandLine joins words into a line for a shell. The first word comes from invoked and is already quoted.
+// commandLine joins words into a line for a shell. The first word comes from Invoked and is already quoted.
 func commandLine(words ...string) string {
 	line := slices.Clone(words)
 	for i := range line[1:] {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -115,7 +115,7 @@ func printOllama(w io.Writer, paths modelPaths) {
 	if t.CheckOllama() != nil {
 		return
 	}
-	export := slices.Concat([]string{invoked(), "export"}, paths.words(), []string{"--gguf"})
+	export := slices.Concat([]string{Invoked(), "export"}, paths.words(), []string{"--gguf"})
 	name := paths.ollamaName()
 	printCommands(w, "ollama", append([]string{commandLine(export...)},
 		ollamaCommands(name, filepath.Join(name+ggufSuffix, "Modelfile"))...)...)

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ func helpOf(t *testing.T, cmd *cobra.Command) string {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
-	if code := run(t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != exitOK || stderr.Len() > 0 {
+	if code := Run(t.Context(), args, strings.NewReader(""), &stdout, &stderr); code != exitOK || stderr.Len() > 0 {
 		t.Fatalf("%q: exit code %d, stderr %q", args, code, stderr.String())
 	}
 	return stdout.String()
@@ -60,27 +60,5 @@ func TestHelpBeginsWithTrain(t *testing.T) {
 	}
 	if _, rest, ok := strings.Cut(help, "\nCommands:\n"); ok {
 		t.Errorf("add these commands to commandGroups:\n%s", rest)
-	}
-}
-
-func TestWrongTurnsAreNamed(t *testing.T) {
-	for line, want := range map[string]string{
-		"help trian":                `unknown command "trian", use ` + "`shoal train`",
-		"help checkpoint lst":       `unknown command "lst"`,
-		"train a.txt --model llama": "use --from",
-		"up run.yaml --watch":       "--watch, see",
-		"status --watch":            "shoal invite --for watchers",
-		"status --lr":               "--lr, see",
-		"chat --model tuned":        "without a flag: shoal chat MODEL",
-		"join x --peers 2":          "the peer that starts the run",
-		"list":                      "use `shoal status`",
-		"leave":                     `"leave", see`,
-		"invite --for strangers":    "use members, volunteers or watchers",
-		"up run.yaml --model llama": "it is model.type in the run file",
-	} {
-		code, stdout, stderr := command(t, strings.Fields(line)...)
-		if code != exitWrongInput || stdout != "" || !strings.Contains(stderr, want) {
-			t.Errorf("shoal %s: exit code %d, stdout %q, stderr %q, want %q", line, code, stdout, stderr, want)
-		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package cli
 
 import (
 	"os"
@@ -50,7 +50,7 @@ func TestPathFlags(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("USERPROFILE", home)
-	text, err := os.ReadFile("../../examples/harbour.txt")
+	text, err := os.ReadFile("../../../../examples/harbour.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestPathFlags(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	for _, data := range [][]string{nil, {"--data", "text:~/text.txt"}} {
-		shoalOut(t, append([]string{"up", "~/run.yaml", "--listen", "127.0.0.1:0", "--page", "none", "--out=~/model",
+		ask(t, exitOK, append([]string{"up", "~/run.yaml", "--listen", "127.0.0.1:0", "--page", "none", "--out=~/model",
 			"--checkpoint=~/kept", "--report=~/report", "--identity=~/key"}, data...)...)
 		for _, made := range []string{"model/config.json", "kept/run.json", "report/report.json", "key"} {
 			if err := os.Remove(filepath.Join(home, made)); err != nil {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"strings"
@@ -7,6 +7,7 @@ import (
 	"rsc.io/qr"
 
 	"shoal/peer"
+	"shoal/runfile"
 )
 
 // Even the longest address for a phone is short enough to type, and its QR code fits a terminal.
@@ -32,6 +33,14 @@ func TestAddressForPhone(t *testing.T) {
 			if dark := strings.ContainsRune([]string{"▀█", "▄█"}[y%2], row[x+2]); dark != want.Black(x, y) {
 				t.Fatalf("module %d, %d is wrong", x, y)
 			}
+		}
+	}
+}
+
+func TestChecksInWords(t *testing.T) {
+	for value, want := range map[string]string{"twice": "each of", "unchecked": "not checked", "0.07": "7% of"} {
+		if got := checks(runfile.Trust{Volunteers: value}); !strings.Contains(got, want) {
+			t.Errorf("%s: %q, want %q in it", value, got, want)
 		}
 	}
 }

@@ -1,6 +1,6 @@
-// Command shoal trains one neural network on several peers. Package shoal does the work. This package parses flags and
-// prints the output.
-package main
+// Package cli is the shoal program: it parses flags and prints the output, and package shoal does the work. It can be
+// imported so that the test binary of package e2e can act as the program.
+package cli
 
 import (
 	"context"
@@ -38,7 +38,8 @@ const (
 
 var errInterrupted = errors.New("interrupted")
 
-func main() {
+// Main runs the program in this process, and exits.
+func Main() {
 	runtime.MemProfileRate = 0 // nothing reads the memory profile, and its records are never freed
 	if limit := sysinfo.GoLimit(); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(limit)
@@ -62,7 +63,7 @@ func main() {
 		os.Exit(exitInterrupted)
 	}()
 	signal.Ignore(syscall.SIGPIPE) // keep training when a reader such as head exits
-	os.Exit(run(ctx, os.Args[1:], os.Stdin, pipe{os.Stdout}, pipe{os.Stderr}))
+	os.Exit(Run(ctx, os.Args[1:], os.Stdin, pipe{os.Stdout}, pipe{os.Stderr}))
 }
 
 // app holds what all commands share: the standard streams and the global flags.
@@ -87,9 +88,9 @@ type wrongInput struct{ error }
 
 func (e wrongInput) Unwrap() error { return e.error }
 
-// run runs the program and returns its exit code. It prints an error as one line on stderr. If a run file has several
+// Run runs the program and returns its exit code. It prints an error as one line on stderr. If a run file has several
 // problems, each gets its own line.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, bars: newDisplay(stderr)}
 	root := a.root()
 	root.SetArgs(args)

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -154,7 +154,7 @@ func TestWrongUsage(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var stdout, stderr bytes.Buffer
-			code := run(t.Context(), tc.args, strings.NewReader(""), &stdout, &stderr)
+			code := Run(t.Context(), tc.args, strings.NewReader(""), &stdout, &stderr)
 			if code != exitWrongInput {
 				t.Errorf("exit code %d, want %d", code, exitWrongInput)
 			}
@@ -188,7 +188,7 @@ func TestFaultyRunFile(t *testing.T) {
 		manyKeys: "  line 1: unknown key \"mesh.yxyz\"\n  and 6 more\n",
 	} {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), []string{"up", "-"}, strings.NewReader(in), &stdout, &stderr); code != exitWrongInput ||
+		if code := Run(t.Context(), []string{"up", "-"}, strings.NewReader(in), &stdout, &stderr); code != exitWrongInput ||
 			!strings.HasSuffix(stderr.String(), want) {
 			t.Errorf("%s\nexit code %d, stderr\n%swant\n%s", in, code, stderr.String(), want)
 		}
@@ -211,7 +211,7 @@ func TestPlainCommands(t *testing.T) {
 		{[]string{"init"}, string(runfile.Marshal(runfile.Default()))},
 	} {
 		var stdout, stderr bytes.Buffer
-		if code := run(t.Context(), tc.args, strings.NewReader(""), &stdout, &stderr); code != exitOK || stderr.Len() > 0 {
+		if code := Run(t.Context(), tc.args, strings.NewReader(""), &stdout, &stderr); code != exitOK || stderr.Len() > 0 {
 			t.Errorf("%q: exit code %d, stderr %q", tc.args, code, stderr.String())
 		}
 		if !strings.Contains(stdout.String(), tc.want) {
@@ -227,7 +227,7 @@ func TestPlainCommands(t *testing.T) {
 
 func TestInitIsARunFile(t *testing.T) {
 	var stdout bytes.Buffer
-	run(t.Context(), []string{"init"}, strings.NewReader(""), &stdout, &stdout)
+	Run(t.Context(), []string{"init"}, strings.NewReader(""), &stdout, &stdout)
 	got, err := runfile.Parse(stdout.Bytes())
 	if err != nil || got != runfile.Default() {
 		t.Errorf("init printed %+v, %v", got, err)
@@ -238,7 +238,7 @@ func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errInterrupted)
 	var stdout, stderr bytes.Buffer
-	code := run(ctx, []string{"up", "-", "--listen", "127.0.0.1:0", "--peers", "2"},
+	code := Run(ctx, []string{"up", "-", "--listen", "127.0.0.1:0", "--peers", "2"},
 		strings.NewReader("train: {steps: 1, warmup: 0}"), &stdout, &stderr)
 	if code != exitInterrupted || stderr.String() != "shoal: interrupted\n" {
 		t.Errorf("exit code %d, stderr %q", code, stderr.String())

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -22,8 +22,8 @@ import (
 // noPage is the value of --page that turns the page off.
 const noPage = "none"
 
-// buildsPeer is false in tests, where hundreds of processes run in the checkout.
-var buildsPeer = true
+// BuildsPeer is false in tests, where hundreds of processes run in the checkout.
+var BuildsPeer = true
 
 // pageSite is a run's page. Its state is kept even without a server, because a relay may serve that.
 type pageSite struct {
@@ -80,7 +80,7 @@ func (n *nodeFlags) servePage(cfg *shoal.Config, obs *observers) error {
 	if address, remote := forPhone(site.server.Addresses()); remote {
 		site.SetAddress(address)
 	}
-	if buildsPeer {
+	if BuildsPeer {
 		if site.stopBuild, err = h.BuildPeer(cfg.OnNotice); err != nil {
 			cfg.OnNotice(fmt.Sprintf("browsers can watch but not join: %v", err))
 		}

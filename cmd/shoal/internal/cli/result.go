@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -41,7 +41,7 @@ func printModel(w io.Writer, paths modelPaths, data string) {
 	dir := paths.dir
 	if paths.adapter != "" {
 		fmt.Fprintf(w, "adapter     %s\ntry it      %s\n", paths.adapter,
-			commandLine(append([]string{invoked(), "chat"}, paths.words()...)...))
+			commandLine(append([]string{Invoked(), "chat"}, paths.words()...)...))
 		return
 	}
 	t, err := shoal.OpenTrained(dir)
@@ -55,10 +55,10 @@ func printModel(w io.Writer, paths modelPaths, data string) {
 		if chats, _ := t.Chats(); chats {
 			command = "chat"
 		}
-		fmt.Fprintf(w, "try it      %s\n", commandLine(invoked(), command, dir))
+		fmt.Fprintf(w, "try it      %s\n", commandLine(Invoked(), command, dir))
 		return
 	}
-	words := []string{invoked(), "eval", dir}
+	words := []string{Invoked(), "eval", dir}
 	if data != "" {
 		words = append(words, "--data", data)
 	}

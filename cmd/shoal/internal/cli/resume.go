@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ func (n *nodeFlags) tellAfresh(w io.Writer, run *shoal.RunFile, file string) {
 		command, _, _ = strings.Cut(n.resumeCommand(found.Dir), "\n") // the same `train` would start afresh again
 	default:
 		what = "a run with this name and other settings"
-		command = commandLine(append([]string{invoked(), "up", "--checkpoint", found.Dir, "--resume"},
+		command = commandLine(append([]string{Invoked(), "up", "--checkpoint", found.Dir, "--resume"},
 			inputFlags(new(cobra.Command), run, found.RunFile)...)...)
 	}
 	fmt.Fprintf(w, "starting afresh, although %s has step %d of %s\n"+

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/localapi"
+	"shoal/internal/testing/usercache"
 	"shoal/status"
 )
 
@@ -38,36 +39,8 @@ func (r *aRun) Readmit(_ context.Context, peer string) error {
 func (r *aRun) CanPause() error { return nil }
 func (r *aRun) Pause(...string) { r.st.Stuck = "paused" }
 
-// ownCache gives the test an empty cache folder, so that `shoal status` sees no other processes.
-func ownCache(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
-		t.Setenv(name, dir)
-	}
-}
-
-// ask runs a command and checks its exit code, and that it prints at most one line on stderr.
-func ask(t *testing.T, wantCode int, args ...string) (stdout, stderr string) {
-	t.Helper()
-	var out, err bytes.Buffer
-	if code := run(t.Context(), args, strings.NewReader("y\n"), &out, &err); code != wantCode {
-		t.Errorf("%q: exit code %d, want %d; stderr %s", args, code, wantCode, err.String())
-	}
-	if strings.Count(err.String(), "\n") > 1 {
-		t.Errorf("%q: stderr is %q", args, err.String())
-	}
-	return out.String(), err.String()
-}
-
-func has(t *testing.T, text, want string) {
-	t.Helper()
-	if !strings.Contains(text, want) {
-		t.Errorf("%q is not in %q", want, text)
-	}
-}
-
 func TestStatusAndRecover(t *testing.T) {
-	ownCache(t)
+	usercache.Own(t)
 	for _, name := range []string{"status", "recover"} {
 		_, line := ask(t, exitFailed, name)
 		has(t, line, "none of your processes on this machine is in a run")
@@ -132,7 +105,7 @@ func TestAgreed(t *testing.T) {
 
 // An unusable --metrics address is reported before the run starts.
 func TestMetricsAddress(t *testing.T) {
-	file := writeRun(t, smallRun(2))
+	const file = "../../../../examples/small.yaml"
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +118,7 @@ func TestMetricsAddress(t *testing.T) {
 }
 
 func TestReadmit(t *testing.T) {
-	ownCache(t)
+	usercache.Own(t)
 	s, err := localapi.Serve(&aRun{status.Status{RunID: "5f0c",
 		Members: []status.Member{{Peer: "quick", Owned: 1}, {Peer: "slow", Rank: 1, Standby: true}},
 		Banned: []status.Ban{{Peer: "12D3KooWaaaaaaa1", Reason: "it got NaN"},

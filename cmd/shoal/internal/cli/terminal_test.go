@@ -1,75 +1,18 @@
-package main
+package cli
 
 import (
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"shoal"
+	"shoal/internal/testing/termtest"
 	"shoal/peer"
 	"shoal/report"
 )
-
-// ownCode matches the escape codes that the program may send: cursor up, erase below, and its colours.
-var ownCode = regexp.MustCompile(`^\x1b\[(?:(\d+)A|(J)|30;107m|32m|0m)`)
-
-// replay returns all rows that a terminal of that width and 24 rows has after out. The last 24 are on the screen. Any
-// other control character than the program's own becomes a visible "␛".
-func replay(out string, width int) []string {
-	rows, x, y := [][]rune{nil}, 0, 0
-	down := func() {
-		if x, y = 0, y+1; y == len(rows) {
-			rows = append(rows, nil)
-		}
-	}
-	next := 0
-	for i, r := range out {
-		if i < next {
-			continue
-		}
-		var m []string
-		if r == '\x1b' {
-			m = ownCode.FindStringSubmatch(out[i:min(len(out), i+12)])
-		}
-		if m != nil {
-			up, _ := strconv.Atoi(m[1])
-			if next, y = i+len(m[0]), max(0, len(rows)-24, y-up); m[2] != "" {
-				rows, rows[y] = rows[:y+1], rows[y][:min(x, len(rows[y]))]
-			}
-			continue
-		}
-		switch {
-		case r == '\r':
-			x = 0
-			continue
-		case r == '\n':
-			down()
-			continue
-		case r < ' ' || r >= 0x7f && r < 0xa0:
-			r = '␛'
-		}
-		if x == width {
-			down()
-		}
-		rows[y], x = slices.Replace(rows[y], x, min(x+1, len(rows[y])), r), x+1
-	}
-	var lines []string
-	for _, row := range rows {
-		lines = append(lines, strings.TrimRight(string(row), " "))
-	}
-	return lines
-}
-
-// onScreen returns what an 80x24 terminal shows after out.
-func onScreen(out string) string {
-	rows := replay(out, 80)
-	return strings.Join(rows[max(0, len(rows)-24):], "\n")
-}
 
 // Whatever a run prints, the pinned lines are on the screen exactly once, and no other line is lost or moved.
 func TestPinnedLinesStay(t *testing.T) {
@@ -95,14 +38,14 @@ func TestPinnedLinesStay(t *testing.T) {
 				func(d *display) { p.Phase = shoal.Saving; d.Progress(p) },
 				func(d *display) { p.Phase, p.Eval = shoal.Evaluated, &report.StepEval{}; d.Progress(p) },
 			}[random.IntN(6)])
-			rows := replay(want.String(), width)
-			rows = slices.Insert(rows, len(rows)-1, replay(strings.Join(pinned, "\n"), width)...)
-			if shown := replay(got.String(), width); !slices.Equal(shown, rows) {
+			rows := termtest.Rows(want.String(), width)
+			rows = slices.Insert(rows, len(rows)-1, termtest.Rows(strings.Join(pinned, "\n"), width)...)
+			if shown := termtest.Rows(got.String(), width); !slices.Equal(shown, rows) {
 				t.Fatalf("seed %d, event %d: the terminal has\n%q, want\n%q", seed, n, shown, rows)
 			}
 		}
 		both((*display).Close)
-		if shown, rows := replay(got.String(), width), replay(want.String(), width); !slices.Equal(shown, rows) {
+		if shown, rows := termtest.Rows(got.String(), width), termtest.Rows(want.String(), width); !slices.Equal(shown, rows) {
 			t.Fatalf("seed %d: in the end the terminal has\n%q, want\n%q", seed, shown, rows)
 		}
 	}
@@ -134,7 +77,7 @@ func TestWaitingOutlastsAnEvaluation(t *testing.T) {
 	d.Progress(shoal.Progress{Phase: shoal.Evaluating, Steps: 9})
 	d.Progress(shoal.Progress{Phase: shoal.Evaluated, Steps: 9, Eval: &report.StepEval{Loss: 2}})
 	const want = "step 0/9  held-out loss 2.0000  accuracy 0.00%\n1 of 3 peers, waiting 0 s for 2 more to join"
-	if got := onScreen(out.String()); got != want {
+	if got := termtest.Visible(out.String()); got != want {
 		t.Errorf("the terminal shows\n%s", got)
 	}
 }
@@ -185,8 +128,8 @@ func TestInviteFitsAScreen(t *testing.T) {
 	for volunteers, role := range map[string]peer.Role{"": peer.Member, "twice": peer.Volunteer} {
 		w := waysAt(t, "192.168.178.100", volunteers, "http://localhost:65535/", "http://192.168.178.100:65535/")
 		shows := func(lines []string, role peer.Role) string {
-			shown := onScreen(strings.Join(lines, "\n") + "\n$ ")
-			has(t, shown, strings.TrimRight(onScreen(strings.Join(qrLines(w.page(role)), "\n")), "\n"))
+			shown := termtest.Visible(strings.Join(lines, "\n") + "\n$ ")
+			has(t, shown, strings.TrimRight(termtest.Visible(strings.Join(qrLines(w.page(role)), "\n")), "\n"))
 			has(t, shown, fmt.Sprintf("%-12s%s\n", role.String()+"s", w.page(role)))
 			return shown
 		}

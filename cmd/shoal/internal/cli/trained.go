@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"errors"
@@ -122,9 +122,9 @@ func computeFlags(f *pflag.FlagSet, cfg *shoal.Config) {
 	f.StringVar(&cfg.Cache, "cache", "", cacheUsage)
 }
 
-// printable removes control characters other than newlines and tabs, so that a model can't drive the terminal. It
+// Printable removes control characters other than newlines and tabs, so that a model can't drive the terminal. It
 // holds back an incomplete character until more bytes follow.
-func printable(w io.Writer) io.Writer {
+func Printable(w io.Writer) io.Writer {
 	return transform.NewWriter(w, runes.Remove(runes.Predicate(func(r rune) bool {
 		return unicode.IsControl(r) && r != '\n' && r != '\t'
 	})))
@@ -161,7 +161,7 @@ func (a *app) sampleCommand() *cobra.Command {
 			}
 			out := a.stdout // a pipe gets the exact bytes
 			if isTerminal(out) {
-				out = printable(out)
+				out = Printable(out)
 			}
 			return endLine(out, t.Sample(cmd.Context(), out, s))
 		},

@@ -1,22 +1,21 @@
-package main
+//go:build unix
+
+package e2e
 
 import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
-	"errors"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
+	"shoal/cmd/shoal/internal/cli"
 	"shoal/internal/testing/reftest"
-	"shoal/runfile"
 )
 
 func TestTokens(t *testing.T) {
-	const dir, ids = "../../testdata/hf/tokenizer", "[52,2]\n[]\n[35,53]\n"
+	const dir, ids = "../../../testdata/hf/tokenizer", "[52,2]\n[]\n[35,53]\n"
 	for _, c := range []struct {
 		dir, input, want string
 		code             int
@@ -29,26 +28,16 @@ func TestTokens(t *testing.T) {
 		{t.TempDir(), "1", "tokenizer.json", exitWrongInput},
 	} {
 		var out bytes.Buffer
-		code := run(t.Context(), []string{"tokens", c.dir}, strings.NewReader(c.input), &out, &out)
+		code := cli.Run(t.Context(), []string{"tokens", c.dir}, strings.NewReader(c.input), &out, &out)
 		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: exit code %d and %q, want %d and %q", c.input, code, &out, c.code, c.want)
 		}
 	}
 }
 
-func TestChatsAreGuessedForAPretrainedModel(t *testing.T) {
-	for file, want := range map[string]string{"model: {from: smol}": "chat", "{}": ""} {
-		d := runfile.Read([]byte(file))
-		o := overrides{cmd: new(cobra.Command), data: &[]string{"../../examples/log.jsonl"}}
-		if err := o.setData(d); errors.Is(err, errRecords) != (want == "") || d.Data().Source != want {
-			t.Errorf("%s: got %q and %v, want %q", file, d.Data().Source, err, want)
-		}
-	}
-}
-
 func TestReferenceTokens(t *testing.T) {
 	dirs := map[string]string{"gpt2": reftest.Model(t, "gpt2"), "smol": reftest.Model(t, "SmolLM2-135M-Instruct")}
-	packed, err := os.ReadFile("../../testdata/token-cases.json.gz")
+	packed, err := os.ReadFile("../../../testdata/token-cases.json.gz")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +59,7 @@ func TestReferenceTokens(t *testing.T) {
 				}
 			}
 		}
-		code := run(t.Context(), []string{"tokens", dir}, &input, &got, t.Output())
+		code := cli.Run(t.Context(), []string{"tokens", dir}, &input, &got, t.Output())
 		if code != exitOK || got.String() != want.String() {
 			t.Errorf("%s: the ids differ; exit code %d", key, code)
 		}
