@@ -326,7 +326,7 @@ func (c *PlanConfig) fill() error {
 	if c.Here > 1 {
 		c.Device = cmp.Or(c.Device, device.CPU)
 	}
-	c.measureFor = cmp.Or(c.measureFor, 3*time.Second)
+	c.measureFor = cmp.Or(c.measureFor, predict.UsualMeasureFor)
 	c.Memory, c.Cores = cmp.Or(c.Memory, task.SpareMemory(c.Here)), cmp.Or(c.Cores, task.AllCores())
 	c.WorkerSpeed = cmp.Or(c.WorkerSpeed, 0.4)
 	switch {

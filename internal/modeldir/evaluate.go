@@ -25,6 +25,7 @@ func (m *Model) OpenData(ctx context.Context, in task.Inputs, records runfile.Da
 	run := m.run
 	run.Train.EvalEvery, run.Train.Keep = 0, "last"
 	run.LoRA, run.Train.Frozen = runfile.LoRA{}, "" // the model is replaced below
+	run.Mesh = runfile.Default().Mesh               // one peer evaluates, however the training was shared
 	in.Original, in.EvalOnly = m.Config.Data, true
 	if !m.byteTokens() {
 		in.Parent = m.folder

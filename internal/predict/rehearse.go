@@ -182,3 +182,6 @@ func Alone(ctx context.Context, t *task.Task, cfg Config) (Rehearsal, error) {
 	}
 	return r, nil
 }
+
+// UsualMeasureFor is how long a plan measures steps. A test that makes dozens of plans shortens it.
+var UsualMeasureFor = 3 * time.Second

@@ -29,7 +29,7 @@ func newLaptop(t *testing.T) laptop { return laptop{t.TempDir()} }
 
 func (l laptop) begin(t *testing.T, cmd *exec.Cmd) *program {
 	t.Helper()
-	cmd.Dir, cmd.Env = l.dir, append(os.Environ(), "HOME="+l.dir, "XDG_CACHE_HOME="+l.dir+"/.cache", "TMPDIR="+l.dir,
+	cmd.Dir, cmd.Env = l.dir, append(cmd.Environ(), "HOME="+l.dir, "XDG_CACHE_HOME="+l.dir+"/.cache", "TMPDIR="+l.dir,
 		"XDG_CONFIG_HOME="+l.dir+"/.config")
 	return begin(t, cmd)
 }

@@ -99,3 +99,12 @@ func has(t *testing.T, text, want string) {
 func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 func seconds(s float64) string { return fmt.Sprintf("%.3f s", s) }
+
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}

@@ -25,6 +25,7 @@ import (
 
 	"shoal"
 	"shoal/cmd/shoal/internal/cli"
+	"shoal/internal/predict"
 	"shoal/internal/testing/speed"
 	"shoal/internal/testing/tier"
 	"shoal/internal/testing/usercache"
@@ -37,6 +38,9 @@ import (
 func TestMain(m *testing.M) {
 	cli.BuildsPeer = false
 	if os.Getenv(asProgram) != "" {
+		if os.Getenv(hurry) != "" {
+			predict.UsualMeasureFor = time.Millisecond
+		}
 		cli.Main()
 	}
 	os.Setenv(asProgram, strconv.Itoa(os.Getpid()))
@@ -55,6 +59,9 @@ func TestMain(m *testing.M) {
 
 // asProgram names an environment variable that every child process inherits. Its value is the test's process id.
 const asProgram = "SHOAL_TEST_AS_PROGRAM"
+
+// hurry names a variable with which the program hardly measures its speed.
+const hurry = "SHOAL_TEST_HURRY"
 
 // namespacePrefix returns the prefix of the network namespaces that this process creates.
 func namespacePrefix() string { return fmt.Sprintf("shoal-%d-", os.Getpid()) }

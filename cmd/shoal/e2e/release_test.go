@@ -5,13 +5,19 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"math/rand/v2"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"shoal/internal/testing/tier"
+	"shoal/peer"
 
 	"shoal"
 )
@@ -20,22 +26,25 @@ import (
 const (
 	release1 = "testdata/release-1"
 	release2 = "testdata/release-2"
+	release3 = "testdata/release-3"
 )
 
-// A storedRun is a run that a release trained for 30 steps. It left the report NAME.json and, in NAME-checkpoints, a
+// A storedRun is a run that a release trained. It left the report NAME.json and, in NAME-checkpoints, a
 // checkpoint of step 20.
 type storedRun struct {
 	release, name, file string
-	text                bool   // it reads the release's text.txt
+	data                string // the file that it reads, if any, with its kind
 	parent              string // the model that it started from, if any
 }
 
 var storedRuns = []storedRun{
-	{release: release1, name: "gpt", file: "gpt.yaml", text: true},
+	{release: release1, name: "gpt", file: "gpt.yaml", data: "text:text.txt"},
 	{release: release1, name: "vit", file: "small.yaml"},
-	{release: release2, name: "islands", file: "islands.yaml", text: true},
-	{release: release2, name: "llama", file: "llama.yaml", text: true},
-	{release: release2, name: "lora", file: "lora.yaml", text: true, parent: "llama-model"},
+	{release: release2, name: "islands", file: "islands.yaml", data: "text:text.txt"},
+	{release: release2, name: "llama", file: "llama.yaml", data: "text:text.txt"},
+	{release: release2, name: "lora", file: "lora.yaml", data: "text:text.txt", parent: "llama-model"},
+	{release: release3, name: "pipeline", file: "pipeline.yaml", data: "chat:qa.csv", parent: "base"},
+	{release: release3, name: "layers", file: "layers.yaml", data: "chat:qa.csv", parent: "base"},
 }
 
 func eachStoredRun(t *testing.T, test func(*testing.T, storedRun)) {
@@ -48,8 +57,8 @@ func (r storedRun) path(name string) string { return filepath.Join(r.release, na
 
 // withData adds the flag that locates the run's data, if it needs one.
 func (r storedRun) withData(args ...string) []string {
-	if r.text {
-		return append(args, "--data", "text:"+r.path("text.txt"))
+	if kind, file, ok := strings.Cut(r.data, ":"); ok {
+		return append(args, "--data", kind+":"+r.path(file))
 	}
 	return args
 }
@@ -162,6 +171,13 @@ func TestReleasesModels(t *testing.T) {
 		{release2, sample + "DIR/islands-model", "The \xfcbP\xde:\xd7\xbd\xbd\n"},
 		{release2, sample + "DIR/llama-model", "The e t\x0f iu`\n"},
 		{release2, sample + adapted, "The    \xba  ai\n"},
+		// That release's eval crashed on this model, so the figures are from its report.
+		{release3, "eval --data chat:DIR/qa.csv DIR/pipeline-model",
+			"accuracy    32.43% of 37 held-out labels, loss 3.9626\n"},
+		{release3, "eval --data chat:DIR/qa.csv DIR/base --adapter DIR/layers-model",
+			"accuracy    0.00% of 37 held-out labels, loss 5.9539\n"},
+		{release3, sample + "DIR/pipeline-model", "The ti\u0278\ufffd1w\ufffd\ufffd\n"},
+		{release3, sample + "DIR/base --adapter DIR/layers-model", "The j\x00\ufffd\ufffd\ufffd\ufffd[ro\n"},
 	} {
 		args := strings.Fields(strings.ReplaceAll(c.command, "DIR", c.release))
 		if args[0] == "sample" {
@@ -185,4 +201,62 @@ func TestRelease1Plan(t *testing.T) {
 	if got.Plan == nil {
 		t.Error("the report doesn't compare the run with the plan")
 	}
+}
+
+// The third release has paused a `shoal train` in /home/ann. The same command goes on, and friends come back with what
+// it had printed: the link, the page's address and the team's link.
+func TestRelease3Paused(t *testing.T) {
+	parallel(t)
+	ann, config := newLaptop(t), ".config/shoal"
+	if runtime.GOOS == "darwin" {
+		config = "Library/Application Support/shoal"
+	}
+	for from, to := range map[string]string{"paused/home": ".", "paused/config": config, "base": "base"} {
+		if err := os.CopyFS(filepath.Join(ann.dir, to), os.DirFS(filepath.Join(release3, from))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Other programs may have the stored ports by now.
+	here := strings.NewReplacer("/home/ann", ann.dir, "43465", sparePort(t), "44863", sparePort(t), "34589", sparePort(t),
+		"24192", sparePort(t))
+	for _, file := range slices.Concat(ann.find("*.yaml"), ann.find(config+"/team/*"), ann.find(config+"/runs/*/*")) {
+		text := readText(t, file)
+		os.Remove(file) // for the mode, which git doesn't keep
+		saveAs(t, "", file, here.Replace(text))
+	}
+	saveAs(t, ann.dir, "qa.csv", readText(t, release3+"/qa.csv"))
+	printed := strings.Fields(readText(t, release3+"/paused/links.txt"))
+	moved := func(link string) string {
+		prefix, rest, _ := strings.Cut(link, ":")
+		l, err := peer.ParseLink("shoal:" + rest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range l.Addrs {
+			l.Addrs[i] = here.Replace(l.Addrs[i])
+		}
+		return prefix + strings.TrimPrefix(l.String(), "shoal")
+	}
+	train := ann.begin(t, exec.Command(self(t), "train", "qa.csv", "--from", "base", "--lora", "--steps", "30", "--team",
+		"--listen=127.0.0.1:0", "--page=127.0.0.1:0", "--peers=4"))
+	train.line(t, "going on    from step 4 of 30")
+	train.says(t, here.Replace(printed[1]))
+	byLink := newLaptop(t).start(t, "join", moved(printed[0]))
+	byPage := newLaptop(t).start(t, "join", here.Replace(printed[1]))
+	newAccount(t).start("lend", moved(printed[2]), "--cores=1").says(t, `"qa" has finished`)
+	train.line(t, "resuming from the checkpoint of step 4")
+	ends(t, "bea5fe35e16251958ce089e485080544168a253a6732d807c37b8f0cbf8a4e65", train, byLink, byPage)
+}
+
+// sparePort returns a free port below those that the system hands out, so that no other test gets it meanwhile.
+func sparePort(t *testing.T) string {
+	for range 100 {
+		port := strconv.Itoa(10000 + rand.IntN(10000))
+		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
+			l.Close()
+			return port
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
 }

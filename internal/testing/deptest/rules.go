@@ -25,7 +25,7 @@ var rules = []rule{
 	},
 	{
 		from:   []string{"shoal/..."},
-		except: []string{"shoal", "shoal/internal/session", "shoal/integration"},
+		except: []string{"shoal", "shoal/internal/session", "shoal/integration", "shoal/cmd/shoal/e2e"},
 		never:  []string{"shoal/internal/session", "shoal/internal/predict", "shoal/internal/modeldir"},
 		why:    "programs use the API in package shoal",
 	},
