@@ -12,7 +12,8 @@ import (
 // Each line of these lists holds a run file and the hash of its canonical form and data.path, as a release parsed it.
 // Run ids and checkpoints depend on the canonical form, so the hashes must never change.
 func TestReleases(t *testing.T) {
-	for name, least := range map[string]int{"testdata/release-1.txt": 300, "testdata/release-2.txt": 10} {
+	for name, least := range map[string]int{"testdata/release-1.txt": 300, "testdata/release-2.txt": 10,
+		"testdata/release-3.txt": 10} {
 		t.Run(name, func(t *testing.T) { checkRelease(t, name, least) })
 	}
 }

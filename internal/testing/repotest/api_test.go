@@ -32,6 +32,7 @@ var releases = []struct {
 			"which a Comm written for release 1 lacks; removing it would break the programs that call it",
 	}},
 	{"2", nil},
+	{"3", nil},
 }
 
 // A program that was written for any release still compiles, and its constants mean the same.
