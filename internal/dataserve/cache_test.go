@@ -52,7 +52,7 @@ func TestDisk(t *testing.T) {
 	if st, err := os.Stat(folder); err != nil || st.Mode().Perm()&0o077 != 0 && os.PathSeparator == '/' {
 		t.Errorf("%v, %v: others can read it", st.Mode(), err)
 	}
-	foreign, unfinished := filepath.Join(folder, "README"), filepath.Join(folder, "0123-4"+partSuffix)
+	foreign, unfinished := filepath.Join(folder, "film"+partSuffix), filepath.Join(folder, "01234567-8"+partSuffix)
 	for _, path := range []string{foreign, unfinished} {
 		if err := os.WriteFile(path, chunk(0), 0o600); err != nil {
 			t.Fatal(err)
