@@ -7,7 +7,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN make wasm && CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /out/shoal ./cmd/shoal
+RUN go -C scripts run ./build -peer -best && \
+    CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /out/shoal ./cmd/shoal
 
 # Even without cgo the program needs glibc, because it loads the GPU driver at run time.
 FROM debian:bookworm-slim

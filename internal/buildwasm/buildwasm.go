@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"shoal/internal/durable"
 	"shoal/wasm/web"
 )
 
@@ -44,12 +45,13 @@ func blankTable(ctx context.Context, root string, peer []byte) error {
 // A Packer compresses the peer into a file with an added extension.
 type Packer struct {
 	Ending string // as in ".gz"
+	Level  int    // a file of another level is compressed again
 	Pack   func([]byte) ([]byte, error)
 }
 
 // Gzip returns a Packer that every browser supports. level is a compress/gzip level.
 func Gzip(level int) Packer {
-	return Packer{".gz", func(data []byte) ([]byte, error) {
+	return Packer{".gz", level, func(data []byte) ([]byte, error) {
 		var b bytes.Buffer
 		z, err := gzip.NewWriterLevel(&b, level) // its header has no name and no time
 		if err == nil {
@@ -66,7 +68,7 @@ func Gzip(level int) Packer {
 // and web.Script. Compressed files from an identical earlier build are reused, and files from other builds are removed.
 // Build returns the peer's size in bytes, uncompressed and by extension.
 func Build(ctx context.Context, out string, packers ...Packer) (size int, packed map[string]int, err error) {
-	root, err := source(ctx)
+	root, err := Source(ctx)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -114,9 +116,11 @@ func Build(ctx context.Context, out string, packers ...Packer) (size int, packed
 	return len(data), packed, err
 }
 
-// into compresses data into file unless the file exists, and returns its size in bytes.
+// into compresses data into file unless that is done already, and returns its size in bytes.
 func (p Packer) into(file string, data []byte) (int, error) {
-	if info, err := os.Stat(file); err == nil {
+	record := filepath.Join(filepath.Dir(file), ".level"+p.Ending) // the dot keeps it out of the program
+	made := func(size int) []byte { return fmt.Appendln(nil, filepath.Base(file), p.Level, size) }
+	if info, err := os.Stat(file); err == nil && durable.Has(record, made(int(info.Size()))) {
 		return int(info.Size()), nil
 	}
 	b, err := p.Pack(data)
@@ -127,7 +131,7 @@ func (p Packer) into(file string, data []byte) (int, error) {
 	if err := os.WriteFile(part, b, 0o644); err != nil {
 		return 0, err
 	}
-	return len(b), os.Rename(part, file)
+	return len(b), errors.Join(os.Rename(part, file), os.WriteFile(record, made(len(b)), 0o644))
 }
 
 // clear creates the folder out and removes the files of all builds except name.
@@ -166,8 +170,8 @@ func Possible() bool {
 	}
 }
 
-// source returns the module's folder.
-func source(ctx context.Context) (string, error) {
+// Source returns the module's folder.
+func Source(ctx context.Context) (string, error) {
 	dir, err := goTool(ctx, "", "list", "-m", "-f", "{{.Path}} {{.Dir}}", "shoal")
 	path, root, _ := strings.Cut(dir, " ")
 	if err != nil || path != "shoal" || root == "" {

@@ -17,7 +17,7 @@ func TestFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	packs := 0
-	p := Packer{".x", func(data []byte) ([]byte, error) {
+	p := Packer{".x", 1, func(data []byte) ([]byte, error) {
 		packs++
 		return append([]byte("packed "), data...), nil
 	}}
@@ -46,7 +46,7 @@ func TestFolder(t *testing.T) {
 	for _, e := range entries {
 		left = append(left, e.Name())
 	}
-	if want := []string{"README.md", "shoal-01.wasm.x"}; !slices.Equal(left, want) {
+	if want := []string{".level.x", "README.md", "shoal-01.wasm.x"}; !slices.Equal(left, want) {
 		t.Errorf("remaining files are %q, want %q", left, want)
 	}
 }
@@ -81,5 +81,23 @@ func TestTagChangesOnePackage(t *testing.T) {
 	changed := slices.DeleteFunc(list(tag), func(p string) bool { return slices.Contains(plain, p) })
 	if len(changed) != 1 || !strings.Contains(changed[0], "/secp256k1/") {
 		t.Errorf("the tag changes %q, want only secp256k1", changed)
+	}
+}
+
+// A quick build must not pass for a release's.
+func TestAnotherLevelIsCompressedAgain(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "peer.br")
+	var packed []int
+	for _, level := range []int{6, 6, 11, 11} {
+		p := Packer{".br", level, func([]byte) ([]byte, error) {
+			packed = append(packed, level)
+			return make([]byte, level), nil
+		}}
+		if size, err := p.into(file, nil); size != level || err != nil {
+			t.Errorf("level %d: the file is from level %d: %v", level, size, err)
+		}
+	}
+	if !slices.Equal(packed, []int{6, 11}) {
+		t.Errorf("it has compressed at the levels %v", packed)
 	}
 }

@@ -14,9 +14,9 @@ import (
 type tree map[string]string
 
 var (
-	sourceName = regexp.MustCompile(`\.(go|md|m?js|py|sh|c|cc|cpp|h|cu|cuh|css|html|yaml)$|^Makefile$`)
+	sourceName = regexp.MustCompile(`\.(go|md|m?js|mk|py|sh|c|cc|cpp|h|cu|cuh|css|html|yaml)$|^Makefile$`)
 	generated  = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
-	outputDirs = []string{".git", ".venv", "build", "node_modules", "shoal-report", "smol", "__pycache__"}
+	outputDirs = []string{".git", ".venv", "node_modules", "shoal-report", "smol", "__pycache__"}
 )
 
 func readTree(t *testing.T) tree {
@@ -26,7 +26,7 @@ func readTree(t *testing.T) tree {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (slices.Contains(outputDirs, d.Name()) || name == "wasm/web/dist"):
+		case d.IsDir() && (slices.Contains(outputDirs, d.Name()) || name == "build" || name == "wasm/web/dist"):
 			return fs.SkipDir
 		case d.IsDir():
 			return nil

@@ -21,7 +21,7 @@ import (
 
 // ErrNotBuilt says that the browser's peer is not embedded in this program.
 var ErrNotBuilt = errors.New("this program was built without the browser's peer: " +
-	"run `make wasm` in its source and build it again")
+	"in its source, build it with `go -C scripts run ./build`")
 
 // fileSet is all that is served without a secret.
 type fileSet struct {
