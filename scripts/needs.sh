@@ -3,7 +3,8 @@
 #
 #   needs.sh install [THING..] installs what is missing, for root on Debian and in CI; does nothing elsewhere
 #   needs.sh for STEP THING... succeeds if all the things are here, and otherwise lists the step as left out
-#   needs.sh report            prints the list, and empties it; in CI it is strict
+#   needs.sh list              prints the list, and empties it
+#   needs.sh report            the same, but in CI it is strict
 #   needs.sh strict-report     also fails if the list has something that `install` should have brought
 #
 # The list is the file $SHOAL_LEFT_OUT. Each line has a thing, a tab, and a step or test. Go's tests add theirs through
@@ -90,6 +91,8 @@ cure() {
 		echo "run the tests as root"
 	elif [ "$1" = page ]; then
 		echo "run make wasm"
+	elif [ "$1" = "Tiny Shakespeare" ]; then
+		echo "set SHOAL_SHAKESPEARE to the absolute path of its input.txt"
 	elif [ "$1" = playwright ]; then
 		echo "run scripts/pagetest/install.sh"
 	elif [ "$1" = ollama ]; then
@@ -129,10 +132,11 @@ report() {
 case ${1:-} in
 install) shift && install "$@" ;;
 for) shift && needed "$@" ;;
+list) report lenient ;;
 report) report "${CI:+strict}" ;;
 strict-report) report strict ;;
 *)
-	echo "usage: needs.sh install [THING...] | for STEP THING... | report | strict-report" >&2
+	echo "usage: needs.sh install [THING...] | for STEP THING... | list | report | strict-report" >&2
 	exit 2
 	;;
 esac

@@ -1,4 +1,4 @@
-# make test runs the NEON kernels in an emulator, which says nothing about their speed.
+# make test-all runs the NEON kernels in an emulator, which says nothing about their speed.
 name: arm64
 
 on:

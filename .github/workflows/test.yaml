@@ -18,6 +18,16 @@ defaults:
 
 jobs:
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        include: # together, what .ci/run does on one machine
+          - {name: unit, targets: wasm test check-unit ARGS=-shuffle=on REPORT=strict-report}
+          - {name: e2e, targets: check-processes}
+          - {name: race, targets: check-race}
+          - {name: browser, targets: check-tabs check-page}
+          - {name: lint and platforms, targets: lint platforms}
+    name: ${{ matrix.name }}
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # scripts/needs.sh installs Debian's packages, and only a privileged root can make the tests' networks.
@@ -33,7 +43,7 @@ jobs:
           node-version: 22
       - name: Give root its folders, as git and Firefox demand
         run: chown -R root "$HOME" && git config --system --add safe.directory "$PWD"
-      - run: .ci/run
+      - run: make warm-up ${{ matrix.targets }}
 
   others:
     strategy:
@@ -41,7 +51,7 @@ jobs:
       matrix:
         include:
           # With CI set, make fails for lack of tools that it can install only on Debian.
-          - {os: macos-latest, tests: env -u CI make test}
+          - {os: macos-latest, tests: env -u CI make test-all}
           - {os: windows-latest, tests: go test -short ./...}
     name: ${{ matrix.os }}
     runs-on: ${{ matrix.os }}

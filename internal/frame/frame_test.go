@@ -57,7 +57,7 @@ func TestSilence(t *testing.T) {
 }
 
 func FuzzReceive(f *testing.F) {
-	for _, seed := range []string{"", "\x00\x00\x00\x00", "\x02\x00\x00\x00abc", "\x05\x00\x00\x00a", "\xff\xff\xff\xffa"} {
+	for _, seed := range []string{"", "\x00\x00\x00\x00", "\x02\x00\x00\x00abc", "\x05\x00\x00\x00a", "\xff\xff\xff\xff"} {
 		f.Add([]byte(seed), uint16(5))
 	}
 	f.Fuzz(func(t *testing.T, sent []byte, limit uint16) {

@@ -1,7 +1,7 @@
 package setting
 
 // Every message that tells the user to change a setting is built from one of these phrases. They name Go fields. The
-// shoal program replaces each phrase with one that names a flag (cmd/shoal/advice.go). The browser page cuts off any
+// shoal program replaces each phrase with one that names a flag (cli/advice.go). The browser page cuts off any
 // clause that names a field of Config, because a visitor can't change it.
 //
 // A phrase that ends in a space or a colon is followed by a value.

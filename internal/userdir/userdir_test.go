@@ -31,7 +31,8 @@ func TestManualListsEveryPlace(t *testing.T) {
 		if p[3] != "" {
 			folder = "configuration"
 		}
-		want += fmt.Sprintf("| %s | `shoal/%s` |%s |\n", folder, p[2], strings.NewReplacer("\t//", "", "\n", "").Replace(p[1]))
+		want += fmt.Sprintf("| %s | `shoal/%s` |%s |\n", folder, p[2],
+			strings.NewReplacer("\t//", "", "\n", "").Replace(p[1]))
 	}
 	before, rest, _ := strings.Cut(read(page), head)
 	got, after, _ := strings.Cut(rest, "\n\n")

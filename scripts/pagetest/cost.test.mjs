@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { launch, word } from './browser.mjs';
 import { startRun } from './daemon.mjs';
+import { longTier } from './tier.mjs';
 
 const minutes = 60000;
 const inside = (...command) =>
@@ -72,7 +73,7 @@ async function fetchesOnce(t, run) {
 }
 
 if (!process.env.SHOAL_ALONE) {
-  const skip = !process.env.SHOAL_LONG || (inside('true').status !== 0 && 'there are no network namespaces');
+  const skip = !longTier || (inside('true').status !== 0 && 'there are no network namespaces');
   test('the page tells the true cost', { skip, timeout: 15 * minutes }, (t) => {
     const { status, stdout, stderr } = inside(process.execPath, fileURLToPath(import.meta.url));
     for (const [line] of stdout.matchAll(/promised .*/g)) t.diagnostic(line);

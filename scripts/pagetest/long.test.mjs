@@ -1,15 +1,16 @@
-// Checks a tab's memory over a thousand steps, and a long pause. That takes minutes, so it needs SHOAL_LONG=1.
+// Checks a tab's memory over a thousand steps, and a long pause. That takes minutes, so it needs SHOAL_TESTS=long.
 
 import test from 'node:test';
 import assert from 'node:assert/strict';
 import { launch, launchApart } from './browser.mjs';
 import { startDaemon } from './daemon.mjs';
+import { longTier } from './tier.mjs';
 
 const patience = 60000; // milliseconds for the next thing to happen
 const minutes = 60000;
 const warm = 6000; // steps before the first measurement
 const over = 1000; // steps between the first measurement and the last
-const skip = process.env.SHOAL_LONG ? false : 'SHOAL_LONG=1 runs it';
+const skip = longTier ? false : 'SHOAL_TESTS=long runs it';
 const looks = 20; // samples per measurement; the smallest counts, since a brief peak is not a leak
 
 async function join(browser, address, init) {

@@ -4,6 +4,7 @@ import test, { before, after } from 'node:test';
 import assert from 'node:assert/strict';
 import { launch, launchFirefox } from './browser.mjs';
 import { startDaemon, startIslands, startOther } from './daemon.mjs';
+import { longTier } from './tier.mjs';
 
 const patience = 90000; // timeout of each wait in milliseconds, long enough for a busy machine
 let daemon;
@@ -159,7 +160,7 @@ test(
   },
 );
 
-const long = { timeout: 400000, skip: !process.env.SHOAL_LONG };
+const long = { timeout: 400000, skip: !longTier };
 test('a reload rejoins, and open pages return after a pause without a click', long, async (t) => {
   let host = await startDaemon();
   t.after(() => host.stop());

@@ -7,6 +7,7 @@ import { serve, makeLink, tuning, peerID, watchCode } from './fake.mjs';
 import { launch, open, say, told, joined, word } from './browser.mjs';
 import { looks, play, scenes } from './screens.mjs';
 import { cost, whyInVain } from '../../wasm/web/page/cost.mjs';
+import { longTier } from './tier.mjs';
 
 let browser;
 before(async () => {
@@ -223,8 +224,8 @@ describe('the story', { concurrency: 4, timeout: 600000 }, () => {
   });
 
   // Two looks cover both widths and both colours. `make long` tries all four.
-  const names = process.env.SHOAL_LONG ? Object.keys(looks) : ['phone', 'wide-dark'];
-  for (const scene of Object.keys(scenes).filter((s) => process.env.SHOAL_LONG || /^member|vision|r-paused/.test(s))) {
+  const names = longTier ? Object.keys(looks) : ['phone', 'wide-dark'];
+  for (const scene of Object.keys(scenes).filter((s) => longTier || /^member|vision|r-paused/.test(s))) {
     test(`axe-core finds nothing, and nothing sticks out: ${scene}`, () =>
       play(browser, scene, names, async (page, look) => {
         if (look === names[0]) await page.evaluate(axe.source);

@@ -1,4 +1,4 @@
-// Drives one browser for the tests in cmd/shoal/https_linux_test.go, which start it in a network of their own.
+// Drives one browser for the tests in e2e/https_linux_test.go, which start it in a network of their own.
 //
 //   node visit.mjs chromium|firefox|webkit PROGRAM
 //

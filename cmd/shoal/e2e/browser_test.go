@@ -81,7 +81,7 @@ func gptRun(steps int) *shoal.RunFile {
 
 // checkTabs checks that every tab held a part of the model and computed, or the hash would say nothing about tabs.
 // Callers make sure of that on any machine: at first a peer counts as at most four times slower than the quickest, so
-// 16 microbatches are enough. How much a tab computes depends on speed: in the long tier it should be 5% of the samples.
+// 16 microbatches are enough. How much a tab computes depends on speed: the long tier wants 5% of the samples.
 func checkTabs(t *testing.T, r *shoal.Report, tabs int) {
 	t.Helper()
 	var all int64

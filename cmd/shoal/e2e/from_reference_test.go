@@ -16,13 +16,13 @@ import (
 
 	"shoal"
 	"shoal/internal/task"
+	"shoal/internal/testing/need"
 	"shoal/internal/testing/reftest"
 	"shoal/internal/testing/speed"
 	"shoal/model"
 )
 
 var keepTuned = flag.String("tuned", "", "`folder` in which TestReferenceFineTune keeps its model")
-var speeches = flag.String("speeches", "", "`file` of a play, such as Tiny Shakespeare, for TestSpeechesBesidePeft")
 
 func TestReferenceOneHash(t *testing.T) {
 	speed.Mark(t)
@@ -44,11 +44,8 @@ func TestReferenceFineTune(t *testing.T) {
 
 // With the values that `shoal train` chooses for uneven chats, the held-out loss falls as it does with peft.
 func TestSpeechesBesidePeft(t *testing.T) {
-	if *speeches == "" {
-		t.Skip("this takes a quarter of an hour; give it -speeches FILE")
-	}
 	parent := reftest.Model(t, "SmolLM2-135M-Instruct")
-	play, err := os.ReadFile(*speeches)
+	play, err := os.ReadFile(tinyShakespeare(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,4 +164,12 @@ func rightAnswers(t *testing.T, dir string, n int, flags ...string) (right int) 
 		}
 	}
 	return right
+}
+
+func tinyShakespeare(t *testing.T) (path string) {
+	path, _ = filepath.Abs(os.Getenv("SHOAL_SHAKESPEARE"))
+	if info, _ := os.Stat(path); info == nil || info.IsDir() {
+		need.Skip(t, "Tiny Shakespeare", "SHOAL_SHAKESPEARE names no file")
+	}
+	return path
 }

@@ -24,11 +24,8 @@ import (
 // shakespeare returns examples/text.yaml on Tiny Shakespeare.
 func shakespeare(t *testing.T) *shoal.RunFile {
 	needLinks(t)
-	path, _ := filepath.Abs(os.Getenv("SHOAL_SHAKESPEARE"))
+	path := tinyShakespeare(t)
 	text, err := os.ReadFile("../../../examples/text.yaml")
-	if info, _ := os.Stat(path); info == nil || info.IsDir() {
-		t.Skip("needs Tiny Shakespeare: set SHOAL_SHAKESPEARE to the absolute path of its input.txt")
-	}
 	run, err2 := runfile.Parse(text)
 	if err != nil || err2 != nil {
 		t.Fatal(err, err2)

@@ -71,7 +71,7 @@ func (l *lan) ip(args ...string) {
 }
 
 // namespace creates a network namespace. It uses Linux's default congestion control, CUBIC, or else Reno, whatever the
-// host is set to. See RATIONALE.md, "Why do four peers not fill a slow link?".
+// host is set to. See decisions/network.md, "Why do four peers not fill a slow link?".
 func (l *lan) namespace(name string) string {
 	l.t.Helper()
 	name = fmt.Sprintf("%s%d-%s", namespacePrefix(), l.number, name)

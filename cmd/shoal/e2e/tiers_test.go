@@ -10,7 +10,7 @@ import (
 	"shoal/internal/testing/tier"
 )
 
-// parallel is like tier.NeedFull, and also runs the test in parallel with others. Use it for tests that spend their time
+// parallel needs the full tier, and also runs the test in parallel with others. Use it for tests that spend their time
 // waiting. They must not check tight deadlines, change the environment, or run `up` or `join` inside this process.
 func parallel(t *testing.T) {
 	t.Helper()

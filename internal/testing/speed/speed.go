@@ -2,7 +2,7 @@
 // the work. `make measure WHAT=limits` checks them. Everywhere else a test of a hash or of a protocol passes on a busy
 // machine too.
 //
-// That target finds its tests in the root package and in cmd/shoal by their calls of Mark and Only, so these must be in
+// That target finds its tests in packages integration and e2e by their calls of Mark and Only, so these must be in
 // the test's own body.
 package speed
 

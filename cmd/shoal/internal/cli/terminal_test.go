@@ -45,7 +45,8 @@ func TestPinnedLinesStay(t *testing.T) {
 			}
 		}
 		both((*display).Close)
-		if shown, rows := termtest.Rows(got.String(), width), termtest.Rows(want.String(), width); !slices.Equal(shown, rows) {
+		shown, rows := termtest.Rows(got.String(), width), termtest.Rows(want.String(), width)
+		if !slices.Equal(shown, rows) {
 			t.Fatalf("seed %d: in the end the terminal has\n%q, want\n%q", seed, shown, rows)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package rundir finds, makes and removes the files and folders of a run that the user hasn't named. No other part of
-// the command deletes any. It removes only what Shoal wrote, and a folder only if that leaves it empty.
+// Package rundir finds, makes and removes the files and folders of a run that the user hasn't named. It removes
+// only what Shoal wrote, and a folder only if that leaves it empty.
 package rundir
 
 import (
