@@ -140,7 +140,7 @@ func TestReplayNeedsTheRunsInputs(t *testing.T) {
 	}
 	for want, change := range map[string]func(c *shoal.Config, from *int){
 		"give that model's folder": func(c *shoal.Config, _ *int) { c.From = "" },
-		"not the files":            func(c *shoal.Config, _ *int) { c.Files = "README.md" },
+		"not the files":            func(c *shoal.Config, _ *int) { c.Files = "../README.md" },
 		"there is no checkpoint":   func(c *shoal.Config, _ *int) { c.Checkpoint = t.TempDir() },
 		"use one of 0, 2, 4":       func(_ *shoal.Config, from *int) { *from = 3 },
 		"nothing to check":         func(_ *shoal.Config, from *int) { *from = 4 },

@@ -59,8 +59,8 @@ func connLimit(maxPeers int) int { return 2*maxPeers + spareConns }
 func allConns(maxPeers int) int { return 2*connLimit(maxPeers) + dials }
 
 // addressLimits allows all peers to share one IP address, as they do on one machine or behind one router. The limit per
-// address equals the total limit, and there is no limit on connections per
-// second. joining-and-discovery.md explains why.
+// address equals the total limit, and there is no limit on connections per second.
+// docs/internals/decisions/joining-and-discovery.md explains why.
 func addressLimits(maxPeers int) []rcmgr.Option {
 	n := allConns(maxPeers)
 	return []rcmgr.Option{

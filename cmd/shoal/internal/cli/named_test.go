@@ -2,15 +2,18 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"shoal"
+	"shoal/internal/task"
+	"shoal/internal/task/tasktest"
 	"shoal/runfile"
 )
 
 func TestLittleMemoryMeansQLoRA(t *testing.T) {
-	run, err := shoal.ParseRunFile([]byte(loraRun))
+	run, err := shoal.ParseRunFile(loraRun(t))
 	d, said := runfile.DraftOf(&run), new(strings.Builder)
 	if err := errors.Join(err, chooseBase(t.Context(), said, d, 1000)); err != nil {
 		t.Fatal(err)
@@ -20,8 +23,7 @@ func TestLittleMemoryMeansQLoRA(t *testing.T) {
 	}
 }
 
-const loraRun = `
-model: {type: llama, from: base, vocab: 256, context: 32, dim: 64, depth: 2, heads: 2}
-data: {source: chat, path: a.jsonl}
-lora: {rank: 4}
-`
+func loraRun(t *testing.T) []byte {
+	return fmt.Appendf(nil, "model: {from: %q}\ndata: {source: chat, path: %q}\nlora: {rank: 4}",
+		tasktest.Parent(t, tasktest.TinyLlama, task.BuildModel), tasktest.Path(t, "examples/log.jsonl"))
+}

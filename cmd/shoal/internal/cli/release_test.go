@@ -33,5 +33,6 @@ func TestReleasesFlags(t *testing.T) {
 }
 
 func hasFlag(cmd *cobra.Command, name string) bool {
-	return cmd.Flags().Lookup(name) != nil || cmd.InheritedFlags().Lookup(name) != nil
+	cmd.InitDefaultHelpFlag()
+	return cmd.Flag(name) != nil
 }

@@ -13,7 +13,7 @@ import (
 
 // A checkpoint has neither the base nor the data, so without a cache the command to resume must name both.
 func TestResumeNamesBaseAndData(t *testing.T) {
-	run, err := shoal.ParseRunFile([]byte(loraRun))
+	run, err := shoal.ParseRunFile(loraRun(t))
 	if err := errors.Join(err, makePathsAbsolute(&run)); err != nil {
 		t.Fatal(err)
 	}
