@@ -82,5 +82,18 @@ func (e *Entry) ParentFiles() (fs.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return os.DirFS(e.parentPath()), files.Close()
+	return parentFS{os.DirFS(e.parentPath()), &e.Manifest.Run}, files.Close()
+}
+
+// parentFS hides the user's files in that folder, which would be taken for the model's.
+type parentFS struct {
+	all fs.FS
+	run *Run
+}
+
+func (p parentFS) Open(name string) (fs.File, error) {
+	if name != "." && !p.run.inParent(name) {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	}
+	return p.all.Open(name)
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"shoal/internal/durable"
 )
@@ -163,4 +164,23 @@ func Remove(dir string) error {
 		return err // what is left must keep its owner
 	}
 	return durable.RemoveOwn(dir, func(name string) bool { return name == runFile || name == durable.LockName })
+}
+
+// HowToDiscard tells a user how to be rid of the checkpoints in dir, without losing anything else that is there.
+func HowToDiscard(dir string) string {
+	advice, owner := "delete "+dir, OwnerOf(dir)
+	fs.WalkDir(os.DirFS(dir), ".", func(at string, _ fs.DirEntry, _ error) error {
+		at, _ = durable.Unfinished(at)
+		top, name, _ := strings.Cut(at, "/")
+		switch {
+		case slices.Contains([]string{".", runFile, durable.LockName, parentFolder}, at):
+		case top == parentFolder && owner.inParent(name):
+		case stepName.MatchString(top) && (name == "" || inStep(name)):
+		default:
+			advice = "move the step-* folders out of " + dir
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return advice
 }

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,35 @@ type Lock struct{ f *os.File }
 type holder struct {
 	ID  string `json:"run_id"`
 	PID int    `json:"pid"` // the first process to take the lock; it may have ended
+	Whereabouts
+}
+
+// Whereabouts tell a folder from a copy of it.
+type Whereabouts struct {
+	Name string `json:"name,omitempty"`
+	Path string `json:"path,omitempty"` // hashed, since people pass checkpoints on
+}
+
+// WhereIs returns the present Whereabouts of dir.
+func WhereIs(dir string) Whereabouts {
+	abs, _ := filepath.Abs(dir) // if these fail, so does every use of the folder
+	path, _ := filepath.EvalSymlinks(abs)
+	return Whereabouts{filepath.Base(abs), fmt.Sprintf("%.8x", sha256.Sum256([]byte(path)))}
+}
+
+// LastLocked returns where dir was when it was last locked, if that is known. The error is an *InUseError if it is
+// locked still. It changes nothing in the folder.
+func LastLocked(dir string) (Whereabouts, error) {
+	f, err := os.OpenFile(filepath.Join(dir, LockName), os.O_RDWR, 0)
+	if err != nil {
+		return Whereabouts{}, nil
+	}
+	defer f.Close()
+	h, _ := readHolder(f)
+	if errors.Is(LockFile(f, true), ErrLocked) {
+		return h.Whereabouts, &InUseError{dir, h.ID, h.PID}
+	}
+	return h.Whereabouts, nil
 }
 
 // InUseError says that running processes with another run id are using a folder.
@@ -61,7 +91,7 @@ func TryLock(dir, id string) (*Lock, error) {
 	var in holder
 	for range lockTries {
 		if err = LockFile(f, true); err == nil {
-			err = writeHolder(f, holder{id, os.Getpid()})
+			err = writeHolder(f, holder{id, os.Getpid(), WhereIs(dir)})
 		}
 		if err == nil || errors.Is(err, ErrLocked) {
 			err = LockFile(f, false) // downgrading releases the lock for a moment, so read the id again

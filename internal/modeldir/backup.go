@@ -65,7 +65,7 @@ func (w *Writer) keepEarlier(dir string, old Config) error {
 		if !old.owns(name) {
 			continue
 		}
-		err := durable.Rename(filepath.Join(dir, name), filepath.Join(kept, name))
+		err := carry(filepath.Join(dir, name), filepath.Join(kept, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -73,6 +73,24 @@ func (w *Writer) keepEarlier(dir string, old Config) error {
 	w.notice(fmt.Sprintf("%s had another model, which is now in %s", dir, kept))
 	return nil
 }
+
+// carry moves a file. A link is the user's and might not work from elsewhere, so it stays, and a new one is made.
+func carry(from, to string) error {
+	if _, err := os.Readlink(from); err != nil {
+		return durable.Rename(from, to)
+	}
+	target, err := filepath.EvalSymlinks(from)
+	if err == nil {
+		target, err = filepath.Abs(target)
+	}
+	if err != nil {
+		return err
+	}
+	return os.Symlink(target, to)
+}
+
+// HasModel reports whether dir holds a model or an adapter.
+func HasModel(dir string) bool { return previous(dir).ModelType != "" }
 
 // backupFolder creates DIR.bak. It stays inside dir if that is the working folder, or if nothing can be renamed out of
 // it, as with a mount point.

@@ -6,7 +6,8 @@ import "cmp"
 type Folder struct {
 	Listing
 	Same bool // the run has the same settings too
-	Own  bool // Shoal has named the folder; any other may be the user's copy
+	Own  bool // Shoal has made and named the folder
+	Copy bool // the user has copied or renamed it, perhaps as a backup
 }
 
 // Step returns the step that the run would go on from: the newest that has a manifest, or else that of a part.
@@ -24,7 +25,7 @@ func (f Folder) Beats(best Folder) bool {
 	case f.Step() != best.Step():
 		return f.Step() > best.Step()
 	}
-	return f.Own && !best.Own
+	return f.Own && !best.Own || !f.Copy && best.Copy
 }
 
 // LeavesCache reports whether a joining peer should use a folder in which this machine has also saved the run, instead

@@ -109,7 +109,8 @@ func TestFolders(t *testing.T) {
 		{Listing: Listing{whole(90)}, Own: true},
 		{Same: true, Own: true},
 		{Listing: Listing{part(5)}, Same: true},
-		{Listing: Listing{whole(10), part(30)}, Same: true}, // a copy
+		{Listing: Listing{whole(10), part(30)}, Same: true, Copy: true},
+		{Listing: Listing{whole(10)}, Same: true},
 		{Listing: Listing{whole(10)}, Same: true, Own: true},
 		{Listing: Listing{spread(20)}, Same: true},
 	}

@@ -67,7 +67,7 @@ func (k *checkpoints) choose(ctx context.Context, others, earlier []swarm.Contac
 		return false, nil
 	case resume.Wait:
 		s.notice("waiting for another peer of the earlier start, which has the missing files; if none is left, "+
-			"delete %s to start afresh", k.folder())
+			"%s to start afresh", checkpoint.HowToDiscard(k.folder()))
 		return true, nil
 	}
 	if errors.Is(newest, checkpoint.ErrParts) && !now.Gathering {

@@ -129,9 +129,8 @@ func (s *session) checkOut() error {
 	if err := modeldir.Check(s.cfg.Out, s.task); err != nil {
 		return err
 	}
-	if m, err := modeldir.Open(s.cfg.Out); err == nil {
-		m.Close()
-		s.notice("the model that is in %s will be replaced when this run ends", s.cfg.Out)
+	if modeldir.HasModel(s.cfg.Out) {
+		s.notice("the model in %s will be replaced when this run ends, and kept under a new name if it differs", s.cfg.Out)
 	}
 	return nil
 }

@@ -119,11 +119,16 @@ func TestUsersFilesStay(t *testing.T) {
 		p.end(t, patient)
 	}
 	after("the pause")
+	theirs.put(t, owner.dir+"/chats-checkpoint/parent/chat_template.jinja")
 	owner.does(t, "checkpoint", "export", "chats-checkpoint", "--out", "chats-checkpoint/early")
+	has(t, readText(t, owner.dir+"/chats-checkpoint/early/chat_template.jinja"), "<|im_start|>")
+	owner.begin(t, exec.Command(self(t), "merge", "chats-checkpoint", "--out=x")).refused(t, "shoal checkpoint export")
 	after("checkpoint export")
 
 	train = append(train, "--out=chats-checkpoint/final")
-	all = withFriends(t, []laptop{owner, friend}, owner.start(t, train...), "--cache=big")
+	again := owner.start(t, train...)
+	again.says(t, "to start afresh, move the step-* folders out of chats-checkpoint")
+	all = withFriends(t, []laptop{owner, friend}, again, "--cache=big")
 	all[0].line(t, "resuming from the checkpoint of step ")
 	ends(t, strings.Fields(all[0].line(t, "state hash"))[2], all[1])
 	all[0].end(t, patient)
@@ -157,20 +162,23 @@ func TestCopyOfCheckpointsStays(t *testing.T) {
 	p.line(t, "step 1/")
 	p.cmd.Process.Signal(os.Interrupt)
 	p.end(t, patient)
-	if err := os.CopyFS(mine.dir+"/a-backup", os.DirFS(mine.dir+"/a-checkpoint")); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range mine.find("a-backup/*/*") {
-		theirs[path] = describe(path)
-	}
-	for _, says := range []string{"delete a-checkpoint", "copied      a-backup to a-checkpoint"} {
-		p = mine.start(t, train...)
-		p.says(t, says)
-		has(t, p.line(t, "resuming from the checkpoint"), " in a-checkpoint")
-		if code := p.end(t, patient); code != exitOK || mine.find("a-checkpoint*") != nil {
-			t.Errorf("exit code %d, and %q is left", code, mine.find("a-checkpoint*"))
+	for _, name := range []string{"a-backup", "a-checkpoint-2"} {
+		if err := os.CopyFS(mine.dir+"/"+name, os.DirFS(mine.dir+"/a-checkpoint")); err != nil {
+			t.Fatal(err)
 		}
-		theirs.check(t, says)
+		for _, path := range append(mine.find(name+"/*"), mine.find(name+"/*/*")...) {
+			theirs[path] = describe(path)
+		}
+	}
+	const copied = "copied      a-backup to a-checkpoint"
+	for i, args := range [][]string{train, train, {"up", "a.yaml", "--resume"}} {
+		p = mine.start(t, args...)
+		p.says(t, []string{"delete a-checkpoint", copied, copied}[i])
+		has(t, p.line(t, "resuming from the checkpoint")+"\n", " in a-checkpoint\n")
+		if code := p.end(t, patient); code != exitOK {
+			t.Errorf("exit code %d: %s", code, p.stderr)
+		}
+		theirs.check(t, args[0])
 	}
 }
 
@@ -189,8 +197,9 @@ func TestAnotherModelIsKept(t *testing.T) {
 	if !maps.Equal(folderContents(t, "out.bak"), first) || readText(t, "out-gguf/model.gguf.bak") != exported {
 		t.Error("the first model has changed")
 	}
-	saveAs(t, "out", "chat_template.jinja", "edited")
 	t.Chdir("out")
+	os.Remove("chat_template.jinja")
+	belongings{}.link(t, "chat_template.jinja", saveAs(t, ".", "my.jinja", "edited"))
 	has(t, trainInto(t, ".", two), "which is now in earlier\n")
 	has(t, readText(t, "earlier/chat_template.jinja"), "edited")
 }

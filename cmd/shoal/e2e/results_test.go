@@ -123,7 +123,7 @@ func (r *result) train() {
 func (r *result) use() {
 	loss := fmt.Sprintf("loss %.4f", r.report.Eval.Loss)
 	r.prints("checkpoint list kept", "kept/step-000000002")
-	r.prints("checkpoint verify kept", "step 2")
+	r.prints("checkpoint verify kept/step-000000002", "step 2")
 	r.prints("check kept --data DATA --parent BASE", "exactly steps 1 to 2")
 	r.prints("checkpoint export kept --out exported", "exported")
 	r.prints("eval exported --data DATA", loss)

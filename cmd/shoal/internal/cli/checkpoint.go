@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 
@@ -58,9 +60,13 @@ func (a *app) checkpointList() *cobra.Command {
 	}
 }
 
-// checkpoints lists the checkpoints in dir. It fails if there are none.
+// checkpoints lists the checkpoints in dir, which may also be one step's folder. It fails if there are none.
 func checkpoints(dir string) ([]shoal.Checkpoint, error) {
 	list, err := shoal.Checkpoints(dir)
+	if err == nil && len(list) == 0 {
+		list, _ = shoal.Checkpoints(filepath.Join(dir, ".."))
+		list = slices.DeleteFunc(list, func(c shoal.Checkpoint) bool { return c.Path != filepath.Clean(dir) })
+	}
 	if err == nil && len(list) == 0 {
 		err = fmt.Errorf("there is no checkpoint in %s", dir)
 	}

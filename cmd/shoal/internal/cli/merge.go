@@ -33,7 +33,7 @@ func (a *app) mergeCommand() *cobra.Command {
 				return err
 			}
 			if paths.adapter == "" {
-				return wrongInput{errors.New(args[0] + " is no adapter: give the folder of one, after its base if you like")}
+				return paths.refuse(errors.New(args[0] + " is no adapter: give the folder of one, after its base if you like"))
 			}
 			t, err := paths.open()
 			if err != nil {

@@ -92,3 +92,14 @@ func inputFlags(cmd *cobra.Command, run *shoal.RunFile, stored string) (flags []
 	}
 	return flags
 }
+
+// folderToGoOn returns the folder in which a stopped run goes on. A backup is copied first, and w is told so.
+func folderToGoOn(w io.Writer, found rundir.Stopped, run *shoal.RunFile) (dir string, err error) {
+	if !found.Copy || found.InUse != nil { // the run says who is using it
+		return found.Dir, nil
+	}
+	if dir, err = rundir.Adopt(found.Dir, run); err == nil {
+		fmt.Fprintf(w, "copied      %s to %s, and the original stays as it is\n", text.Line(found.Dir), text.Line(dir))
+	}
+	return dir, err
+}

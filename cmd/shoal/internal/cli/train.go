@@ -17,6 +17,7 @@ import (
 	"shoal/cmd/shoal/internal/recipe"
 	"shoal/cmd/shoal/internal/rundir"
 	"shoal/fsdp"
+	"shoal/internal/checkpoint"
 	"shoal/internal/durable"
 	"shoal/internal/setting"
 	"shoal/internal/text"
@@ -106,9 +107,8 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 	header := trainHeader(o)
 	path, run, found := rundir.FindChosen(header, n.checkpoint)
 	if cfg.RunFile = run; run != nil {
-		lock, err := durable.TryLock(found.Dir, "train") // before any advice to delete it
-		if lock.Close(); errors.As(err, new(*durable.InUseError)) {
-			return wrongInput{fmt.Errorf("this run is going on already: %w", err)}
+		if found.InUse != nil { // before any advice to delete it
+			return wrongInput{fmt.Errorf("this run is going on already: %w", found.InUse)}
 		}
 		if err := retell(o.cmd, path, header, run); err != nil {
 			return err
@@ -118,14 +118,14 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 			return err
 		}
 		run.Model.From, run.LoRA.From = parent.dir, parent.adapter
-		cfg.Checkpoint, cfg.Resume = found.Dir, true
-		afresh := "delete " + text.Line(found.Dir)
-		if !found.Own && n.checkpoint == "" {
-			if cfg.Checkpoint, err = rundir.Adopt(found.Dir, run); err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "copied      %s to %s, and the original stays as it is\n", text.Line(found.Dir), cfg.Checkpoint)
-			afresh = "delete the copy and move the original away"
+		dir, err := folderToGoOn(out, found, run)
+		if err != nil {
+			return err
+		}
+		cfg.Checkpoint, cfg.Resume = dir, true
+		afresh := text.Line(checkpoint.HowToDiscard(dir))
+		if found.Copy {
+			afresh += " and move the original away"
 		}
 		fmt.Fprintf(out, "going on    from step %d of %d; to start afresh, %s\n", found.Step(), run.Train.Steps, afresh)
 	} else {
@@ -146,7 +146,7 @@ func (a *app) train(o *overrides, n *nodeFlags, cfg shoal.Config, link bitRate) 
 		fmt.Fprintln(out, "others can help with `shoal join` and the link below:")
 	}
 	err := a.node(ctx, n, cfg)
-	if err == nil && run != nil && n.checkpoint == "" && run.Checkpoint.Every == 0 {
+	if err == nil && (found.Own || found.Copy) && run.Checkpoint.Every == 0 {
 		rundir.Remove(cfg.Checkpoint) // nobody has asked for that folder
 	}
 	if err != nil || n.json || n.model.dir == "" || !writesText(n.model) {

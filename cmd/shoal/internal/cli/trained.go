@@ -50,7 +50,6 @@ func (p *modelPaths) addAdapterFlag(cmd *cobra.Command) {
 	}
 }
 
-// open opens the model. If a folder holds checkpoints instead, the error says what to do.
 func (p modelPaths) open() (t *shoal.Trained, err error) {
 	if p.adapter == "" {
 		t, err = shoal.OpenTrained(p.dir)
@@ -64,13 +63,18 @@ func (p modelPaths) open() (t *shoal.Trained, err error) {
 		}
 		return t, nil
 	}
+	return nil, p.refuse(err)
+}
+
+// refuse returns err as the user's mistake. If a folder holds checkpoints instead of a model, it says what to do.
+func (p modelPaths) refuse(err error) error {
 	for _, dir := range []string{p.dir, p.adapter} {
 		if list, other := shoal.Checkpoints(dir); other == nil && len(list) > 0 {
 			err = fmt.Errorf("%s has checkpoints: "+
 				"`shoal checkpoint export %[1]s --out my-model/` writes the model of the newest one", dir)
 		}
 	}
-	return nil, wrongInput{err}
+	return wrongInput{err}
 }
 
 var defaultSampling = shoal.Sampling{Tokens: 200, Temperature: 0.8, Seed: 1}

@@ -53,7 +53,8 @@ func (a *app) upCommand() *cobra.Command {
 				cfg.RunFile, err = o.apply(n.checkpoint, runfile.Read([]byte(stored)))
 			} else if cfg.RunFile, err = a.runFile(first(args), o); err == nil && resume && n.checkpoint == "" {
 				if found := rundir.Find(cfg.RunFile, first(args), ""); found.Same {
-					n.checkpoint, cfg.Checkpoint = found.Dir, found.Dir
+					n.checkpoint, err = folderToGoOn(a.progressTo(n.json), found, cfg.RunFile)
+					cfg.Checkpoint = n.checkpoint
 				}
 			}
 			if err != nil {

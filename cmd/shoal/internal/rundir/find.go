@@ -13,6 +13,7 @@ import (
 
 	"shoal"
 	"shoal/internal/checkpoint"
+	"shoal/internal/durable"
 	"shoal/internal/resume"
 	"shoal/internal/text"
 	"shoal/runfile"
@@ -39,6 +40,7 @@ type Stopped struct {
 	resume.Folder
 	Dir     string
 	RunFile string // as the checkpoints have it
+	InUse   error  // not nil while a process is using the folder
 }
 
 // Find looks for the checkpoints of a run, in given unless that is empty. file is the run's file.
@@ -56,13 +58,29 @@ func Find(run *shoal.RunFile, file, given string) (best Stopped) {
 		if c != nil {
 			saved.Name = c.Name
 		}
-		found.Folder = resume.Folder{Listing: Saved(dir), Same: err == nil && slices.Equal(saved.Result(), run.Result()),
-			Own: given == "" && namedByDefault(dir, run)}
-		if saved.Name == run.Name && found.Beats(best.Folder) {
+		if saved.Name != run.Name {
+			continue
+		}
+		found.Listing, found.Same = Saved(dir), err == nil && slices.Equal(saved.Result(), run.Result())
+		var was durable.Whereabouts
+		if was, found.InUse = durable.LastLocked(dir); given == "" {
+			found.Copy = isCopy(dir, was, run, file)
+			found.Own = !found.Copy && namedByDefault(dir, run)
+		}
+		if found.Beats(best.Folder) {
 			best = found
 		}
 	}
 	return best
+}
+
+// isCopy reports whether dir is not where Shoal has written it. It may have moved along with the run's file.
+func isCopy(dir string, was durable.Whereabouts, run *shoal.RunFile, file string) bool {
+	if was.Name == "" { // earlier releases don't say
+		return !namedByDefault(dir, run)
+	}
+	now := durable.WhereIs(dir)
+	return now.Path != was.Path && (now.Name != was.Name || Absolute(filepath.Dir(dir)) != Absolute(filepath.Dir(file)))
 }
 
 // likelyFolders returns the folders of checkpoints here and in beside, and those that run would get by default.
