@@ -2,9 +2,9 @@
 
 WAITING   := check-processes check-tabs check-page
 LINT      := check-format check-vet check-generated check-static check-python check-javascript
-PLATFORMS := check-platforms check-browser check-noasm check-arm64 check-interop
+PLATFORMS := check-platforms check-browser check-noasm check-arm64
 .PHONY: check test-all test-rest install-needs warm-up side-by-side waiting lint platforms
-.PHONY: check-imports check-unit check-race $(WAITING) $(LINT) $(PLATFORMS)
+.PHONY: check-imports check-interop check-unit check-race $(WAITING) $(LINT) $(PLATFORMS)
 
 check: check-format check-vet test
 test-all:
@@ -87,7 +87,7 @@ check-arm64:
 	$(call step,arm64 in an emulator,$(ARM64) -run Pinned ./kernel/ref && \
 		$(ARM64) -short -skip 'Peak|Suite/^-[34]$$' ./kernel/cpu/gemm ./kernel/cpu,qemu)
 
-# The test skips without Python's packages, so make sure that it ran.
+# make test runs this test too, once warm-up or this step has installed Python's packages.
 check-interop:
 	$(call step,interop with safetensors and numpy,scripts/venv.sh build/venv scripts/requirements.txt && \
 		$(SHUFFLED) -run TestInterop -v ./internal/safetensors | tee build/interop.log && \
